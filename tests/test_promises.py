@@ -1,5 +1,8 @@
-"""What others have written or stored against the first release goes on working: ``tests/promises`` has its names,
-settings and a database of it. Names may be added there, never taken away."""
+"""Compatibility with earlier releases.
+
+``tests/promises/RELEASE`` holds the public names that the release added, a configuration file, and data that its code
+stored. These files never change; a new release gets a new directory.
+"""
 
 from __future__ import annotations
 
@@ -14,26 +17,34 @@ from typing import cast
 
 import pytest
 
-from ddhcp.core import Node
+from ddhcp.core import Node, Pool
 from ddhcp.ctl.main import build_parser as ctl
 from ddhcp.daemon.cli import build_parser as daemon
 from ddhcp.daemon.control.api import Api, Host
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.logs.catalogue import BY_NAME
 from ddhcp.daemon.logs.recent import RecentEvents
+from ddhcp.daemon.names.holders import Holders
 from ddhcp.daemon.settings import parse
+from ddhcp.daemon.settings.schema import ENTRIES, SETTINGS
 from ddhcp.daemon.store.database import SqliteStore
+from ddhcp.daemon.store.past import read_past
+from ddhcp.install import build_parser as install
+from ddhcp.migrate.main import build_parser as importer
+from ddhcp.plan.main import build_parser as plan
 
 TESTS = Path(__file__).parent
 PROMISES = TESTS / "promises"
+RELEASES = ("9f28d78", "7812f38")
 
 
 def promised(kind: str) -> Iterator[tuple[str, list[str]]]:
     """Names of one kind, each with what belongs to it."""
-    for line in (PROMISES / "names.txt").read_text().splitlines():
-        first, name, *rest = line.split()
-        if first == kind:
-            yield name, rest
+    for release in RELEASES:
+        for line in (PROMISES / release / "names.txt").read_text().splitlines():
+            first, name, *rest = line.split()
+            if first == kind:
+                yield name, rest
 
 
 @pytest.mark.parametrize(("name", "expected"), list(promised("python")))
@@ -63,14 +74,22 @@ def flags(program: str, parser: argparse.ArgumentParser) -> Iterator[tuple[str, 
 
 
 def test_commands_take_the_same_flags() -> None:
-    there = {*flags("ddhcp", daemon()), *flags("ddhcpctl", ctl())}
+    parsers = {"ddhcp": daemon, "ddhcpctl": ctl, "ddhcp-import": importer, "ddhcp-install": install, "ddhcp-plan": plan}
+    there = {flag for program, build in parsers.items() for flag in flags(program, build())}
     for program, rest in promised("command"):
         command = " ".join([program, *(word for word in rest if word[0] != "-")])
         assert {(command, word) for word in rest if word[0] == "-"} <= there
 
 
-def test_every_setting_is_read() -> None:
-    parse((PROMISES / "settings.toml").read_bytes(), "settings.toml")
+@pytest.mark.parametrize("name", ["9f28d78/settings.toml", "7812f38/settings.toml", "7812f38/settings-etcd.toml"])
+def test_every_setting_is_read(name: str) -> None:
+    parse((PROMISES / name).read_bytes(), name)
+
+
+def test_settings_keep_their_keys() -> None:
+    keys = {setting.key for setting in SETTINGS}
+    keys |= {f"{table.name}.{setting.name}" for table in ENTRIES for setting in (*table.settings, *table.profile)}
+    assert {name for name, _ in promised("setting")} <= keys
 
 
 def test_http_routes_and_their_answers_have_the_same_fields() -> None:
@@ -100,11 +119,17 @@ def test_metrics_have_the_same_labels() -> None:
         assert set(labels) <= there[name], name
 
 
-def test_a_database_of_the_first_release_is_read_whole(tmp_path: Path) -> None:
-    with sqlite3.connect(tmp_path / "leases.sqlite") as db:
-        db.executescript((PROMISES / "store.sql").read_text())
+def restore(dump: str, directory: Path) -> Path:
+    """Create a database from an SQL dump."""
+    path = directory / "leases.sqlite"
+    with sqlite3.connect(path) as db:
+        db.executescript((PROMISES / dump).read_text())
     db.close()
-    store = SqliteStore(tmp_path / "leases.sqlite")
+    return path
+
+
+def test_a_database_of_the_first_release_is_read_whole(tmp_path: Path) -> None:
+    store = SqliteStore(restore("9f28d78/store.sql", tmp_path))
     found = store.load()
     store.close()
     assert [each.index for each in found.blocks] == [124]
@@ -112,3 +137,40 @@ def test_a_database_of_the_first_release_is_read_whole(tmp_path: Path) -> None:
     assert [each.index for each in found.claims] == [44]
     assert [each.node_id.hex() for each in found.peers] == ["02ddc00200010000"]
     assert found.skipped == 0
+
+
+@pytest.mark.parametrize("dump", ["7812f38/store-format-5.sql", "7812f38/store.sql"])
+def test_a_database_of_the_second_release_is_read_whole(dump: str, tmp_path: Path) -> None:
+    path = restore(dump, tmp_path)
+    for _ in ("migrate", "reopen"):
+        store = SqliteStore(path, Pool(0x0A000000, 16, 32))
+        found = store.load()
+        store.close()
+        assert [each.index for each in found.blocks] == [124, 125]
+        states = ("leased", "released", "expired", "kept", "declined")
+        assert [(each.address, each.state) for each in found.leases] == list(enumerate(states, 0x0A000F81))
+        lease = found.leases[0]
+        assert (lease.identity.hex(), lease.chaddr[:6].hex()) == ("0101020000000001", "020000000001")
+        assert (lease.hostname, lease.granted_s) == (b"laptop", 300)
+        assert lease.held_until - lease.expires_at == pytest.approx(3600)
+        assert found.blocks[0].promised_until - lease.expires_at == pytest.approx(300)
+        assert [(each.index, each.owner_id.hex()) for each in found.claims] == [(44, "02ddc00200010000")]
+        assert [each.node_id.hex() for each in found.peers] == ["02ddc00200010000"]
+        assert [(each.mac.hex(), each.address, each.name, each.version, each.is_removed) for each in found.hosts] == [
+            ("020000000011", 0x0A000011, b"printer", 1, False),
+            ("020000000012", None, b"phone", 2, False),
+            ("020000000013", None, b"", 3, True),
+        ]
+        assert [(each.mac.hex(), each.began_at, each.ended_at) for each in read_past(path, 0x0A000F81, None)] == [
+            ("020000000001", 1798160000, None),
+            ("020000000009", 1798100000, 1798100300),
+        ]
+        assert found.skipped == 0
+
+
+def test_the_file_of_name_holders_is_read_whole() -> None:
+    holders = Holders((PROMISES / "7812f38/name-holders.txt").read_text())
+    assert holders.is_first("laptop", ("020000000001", ""))
+    assert holders.is_first("laptop", ("0200000000ff", "01020000000001"))
+    assert holders.is_first("printer", ("020000000011", ""))
+    assert not holders.is_first("printer", ("020000000001", ""))
