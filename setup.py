@@ -28,10 +28,11 @@ SOURCE = Path("src/ddhcp")
 PACKAGES = ("core", "dhcp", "swarm")
 NOT_PASSED = {"dhcp": "_aliases _table _text _values"}  # these read and write settings
 MODULES = {
-    "daemon": "latency performer",
-    "daemon/links": "client_link datagrams intake links prober routed_link server_link",
+    ".": "histogram",
+    "daemon": "effect_runner",
+    "daemon/links": "client_link datagrams links prober receive_queue routed_link server_link",
     "daemon/logs": "event_log",
-    "daemon/store": "changes committer lease_rows",
+    "store": "changes committer lease_rows",
     "sim": "outbox",  # it derives from a class of the core
 }
 SIMULATOR = {"sim": "classic clock disk engine host machine network watch"}

@@ -10,7 +10,7 @@ import json
 import time
 from collections.abc import Callable
 
-from ddhcp.core.state.trust import Trust
+from ddhcp.core.state.authentication import Authenticator
 from ddhcp.swarm import LEASEACK, Challenge, Key, KeyRing, Sealer, SwarmCodec
 
 SENDER, RECEIVER = b"\xfe\x80" + bytes(13) + b"\x01", b"\xfe\x80" + bytes(13) + b"\x02"
@@ -39,17 +39,17 @@ def microseconds(run: Callable[[], None], packet_count: int) -> float:
     return best / packet_count / 1000
 
 
-def trust_between(ring: KeyRing) -> tuple[Trust, Trust]:
+def trust_between(ring: KeyRing) -> tuple[Authenticator, Authenticator]:
     """Two nodes' trust that have proved themselves to each other."""
-    ends: dict[bytes, Trust] = {}
+    ends: dict[bytes, Authenticator] = {}
     on_the_way: list[tuple[bytes, bytes, bytes]] = []
     codec = SwarmCodec(b"12345678", 0x0A000000, 16, 32)
 
-    def make(own: bytes, epoch: bytes) -> Trust:
+    def make(own: bytes, epoch: bytes) -> Authenticator:
         def write(challenge: Challenge) -> bytes:
             return codec.write(challenge)
 
-        return Trust(
+        return Authenticator(
             ring, epoch, own_address=lambda: own, write=write,
             send=lambda data, destination: on_the_way.append((data, own, destination)), count=lambda name: None,
         )  # fmt: skip
@@ -76,7 +76,7 @@ def measure() -> list[dict[str, float | int | str]]:
         sealed = sealer.seal(packet, SENDER, RECEIVER)
         sender, receiver = trust_between(ring)
 
-        def through(sender: Trust = sender, receiver: Trust = receiver, packet: bytes = packet) -> None:
+        def through(sender: Authenticator = sender, receiver: Authenticator = receiver, packet: bytes = packet) -> None:
             for _ in range(PACKETS):
                 assert receiver.incoming(sender.for_one(packet, RECEIVER), SENDER, False, 11.0)
 

@@ -14,13 +14,13 @@ from bench.loadgen import process_cpu_s, resident_mb
 from bench.network import inside, realms
 from bench.node import stored
 from bench.peers import daemon_command
-from ddhcp.control.answers import parse_statistics
-from ddhcp.control.protocol import Command, Request
+from ddhcp.clock import boot_time
+from ddhcp.control_protocol.answers import parse_statistics
+from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.core import Pool
 from ddhcp.core.effects import SaveBlock, SaveLease
 from ddhcp.ctl.connection import CtlError, ask
-from ddhcp.daemon.clock import boot_time
-from ddhcp.daemon.store.database import SqliteStore
+from ddhcp.store.database import SqliteStore
 
 GIVE_UP_S = 60.0
 _POLL_S = 0.002

@@ -18,12 +18,12 @@ from argparse_manpage.manpage import Manpage
 from ddhcp import __version__
 from ddhcp.ctl.main import build_parser as ctl_parser
 from ddhcp.daemon.cli import build_parser as daemon_parser
-from ddhcp.daemon.settings.document import default_of
-from ddhcp.daemon.settings.schema import ENTRIES, SETTINGS, TABLES
-from ddhcp.daemon.settings.setting import Setting
 from ddhcp.install import build_parser as install_parser
 from ddhcp.migrate.main import build_parser as import_parser
 from ddhcp.plan.main import build_parser as plan_parser
+from ddhcp.settings.document import default_of
+from ddhcp.settings.schema import ENTRIES, SETTINGS, TABLES
+from ddhcp.settings.setting import Setting
 from ddhcp.sim.main import build_parser as sim_parser
 from ddhcp.testbed.main import build_parser as testbed_parser
 

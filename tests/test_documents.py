@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from ddhcp.daemon.assemble import node_config
-from ddhcp.daemon.settings import parse, schema
+from ddhcp.settings import parse, schema
 
 ROOT = Path(__file__).resolve().parent.parent
 CONFIGURATION = re.compile(r"^```toml\n(.*?)^```$", re.MULTILINE | re.DOTALL)

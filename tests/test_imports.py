@@ -14,16 +14,16 @@ SOURCE = Path(__file__).resolve().parent.parent / "src"
 
 # The pure packages, with what each may import of the project.
 PURE = {
-    "ddhcp.values": (),
     "ddhcp.digests": (),
-    "ddhcp.dhcp": ("ddhcp.values",),
-    "ddhcp.client": ("ddhcp.values", "ddhcp.dhcp"),
-    "ddhcp.swarm": ("ddhcp.values", "ddhcp.digests"),
-    "ddhcp.core": ("ddhcp.values", "ddhcp.digests", "ddhcp.dhcp", "ddhcp.swarm"),
+    "ddhcp.pickling": (),
+    "ddhcp.dhcp": ("ddhcp.pickling",),
+    "ddhcp.client": ("ddhcp.dhcp",),
+    "ddhcp.swarm": ("ddhcp.pickling", "ddhcp.digests"),
+    "ddhcp.core": ("ddhcp.pickling", "ddhcp.digests", "ddhcp.dhcp", "ddhcp.swarm"),
 }
 
 # The rooms of the core, the lowest first.
-ROOMS = ("state", "neighbours", "ownership", "copies", "bindings", "roaming", "clients")
+ROOMS = ("state", "membership", "ownership", "copies", "bindings", "roaming", "clients")
 
 # What pure code may use of the standard library: nothing that reads a clock, draws randomness on its own, does I/O,
 # starts threads or keeps global state. `random` is allowed for the type random.Random, whose instance is handed in;
@@ -36,6 +36,7 @@ PURE_STDLIB = {
     "bisect",
     "collections",
     "collections.abc",
+    "copyreg",
     "dataclasses",
     "difflib",
     "enum",
@@ -43,7 +44,6 @@ PURE_STDLIB = {
     "hashlib",
     "heapq",
     "hmac",
-    "inspect",
     "ipaddress",
     "itertools",
     "logging",
@@ -213,7 +213,7 @@ def test_the_rule_finds_what_it_forbids(text: str, tmp_path: Path, monkeypatch: 
 
 def test_what_is_compiled_has_no_slices_by_name() -> None:
     """mypyc lets ``data[PLACE]`` of bytes pass, where PLACE is a slice, and it raises."""
-    packages = [SOURCE / "ddhcp" / name for name in ("core", "dhcp", "swarm", "daemon")]
+    packages = [SOURCE / "ddhcp" / name for name in ("core", "dhcp", "swarm", "store", "daemon")]
     paths = [path for package in packages for path in package.rglob("*.py")]
     calls = [(path, node) for path in paths for node in ast.walk(ast.parse(path.read_text()))]
     assert [path for path, node in calls if isinstance(node, ast.Name) and node.id == "slice"] == []

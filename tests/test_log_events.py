@@ -14,7 +14,7 @@ import pytest
 from ddhcp.daemon.logs.catalogue import BY_NAME, EVENTS
 
 SOURCE = Path(__file__).resolve().parent.parent / "src" / "ddhcp"
-PACKAGES = ("core", "daemon")
+PACKAGES = ("core", "daemon", "settings", "store")
 
 
 @dataclass(frozen=True)

@@ -19,19 +19,19 @@ import pytest
 
 from ddhcp.core import Node, Pool
 from ddhcp.ctl.main import build_parser as ctl
+from ddhcp.daemon.api.commands import Api, Host
 from ddhcp.daemon.cli import build_parser as daemon
-from ddhcp.daemon.control.api import Api, Host
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.logs.catalogue import BY_NAME
 from ddhcp.daemon.logs.recent import RecentEvents
 from ddhcp.daemon.names.holders import Holders
-from ddhcp.daemon.settings import parse
-from ddhcp.daemon.settings.schema import ENTRIES, SETTINGS
-from ddhcp.daemon.store.database import SqliteStore
-from ddhcp.daemon.store.past import read_past
 from ddhcp.install import build_parser as install
 from ddhcp.migrate.main import build_parser as importer
 from ddhcp.plan.main import build_parser as plan
+from ddhcp.settings import parse
+from ddhcp.settings.schema import ENTRIES, SETTINGS
+from ddhcp.store.database import SqliteStore
+from ddhcp.store.history import read_past
 
 TESTS = Path(__file__).parent
 PROMISES = TESTS / "promises"

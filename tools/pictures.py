@@ -26,13 +26,13 @@ ROOT = Path(__file__).resolve().parent.parent
 IMAGES = ROOT / "docs" / "images"
 sys.path.insert(0, str(ROOT / "tests"))
 
-from ddhcp.control.protocol import RUNTIME_DIR_VARIABLE  # noqa: E402
+from ddhcp.control_protocol.protocol import RUNTIME_DIR_VARIABLE  # noqa: E402
 from ddhcp.core import dotted  # noqa: E402
 from ddhcp.testbed import kernel  # noqa: E402
 from ddhcp.testbed.dhcpclient import Crowd, DhcpClient  # noqa: E402
 from ddhcp.testbed.links import Netlink  # noqa: E402
 from ddhcp.testbed.mesh import Mesh  # noqa: E402
-from forwarder import Forwarder  # noqa: E402
+from support.forwarder import Forwarder  # noqa: E402
 
 REALMS = 5
 HOSTNAMES = (

@@ -5,10 +5,10 @@ import random
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.clients.ready import CHECKED_AGAIN_S, FEW
+from ddhcp.core.clients.conflicts.probed_addresses import CHECKED_AGAIN_S, FEW
 from ddhcp.core.policy import Conflicts, Network, Policy
 from ddhcp.dhcp import constants as c
-from segment import SERVER, Segment, address, discover, mac, request, say
+from support.segment import SERVER, Segment, address, discover, mac, request, say
 
 SMALL, LARGE = Pool(address("10.0.0.0"), 28, 16), Pool(address("10.0.0.0"), 25, 128)
 PRINTER = b"\x02\xee\0\0\0\1"

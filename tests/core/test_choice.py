@@ -8,13 +8,13 @@ import pytest
 
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.core.ownership.choice import MAX_CANDIDATES
+from ddhcp.core.ownership.block_selection import MAX_CANDIDATES
 from ddhcp.core.policy import Network, Policy, Subnet
 from ddhcp.core.remedies import Remedy
 from ddhcp.core.state.blocks import BlockEvent
-from ddhcp.core.wiring import Parts
+from ddhcp.core.wiring import Components
 from ddhcp.swarm import CAN_KEEP
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 LARGE = Pool(0x0A000000, 8, 4)
 SMALL = Pool(0x0A000000, 26, 4)  # 16 blocks
@@ -32,7 +32,7 @@ class Chooser:
     """The choice of one node that knows ``count`` nodes, itself among them."""
 
     def __init__(self, number: int, count: int, pool: Pool = SMALL, **config: object) -> None:
-        parts = Parts(NodeConfig(pool, **config), random.Random(number))
+        parts = Components(NodeConfig(pool, **config), random.Random(number))
         parts.context.node_id, parts.context.address = node_id_of(number), address_of(number)
         self.table, self.peers, self.keepers = parts.table, parts.peers, parts.keepers
         self.choice = parts.own_blocks._choice

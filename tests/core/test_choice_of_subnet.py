@@ -10,7 +10,7 @@ from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import AddressRange, Conflicts, Network, Policy, Probe, Profile, Subnet
 from ddhcp.dhcp import constants as c
-from segment import SERVER, SERVER_MAC, Segment, address, discover, option, request
+from support.segment import SERVER, SERVER_MAC, Segment, address, discover, option, request
 
 RELAY = address("10.9.0.1")
 BIG = Pool(address("10.0.0.0"), 20, 32)

@@ -12,7 +12,7 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.records import StoredBlock, StoredClaim
 from ddhcp.swarm import CAN_CONSENT, Extension, Hello, SwarmCodec, decode, read_extension
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 20, 32)
 CONFIG = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ddhcp.core.policy import ClientClass, Network, Policy, Profile, Reservation
-from segment import Segment, address, discover, mac, option
+from support.segment import Segment, address, discover, mac, option
 
 RELAY = address("10.9.0.1")
 

@@ -6,7 +6,7 @@ import pytest
 
 from ddhcp.core.effects import SaveLease
 from ddhcp.dhcp import constants as c
-from segment import SERVER, Segment, discover, request
+from support.segment import SERVER, Segment, discover, request
 
 
 def name_of(segment: Segment) -> bytes:

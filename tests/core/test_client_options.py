@@ -9,7 +9,7 @@ import pytest
 
 from ddhcp.core import events as e
 from ddhcp.core.policy import ClientClass, Policy, Profile, Reservation
-from segment import SERVER, Segment, discover, mac
+from support.segment import SERVER, Segment, discover, mac
 
 ROUTER, NAMES = b"\x0a\0\0\x01", b"\x0a\0\0\x05"
 WANTED = bytes((1, 3, 6, 28))

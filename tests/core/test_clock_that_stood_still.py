@@ -15,7 +15,7 @@ from ddhcp.core import events as e
 from ddhcp.core.remedies import Remedy
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import SwarmCodec
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 PROMISE_S = 2 * LEASE_S + 100
 

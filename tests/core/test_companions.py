@@ -6,11 +6,11 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
-from ddhcp.core.clients.companions import FIRST_WORD_S, IN_VAIN
+from ddhcp.core.clients.admission.load_balancing import FIRST_WORD_S, IN_VAIN
 from ddhcp.core.policy import Policy
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import CAN_CONSENT, Hello, ServedLink, SwarmCodec
-from segment import NODE_MAC, SERVER, Segment, address, discover, request
+from support.segment import NODE_MAC, SERVER, Segment, address, discover, request
 
 POOL = Pool(0x0A000000, 26, 64)  # one block, so that this node has all of it
 OTHER_SERVER = address("10.0.0.2")

@@ -18,7 +18,7 @@ from ddhcp.core.records import StoredBlock, StoredLease
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import SwarmCodec, UpdateClaim
-from segment import InVirtualTime, keep
+from support.segment import InVirtualTime, keep
 
 POOL = Pool(0x0A000000, 20, 32)
 UNPROBED = Policy(conflicts=Conflicts(probe=Probe.NEVER))

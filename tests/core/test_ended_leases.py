@@ -11,7 +11,7 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.remedies import Remedy
 from ddhcp.dhcp import constants as c
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 LEASE_S = 60
 KEPT_S = 1.5 * LEASE_S + 100  # for so long an address is kept if nobody is asked
@@ -117,7 +117,7 @@ def test_if_one_does_not_answer_the_others_know_that_the_address_is_kept():
     swarm.cut = lambda sender, receiver: {sender, receiver} == {0, 2}
     swarm.run_for(15)
     kept = [lease.address for lease in swarm.nodes[0].leases() if lease.state == "kept"]
-    assert [address for address in kept if swarm.nodes[1]._parts.copies.at(address) is None] == []
+    assert [address for address in kept if swarm.nodes[1]._components.copies.at(address) is None] == []
 
 
 def test_nobody_is_asked_while_there_are_addresses_enough():

@@ -16,7 +16,7 @@ from ddhcp.core.remedies import Remedy
 from ddhcp.core.state.blocks import BlockState
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import SwarmCodec, UpdateClaim
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 
 def state(swarm: VirtualSwarm, index: int) -> int:

@@ -14,7 +14,7 @@ from ddhcp.core.records import StoredLease
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import Extension, Replicate, decode, read_extension
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 REPLICATE_ACK = 39
 POOL = Pool(0x0A000000, 20, 4)
@@ -114,7 +114,7 @@ def test_a_claim_by_the_receiver_is_as_good_as_its_acknowledgement() -> None:
     indices, carry = {POOL.index_of(address) for address in held.values()}, swarm._carry
 
     def lose_acks(sender: int, receiver: int, data: bytes, *, is_multicast: bool) -> None:
-        has_taken = indices & swarm.nodes[1]._parts.table.ours.keys()
+        has_taken = indices & swarm.nodes[1]._components.table.ours.keys()
         if data[14] != REPLICATE_ACK or not has_taken:
             carry(sender, receiver, data, is_multicast=is_multicast)
 
@@ -153,15 +153,15 @@ def test_the_leases_of_a_lost_block_go_to_the_winner_and_the_younger_of_two_bind
     swarm, held = with_leases(2, 3)
     loser, winner = swarm.nodes
     index = POOL.index_of(held[1])
-    winner._parts.own_blocks.take_over(index, swarm.now)
+    winner._components.own_blocks.take_over(index, swarm.now)
     contested = held[1]
-    winner._parts.merging.merge(
+    winner._components.merger.merge(
         StoredLease(contested, b"\1\1" + chaddr(9)[:6], chaddr(9), "leased", swarm.now + 200),
         None if older is None else swarm.now + older,
         swarm.now,
     )
-    assert index in loser._parts.table.ours
-    winner._parts.ownership.announce_twice(swarm.now)
+    assert index in loser._components.table.ours
+    winner._components.ownership.announce_twice(swarm.now)
     performed(swarm, 1)
     swarm.run_for(2)
     at_winner = {stored.address: stored.chaddr for stored in winner.leases() if stored.state == "leased"}
@@ -178,15 +178,15 @@ def test_who_has_won_a_block_gets_the_leases_before_it_may_lease_anew_however_lo
     swarm, held = with_leases(2, 3)
     winner, index = swarm.nodes[1], POOL.index_of(held[1])
     swarm.cut = lambda sender, receiver: sender == 0
-    winner._parts.own_blocks.take_over(index, swarm.now)
-    winner._parts.holds.hold_adopted(index, swarm.now)
-    winner._parts.ownership.announce_twice(swarm.now)
+    winner._components.own_blocks.take_over(index, swarm.now)
+    winner._components.holds.hold_adopted(index, swarm.now)
+    winner._components.ownership.announce_twice(swarm.now)
     performed(swarm, 1)
     swarm.run_for(10)
-    assert index in winner._parts.holds
+    assert index in winner._components.holds
     swarm.cut = lambda sender, receiver: False
     healed_at = swarm.now
-    while index in winner._parts.holds:
+    while index in winner._components.holds:
         assert swarm.now < healed_at + 20
         swarm.run_for(1)
     assert owners(swarm, [held[1]])[1]
@@ -205,7 +205,7 @@ def test_an_address_that_is_only_kept_does_not_become_a_lease_by_a_merge() -> No
     node, address = swarm.nodes[0], held[1] ^ 1
     for kept_s in (800, 30):
         told = StoredLease(address, b"\1\1" + chaddr(9)[:6], chaddr(9), "leased", swarm.now - 1, kept_s=kept_s)
-        assert node._parts.merging.merge(told, None, swarm.now)
+        assert node._components.merger.merge(told, None, swarm.now)
     (merged,) = [lease for lease in node.leases() if lease.address == address]
     assert (merged.state, merged.expires_at) == ("kept", swarm.now + 799)
     assert node._context.longest_lease_s == 300
@@ -222,6 +222,6 @@ def test_of_a_lease_that_runs_and_one_that_has_ended_the_running_one_stays_howev
     for number, runs, since in ((8, ours_runs, swarm.now - 100), (9, not ours_runs, swarm.now - age_s)):
         ends_at = swarm.now + (100 if runs else -1)
         told = StoredLease(address, b"\1\1" + chaddr(number)[:6], chaddr(number), "leased", ends_at, kept_s=500)
-        assert node._parts.merging.merge(told, since, swarm.now)
+        assert node._components.merger.merge(told, since, swarm.now)
     (merged,) = [lease for lease in node.leases() if lease.address == address]
     assert (merged.state, merged.chaddr) == ("leased", chaddr(8 if ours_runs else 9))

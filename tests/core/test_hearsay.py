@@ -15,7 +15,7 @@ from ddhcp.core.records import StoredBlock
 from ddhcp.core.remedies import Remedy
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import HeardClaim, Hearsay, LookupMessage, SwarmCodec, read_extension
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 CHADDR = b"\x02\0\0\0\x09\x01".ljust(16, b"\0")
 
@@ -116,7 +116,9 @@ def test_an_address_of_an_owner_that_was_never_heard_is_asked_of_those_who_may_k
     swarm.run_for(30)
     swarm.stopped.add(0)
     index = POOL.index_of(offer.yiaddr)
-    swarm.nodes[3]._parts.foreign_claims._on_given_up(index, swarm.nodes[3]._peers.get(swarm.addresses[0]), swarm.now)
+    swarm.nodes[3]._components.foreign_claims._on_given_up(
+        index, swarm.nodes[3]._peers.get(swarm.addresses[0]), swarm.now
+    )
     assert states(swarm, index) == [2, 2, 0]
     swarm.run_for(400)
     swarm.client_sends(3, message(c.REQUEST, 1, xid=9, ciaddr=offer.yiaddr))
@@ -145,9 +147,9 @@ def test_of_a_block_that_was_taken_over_nothing_is_told_before_it_is_promised() 
     """Its announcement waits for the disk; whoever speaks of it meanwhile gets no answer."""
     swarm = swarm_of(2)
     node, peer = swarm.nodes[0], swarm.nodes[0]._peers.get(swarm.addresses[1])
-    node._parts.own_blocks.take_over(BLOCK, swarm.now)
+    node._components.own_blocks.take_over(BLOCK, swarm.now)
     node._context.effects.clear()
-    node._parts.foreign_claims.object_directly(BLOCK, peer, swarm.now + 2)
+    node._components.foreign_claims.object_directly(BLOCK, peer, swarm.now + 2)
     assert not any(isinstance(effect, f.SendUnicast) for effect in node._context.effects)
 
 
@@ -315,7 +317,7 @@ def test_who_asks_for_consent_to_what_another_is_known_to_own_is_told_so() -> No
         swarm.feed(1, e.SwarmReceived(codec.update_claim(claims), PEER, True))
         swarm.run_for(190)
     asking = swarm.nodes[0]
-    asking._parts.inquirer.want(BLOCK, swarm.now)
+    asking._components.inquirer.want(BLOCK, swarm.now)
     swarm.feed(0, e.Wake())
     assert states(swarm) == [3, 2]
     swarm.run_for(0.5)
@@ -328,13 +330,13 @@ def test_who_asks_for_consent_to_a_block_that_was_its_own_is_told_so_by_everybod
     for silent_s, known in ((0, 2), (100, 2)):
         swarm = swarm_of(5, pool=Pool(0x0A000000, 28, 2))
         own = next(v.index for v in swarm.nodes[0].block_views(swarm.now) if v.state == 4)
-        last = max(range(1, 5), key=lambda number: swarm.nodes[number]._parts.orphans.rank(own, swarm.now))
+        last = max(range(1, 5), key=lambda number: swarm.nodes[number]._components.orphans.rank(own, swarm.now))
         swarm.stopped.add(0)
         swarm.run_for(silent_s)
         knowing = swarm.nodes[last]
         assert states(swarm, own)[last - 1] == known
         codec = swarm.nodes[0]._context.codec
-        asked = codec.write(replace(swarm.nodes[0]._parts.greeting._hello(wants_answer=True), blocks=(own,)))
+        asked = codec.write(replace(swarm.nodes[0]._components.discovery._hello(wants_answer=True), blocks=(own,)))
         effects = knowing.handle(e.SwarmReceived(asked, swarm.addresses[0], False), swarm.now)
         said = [codec.decode(effect.data)[1] for effect in effects if isinstance(effect, f.SendUnicast)]
         told = [message for message in map(read_extension, said) if isinstance(message, Hearsay)]

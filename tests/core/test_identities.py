@@ -5,7 +5,7 @@ import pytest
 from ddhcp.core import Pool
 from ddhcp.core.policy import Limits, Policy
 from ddhcp.dhcp import constants as c
-from segment import SERVER, Segment, address, discover, mac, request
+from support.segment import SERVER, Segment, address, discover, mac, request
 
 SMALL, LARGE = Pool(address("10.0.0.0"), 28, 16), Pool(address("10.0.0.0"), 25, 128)
 SHARED = b"\xff\0\0\0\1\0\2\0\0\xab\x11template"

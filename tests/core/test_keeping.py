@@ -11,7 +11,7 @@ from ddhcp.core import events as e
 from ddhcp.core.policy import Conflicts
 from ddhcp.core.records import StoredBlock
 from ddhcp.dhcp import constants as c
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 LEASE_S = CONFIG.lease_time_s
 PROMISE_S = 2 * LEASE_S + 100

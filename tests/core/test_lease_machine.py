@@ -10,7 +10,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from ddhcp.core import Pool
 from ddhcp.core.policy import Policy, Reservation
-from ddhcp.core.state.addresses import AddressPlan
+from ddhcp.core.state.address_plan import AddressPlan
 from ddhcp.core.state.lease import ACTIVE, ITS_CLIENTS, TAKEN, Lease, LeaseState
 from ddhcp.core.state.leases import LeaseTable
 

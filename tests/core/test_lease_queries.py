@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from ddhcp.core.policy import Network, Policy
 from ddhcp.dhcp import constants as c
-from segment import POOL, Segment, address, chaddr_of, mac, option, say
+from support.segment import POOL, Segment, address, chaddr_of, mac, option, say
 
 RELAY = address("10.9.0.1")
 QUERIES = Policy(leasequery_sources=(Network(RELAY),))

@@ -10,7 +10,7 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import Limits, Policy, Reservation
 from ddhcp.dhcp import constants as c
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 LEASE_S = 120
 CONFIG = NodeConfig(

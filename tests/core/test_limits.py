@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from ddhcp.core.policy import Limits, Policy
 from ddhcp.core.state.decisions import KEPT_PER_CLIENT, MAX_CLIENTS, Decision, Decisions
 from ddhcp.core.state.limits import MAX_BUCKETS, RateLimiter
-from segment import Segment, discover
+from support.segment import Segment, discover
 
 
 def test_a_burst_then_the_rate() -> None:

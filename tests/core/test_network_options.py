@@ -8,7 +8,7 @@ from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import Network, Policy, Subnet
 from ddhcp.dhcp import encode_option, format_option
-from segment import SERVER, SERVER_MAC, Segment, address, discover
+from support.segment import SERVER, SERVER_MAC, Segment, address, discover
 
 WIDE = Pool(address("10.0.0.0"), 20, 32)
 LAB = Network(address("10.0.5.0"), 24)

@@ -21,7 +21,7 @@ from ddhcp.core.policy import (
     Subnet,
 )
 from ddhcp.dhcp import constants as c
-from segment import SERVER_MAC, Reply, Segment, address, discover, mac, request
+from support.segment import SERVER_MAC, Reply, Segment, address, discover, mac, request
 
 POOL = Pool(address("10.0.0.0"), 22, 32)
 FIRST, SECOND, THIRD = (Network(address(f"10.0.{number}.0"), 24) for number in range(3))

@@ -16,7 +16,7 @@ from ddhcp.core import events as e
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import LEASEACK, LEASENAK, RENEWLEASE, Inquire, LeaseMessage, SwarmCodec, UpdateClaim
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 20, 32)
 CONFIG = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False)

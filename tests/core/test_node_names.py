@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.values import replace
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 CONFIG = NodeConfig(Pool(0x0A000000, 24, 8), learning_phase=False, tentative_timeout_s=3, lease_time_s=60)
 

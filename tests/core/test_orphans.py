@@ -10,7 +10,7 @@ from test_node import PEER, claim_of, lease, message, own_block, sent
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.neighbours.hello import CAPABILITIES
+from ddhcp.core.membership.discovery import CAPABILITIES
 from ddhcp.core.records import StoredBlock, StoredLease, StoredPeer
 from ddhcp.core.remedies import Remedy
 from ddhcp.core.state.blocks import BlockEvent
@@ -18,8 +18,8 @@ from ddhcp.core.state.lease_copies import CopiedBlock
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import HeardClaim, Hearsay, Hello, LeaseMessage, SwarmCodec, UpdateClaim, decode
 from ddhcp.swarm import constants as sc
-from segment import NODE_MAC, mac
-from virtual_swarm import VirtualSwarm
+from support.segment import NODE_MAC, mac
+from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 20, 32)
 CLASSIC_ID = b"\x01" * 8
@@ -187,7 +187,7 @@ def test_a_newcomer_that_never_heard_of_the_dead_owner_is_told_by_a_claim(after_
 
 def all_told(swarm: VirtualSwarm) -> None:
     """The owner of BLOCK told node 0 that ADDRESS is all it leased there."""
-    copies, chaddr = swarm.nodes[0]._parts.copies, b"\x02\0\0\0\x09\x01".ljust(16, b"\0")
+    copies, chaddr = swarm.nodes[0]._components.copies, b"\x02\0\0\0\x09\x01".ljust(16, b"\0")
     copies.blocks[BLOCK] = CopiedBlock(PEER, 1, is_complete=True)
     copies.put(copies.blocks[BLOCK], StoredLease(ADDRESS, b"\x01" + chaddr[:6], chaddr, "leased", swarm.now + 275))
 
@@ -294,7 +294,7 @@ def test_a_client_that_asks_again_and_again_for_a_dying_owners_address_waits_onc
     swarm.run_for(2 * LEASE_S + 80)
     for xid in range(100, 115):
         assert swarm.client_sends(0, message(c.DISCOVER, xid=xid, o50=ADDRESS)) == []
-    orphans = swarm.nodes[0]._parts.orphans
+    orphans = swarm.nodes[0]._components.orphans
     assert len(orphans._awaited) == 1
     swarm.run_for(60)
     assert [answer.message.xid for answer in swarm.answers] == [114], "one answer, to what it asked last"
@@ -319,13 +319,13 @@ def test_a_client_does_not_wait_on_while_peers_tell_again_and_again_that_the_own
         if (swarm.now - asked_at) % 30 == 0:
             swarm.client_sends(0, message(c.DISCOVER, xid=100, o50=ADDRESS))
         swarm.run_for(0.125)
-        if BLOCK in swarm.nodes[0]._parts.table.claiming:
+        if BLOCK in swarm.nodes[0]._components.table.claiming:
             objections += 1
             swarm.feed(0, e.SwarmReceived(said, PEER, False))
     assert objections
     assert [answer.message.message_type for answer in swarm.answers] == [c.OFFER]
     assert swarm.now < asked_at + 60
-    orphans = swarm.nodes[0]._parts.orphans
+    orphans = swarm.nodes[0]._components.orphans
     assert not orphans._awaited
 
 
@@ -349,9 +349,9 @@ def test_who_knows_an_owners_leases_knows_that_its_claim_holds_as_long() -> None
 def test_two_owners_that_hear_each_others_unicasts_only_settle_it() -> None:
     swarm, index = owner_unheard()
     for number in (1, 2):  # as if what the owner told these had been lost too
-        swarm.nodes[number]._parts.copies.drop_block(index)
-        block = swarm.nodes[number]._parts.table.get(index)
-        swarm.nodes[number]._parts.table.set_lapse(block, swarm.now + 1)
+        swarm.nodes[number]._components.copies.drop_block(index)
+        block = swarm.nodes[number]._components.table.get(index)
+        swarm.nodes[number]._components.table.set_lapse(block, swarm.now + 1)
     swarm.run_for(60)
     assert sorted(states(swarm, index)) == [2, 2, 4]
     assert swarm.duplicates == []
@@ -442,7 +442,7 @@ def test_who_would_adopt_a_block_asks_an_owner_that_only_its_announcements_do_no
         swarm.run_for(5)
         for node in swarm.nodes:
             for address in swarm.addresses:
-                node._parts.greeting.probe(address)  # they hear each other now and then
+                node._components.discovery.probe(address)  # they hear each other now and then
     assert [{v.index for v in node.block_views(swarm.now) if v.state == 4} for node in swarm.nodes] == owned
     assert [node.statistics().get("swarm.blocks_adopted", 0) for node in swarm.nodes] == [0, 0, 0]
 
@@ -471,8 +471,8 @@ def test_in_a_large_swarm_that_loses_multicasts_an_adopted_block_is_not_leased_f
     swarm.run_for(10)
     swarm.loses_multicasts = True
     swarm.cut = lambda sender, receiver: 0 in (sender, receiver)
-    adopter = next(n for n in range(1, 36) if swarm.nodes[n]._parts.orphans.rank(index, swarm.now) > 5)
-    parts = swarm.nodes[adopter]._parts
+    adopter = next(n for n in range(1, 36) if swarm.nodes[n]._components.orphans.rank(index, swarm.now) > 5)
+    parts = swarm.nodes[adopter]._components
     block = parts.table.apply(index, BlockEvent.LAPSED)  # as if what the owner promised had ended for this node
     block.orphan_until = swarm.now + 10
     assert parts.orphans.await_owner(index, swarm.now)
@@ -482,7 +482,7 @@ def test_in_a_large_swarm_that_loses_multicasts_an_adopted_block_is_not_leased_f
     swarm.cut = lambda sender, receiver: False
     for second in range(60):
         for node in swarm.nodes[second % 4 :: 4]:
-            node._parts.greeting.probe(swarm.addresses[adopter])  # so it is heard
+            node._components.discovery.probe(swarm.addresses[adopter])  # so it is heard
         for client in range(10 + second % 4, 14 + 4 * second, 4):  # ever more
             for offer in swarm.client_sends(adopter, message(c.DISCOVER, client)):
                 swarm.client_sends(adopter, message(c.REQUEST, client, o50=offer.yiaddr, o54=0x0A000001))
@@ -497,7 +497,7 @@ def test_agreement_is_noted_for_adopted_blocks_only() -> None:
     codec = SwarmCodec(CLASSIC_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
     unasked = codec.write(Hello(False, CAPABILITIES, bytes(8), blocks=(index,)))
     swarm.feed(0, e.SwarmReceived(unasked, PEER, False))
-    assert not swarm.nodes[0]._parts.table.ours[index].consents
+    assert not swarm.nodes[0]._components.table.ours[index].consents
 
 
 def test_an_adopted_block_is_not_held_for_ever_though_nobody_waits_for_an_address() -> None:

@@ -11,8 +11,8 @@ from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.records import StoredBlock
 from ddhcp.dhcp import constants as c
-from segment import address, discover, request
-from virtual_swarm import VirtualSwarm
+from support.segment import address, discover, request
+from support.virtual_swarm import VirtualSwarm
 
 BEFORE = Pool(address("10.0.1.0"), 24, 16)
 POOLS = [Pool(address("10.0.0.0"), 22, 16), Pool(address("10.0.1.128"), 25, 16), Pool(address("10.0.1.0"), 25, 16)]

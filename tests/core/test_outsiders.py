@@ -41,7 +41,7 @@ from ddhcp.swarm import (
     SwarmCodec,
     WantedClient,
 )
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 STRANGER_ID = b"\xff" * 8  # greater than any other: it would win a dispute
 CODEC = SwarmCodec(STRANGER_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
@@ -93,7 +93,7 @@ class World:
         """Who has which address from node 0, and who owns the two blocks as far as that knows, and up to when."""
         node = self.swarm.nodes[0]
         leases = {(row.address, row.chaddr, row.state) for row in node.leases() if row.chaddr not in NEW_CLIENTS}
-        others = node._parts.table.known[self.others_block]
+        others = node._components.table.known[self.others_block]
         kept_back = {
             address
             for address in range(POOL.prefix, POOL.prefix + POOL.address_count)
@@ -212,7 +212,7 @@ def test_only_nodes_with_the_key_are_told_of_leases() -> None:
     swarm.run_for(60)
     lease(swarm, 0)
     swarm.run_for(5)
-    assert [len(node._parts.copies) for node in swarm.nodes] == [0, 1, 0, 0]
+    assert [len(node._components.copies) for node in swarm.nodes] == [0, 1, 0, 0]
 
 
 def test_a_node_that_gives_the_key_up_is_heard() -> None:

@@ -13,10 +13,10 @@ from test_sync import owned
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.neighbours.peer_memory import MAX_ROWS
+from ddhcp.core.membership.persisted_peers import MAX_ROWS
 from ddhcp.core.records import StoredClaim, StoredPeer
 from ddhcp.swarm import CAN_CONSENT, CAN_HEARSAY, Extension, HeardClaim, Hearsay, Hello, SwarmCodec, read_extension
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 28, 4)
 CONFIG = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False, spare_leases=0, needless_timeout_s=60)

@@ -8,7 +8,7 @@ from test_node import message
 
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.dhcp import constants as c
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 
 def owned(swarm: VirtualSwarm) -> int:

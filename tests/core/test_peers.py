@@ -8,10 +8,10 @@ from test_node import CONFIG, PEER, POOL, claimed
 
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.neighbours.hello import ANSWERED_WITHIN_S
+from ddhcp.core.membership.discovery import ANSWERED_WITHIN_S
 from ddhcp.core.state.peers import GREETINGS, KNOWN_FOR_S, LOOK_AGAIN_S, MAX_PEERS, Peers
 from ddhcp.swarm import RENEWLEASE, Extension, Hello, ReplicateAck, SwarmCodec, read_extension
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 FIRST, SECOND = b"\xfe\x80" + bytes(13) + b"\1", b"\xfe\x80" + bytes(13) + b"\2"
 

@@ -8,7 +8,7 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.policy import Conflicts, Network, Policy, Probe
 from ddhcp.dhcp import constants as c
-from segment import SERVER, Segment, address, chaddr_of, discover, mac, request, say
+from support.segment import SERVER, Segment, address, chaddr_of, discover, mac, request, say
 
 RELAY = address("10.9.0.1")
 

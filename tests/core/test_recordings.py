@@ -11,7 +11,7 @@ from timeless import TimelessTrust
 from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.state import context
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 RECENT_S = 2.0  # that much may pass on a busy link
 OLD_S = 8.0
@@ -152,7 +152,7 @@ def with_earlier(monkeypatch: pytest.MonkeyPatch) -> VirtualSwarm:
     """Node 0 is one of an earlier version."""
     swarm = VirtualSwarm(3, STRICT)
     with monkeypatch.context() as patch:
-        patch.setattr(context, "Trust", TimelessTrust)
+        patch.setattr(context, "Authenticator", TimelessTrust)
         begin(swarm, 0, STRICT)
     swarm.run_for(60)
     return swarm

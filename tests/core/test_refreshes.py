@@ -9,7 +9,7 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.views import BlockView
 from ddhcp.swarm import Inquire, SwarmCodec
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 CONFIG = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False, lease_time_s=60)
 CODEC = SwarmCodec(WEAKER, POOL.prefix, POOL.prefix_len, POOL.block_size)

@@ -11,11 +11,11 @@ from test_roaming import POOL, SERVER_ID, chaddr, message, sent
 from ddhcp.core import Node, NodeConfig
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.neighbours.hello import CAPABILITIES
+from ddhcp.core.membership.discovery import CAPABILITIES
 from ddhcp.core.remedies import Remedy
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import CAN_KEEP, LOCATE, Found, Hello, SwarmCodec
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 # Without replicas nobody but its registrars knows of a client.
 CONFIG = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False, replicas=0)
@@ -31,7 +31,7 @@ def settled(count, config=CONFIG):
 
 def registrars(swarm, client):
     """The numbers of a client's registrars, as every node finds them."""
-    (found,) = {node._parts.registrars.of(chaddr(client), swarm.now) for node in swarm.nodes}
+    (found,) = {node._components.directory.of(chaddr(client), swarm.now) for node in swarm.nodes}
     return [swarm.addresses.index(address) for address in found]
 
 
@@ -102,7 +102,7 @@ def test_they_are_told_when_a_lease_begins_and_once_more_when_it_is_renewed():
         told.append(sent(swarm, "direct.send_lookup"))
     assert told == [1, 3, 3, 3], "the other one was asked about the client, and has learnt from that"
     for number in registrars(swarm, client):
-        assert swarm.nodes[number]._parts.registrars.where(0, chaddr(client)) == address
+        assert swarm.nodes[number]._components.directory.where(0, chaddr(client)) == address
 
 
 def restart(swarm, number):

@@ -11,7 +11,7 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from segment import InVirtualTime
+from support.segment import InVirtualTime
 
 CONFIG = NodeConfig(POOL, learning_phase=False, has_registry=True)
 OWN, OTHER = b"\xfd" + bytes(14) + b"\1", b"\xfd" + bytes(14) + b"\2"
@@ -119,7 +119,7 @@ def test_what_is_not_needed_is_given_back() -> None:
     alone.feed(e.RegistryAnswered(question.number, "", question.ttl_s, standing))
     alone.pass_time(31)
     assert alone.questions[-1].unwanted == (spare,)
-    alone.node._parts.inquirer.want(spare, alone.now)
+    alone.node._components.inquirer.want(spare, alone.now)
     alone.pass_time(5)
     assert spare not in alone.own_blocks(), "another node may have it by now"
 

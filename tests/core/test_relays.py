@@ -7,7 +7,7 @@ import pytest
 from ddhcp.core import events as e
 from ddhcp.core.policy import ClientClass, Network, Policy
 from ddhcp.dhcp import constants as c
-from segment import SERVER, SERVER_MAC, Segment, address, discover, mac, option, request, say
+from support.segment import SERVER, SERVER_MAC, Segment, address, discover, mac, option, request, say
 
 RELAY = address("10.9.0.1")
 RELAYED = Policy(relays=(Network(RELAY),))

@@ -15,7 +15,7 @@ from ddhcp.core.clients.renewal_cache import MAX_RENEWALS, MAX_SIZE, KnownRenewa
 from ddhcp.core.policy import Policy
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from segment import SERVER, Segment, mac, request
+from support.segment import SERVER, Segment, mac, request
 
 CLIENTS = range(1, 5)
 HOSTNAMES = [b"", b"laptop", b"laptop\0"]

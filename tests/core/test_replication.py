@@ -18,7 +18,7 @@ from ddhcp.core.state.lease_copies import LeaseCopies
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import Extension, Hello, Replicate, Section, SwarmCodec, decode, read_extension
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 20, 32)
 CONFIG = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False)
@@ -59,11 +59,11 @@ def lease(swarm: VirtualSwarm, node: int, client: int = 1) -> int:
 
 
 def replicas(swarm: VirtualSwarm, node: int) -> LeaseCopies:
-    return swarm.nodes[node]._parts.copies
+    return swarm.nodes[node]._components.copies
 
 
 def replication(swarm: VirtualSwarm, node: int) -> Replication:
-    return swarm.nodes[node]._parts.replication
+    return swarm.nodes[node]._components.replication
 
 
 def holders(swarm: VirtualSwarm, index: int) -> list[int]:
@@ -302,7 +302,7 @@ def test_nothing_is_remembered_of_a_node_that_is_told_of_no_block() -> None:
     swarm = claimed(2)
     index = POOL.index_of(lease(swarm, 0))
     swarm.run_for(1)
-    streams = swarm.nodes[0]._parts.streams
+    streams = swarm.nodes[0]._components.streams
     assert len(streams.links) == 1
     streams.forget_block(index, swarm.now)
     assert len(streams.links) == 0

@@ -8,8 +8,8 @@ from ddhcp.core.errors import ConfigError
 from ddhcp.core.policy import Network, Policy, Profile, Reservation, Subnet
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from segment import POOL, SERVER, SERVER_MAC, Reply, Segment, address, chaddr_of, discover, mac, request, say
-from virtual_swarm import VirtualSwarm
+from support.segment import POOL, SERVER, SERVER_MAC, Reply, Segment, address, chaddr_of, discover, mac, request, say
+from support.virtual_swarm import VirtualSwarm
 
 RESERVED = address("10.0.0.77")
 FIRMWARE, SYSTEM = b"\0" + bytes(range(16)), b"\xff\0\0\0\1\0\2\0\0\xab\x11machine1"

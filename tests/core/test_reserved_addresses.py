@@ -10,8 +10,8 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import ClientClass, Conflicts, Network, Policy, Probe, Profile, Reservation, Subnet
 from ddhcp.dhcp import constants as c
-from segment import POOL, SERVER, Segment, address, discover, mac, request, say
-from virtual_swarm import VirtualSwarm
+from support.segment import POOL, SERVER, Segment, address, discover, mac, request, say
+from support.virtual_swarm import VirtualSwarm
 
 RELAY = address("10.9.0.1")
 BIG = Pool(address("10.0.0.0"), 20, 32)

@@ -11,11 +11,11 @@ from hypothesis import given
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core.policy import AddressRange, Network, Policy, Reservation, Subnet
 from ddhcp.core.records import StoredLease
-from ddhcp.core.state.addresses import AddressPlan
+from ddhcp.core.state.address_plan import AddressPlan
 from ddhcp.core.state.context import Context
 from ddhcp.core.state.lease import DECLINED, HELD, KEPT, LASTING, LEASED, LeaseState
+from ddhcp.core.state.lease_restore import LeaseRestorer
 from ddhcp.core.state.leases import LeaseTable
-from ddhcp.core.state.restoring import Restoring
 
 POOL = Pool(0x0A000000, 27, 4)
 NOW = 1000.0
@@ -108,7 +108,7 @@ def test_bindings_are_as_if_they_had_been_made_one_by_one(
 ) -> None:
     context, table = make(replicas)
     shuffled.shuffle(rows)
-    Restoring(context, table, rows).enter(RESUMED, NOW)
+    LeaseRestorer(context, table, rows).enter(RESUMED, NOW)
     _, expected = make(replicas, is_restoring=False)
     enter_one_by_one(expected, rows, context.keep_s if replicas else 0)
     assert picture(table) == picture(expected)
@@ -117,7 +117,7 @@ def test_bindings_are_as_if_they_had_been_made_one_by_one(
 @given(rows=ROWS)
 def test_what_was_promised_covers_every_lease(rows: list[StoredLease]) -> None:
     context, table = make(0)
-    restoring = Restoring(context, table, rows)
+    restoring = LeaseRestorer(context, table, rows)
     ends = restoring.latest_ends()
     for row in rows:
         if row.state == "leased":
@@ -130,7 +130,7 @@ def test_what_was_promised_covers_every_lease(rows: list[StoredLease]) -> None:
 def test_rows_outside_the_pool_are_left_out() -> None:
     context, table = make(0)
     row = StoredLease(POOL.broadcast + 1, b"\1" + chaddr(1)[:6], chaddr(1), "leased", NOW + 10)
-    restoring = Restoring(context, table, [row])
+    restoring = LeaseRestorer(context, table, [row])
     restoring.enter(RESUMED, NOW)
     assert restoring.latest_ends() == {}
     assert len(table) == 0

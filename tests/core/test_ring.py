@@ -7,7 +7,7 @@ from collections import Counter
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ddhcp.core.state.ring import RING, Ring, points
+from ddhcp.core.state.hash_ring import RING, HashRing, points
 
 PLACES = st.integers(0, RING - 1)
 
@@ -16,8 +16,8 @@ def address_of(number: int) -> bytes:
     return b"\xfe\x80" + bytes(12) + number.to_bytes(2, "big")
 
 
-def ring(numbers: set[int]) -> Ring:
-    made = Ring()
+def ring(numbers: set[int]) -> HashRing:
+    made = HashRing()
     for number in sorted(numbers):
         made.add(address_of(number))
     return made

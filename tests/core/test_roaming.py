@@ -24,7 +24,7 @@ from ddhcp.swarm import (
     decode,
     write_extension,
 )
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 20, 32)
 CONFIG = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False)
@@ -136,7 +136,7 @@ def test_a_crashed_owners_client_finds_its_address_by_discover_where_nothing_is_
     address = lease(swarm, 0)
     swarm.run_for(1)
     swarm.stopped.add(0)
-    strangers = [number for number in range(1, 8) if swarm.nodes[number]._parts.copies.at(address) is None]
+    strangers = [number for number in range(1, 8) if swarm.nodes[number]._components.copies.at(address) is None]
     assert strangers
     for xid, number in enumerate(strangers, 100):
         offers = asks(swarm, number, message(c.DISCOVER, xid=xid, o50=address), 0.3)
@@ -177,7 +177,7 @@ def test_who_asks_the_wrong_node_is_told_the_owner_if_it_is_of_ours(is_ours: boo
     address = lease(swarm, 0)
     codec = SwarmCodec(bytes(8), POOL.prefix, POOL.prefix_len, POOL.block_size)
     if is_ours:
-        from ddhcp.core.neighbours.hello import CAPABILITIES
+        from ddhcp.core.membership.discovery import CAPABILITIES
         from ddhcp.swarm import Hello
 
         hello = codec.write(Hello(False, CAPABILITIES, b"whatever"))
@@ -232,12 +232,12 @@ def won_by_another() -> tuple[VirtualSwarm, int]:
     swarm.run_for(1)
     swarm.cut = lambda sender, receiver: receiver == 2
     winner = swarm.nodes[1]
-    winner._parts.own_blocks.take_over(index, swarm.now)
-    winner._parts.ownership.announce_twice(swarm.now)
+    winner._components.own_blocks.take_over(index, swarm.now)
+    winner._components.ownership.announce_twice(swarm.now)
     for effect in winner._context.take_effects():
         swarm._perform(1, effect)
     swarm.run_for(1)
-    assert index not in swarm.nodes[0]._parts.table.ours
+    assert index not in swarm.nodes[0]._components.table.ours
     swarm.cut = lambda sender, receiver: False
     return swarm, address
 

@@ -16,7 +16,7 @@ from ddhcp.core.records import StoredBlock, StoredLease
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import SwarmCodec, UpdateClaim
-from segment import keep
+from support.segment import keep
 
 POOL = Pool(0x0A000000, 26, 8)
 GATEWAY = POOL.prefix + 1

@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ddhcp.core import NodeConfig, Pool
-from ddhcp.core.neighbours.own_share import OwnShare
-from ddhcp.core.state.part import State
+from ddhcp.core.membership.placement import Placement
+from ddhcp.core.state.component import State
 
 LARGE = 1 << 22  # blocks: 10.0.0.0/8 in blocks of 4
 
@@ -26,7 +26,7 @@ def share(number, others, blocks):
     for other in others:
         if other != number:
             state.peers.hear(address_of(other), bytes(8), 0.0)
-    made = OwnShare(state)
+    made = Placement(state)
     made.look(0.0)
     return made
 

@@ -11,7 +11,7 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import RENEWLEASE, Extension, SwarmCodec, decode
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 CODEC = SwarmCodec(b"\x01" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
 
@@ -108,5 +108,5 @@ def test_old_news_of_leases_is_told_again() -> None:
     for event in held:
         assert swarm.feed(1, event) == []
     swarm.run_for(5)
-    assert swarm.nodes[1]._parts.copies.at(offer.yiaddr) is not None
+    assert swarm.nodes[1]._components.copies.at(offer.yiaddr) is not None
     assert POOL.index_of(offer.yiaddr) == own_block(swarm, 0)

@@ -7,11 +7,11 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.bindings.endings import DECLINED_WITHIN_S
 from ddhcp.core.bindings.granting import FIRST_LEASE_S
-from ddhcp.core.clients.admission import INFORMS_AT_ONCE, INFORMS_PER_S
+from ddhcp.core.clients.admission.rate_limits import INFORMS_AT_ONCE, INFORMS_PER_S
 from ddhcp.core.policy import Limits, Network, Policy
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from segment import POOL, SERVER, Segment, address, discover, mac, request, say
+from support.segment import POOL, SERVER, Segment, address, discover, mac, request, say
 
 SMALL = Pool(address("10.0.0.0"), 26, 64)
 LEASE_S = 3600

@@ -6,8 +6,8 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.policy import Conflicts, Network, Policy, Probe, Subnet
 from ddhcp.dhcp import constants as c
-from segment import SERVER_MAC, Reply, Segment, address, discover, request, say
-from virtual_swarm import VirtualSwarm
+from support.segment import SERVER_MAC, Reply, Segment, address, discover, request, say
+from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(address("10.0.0.0"), 22, 32)
 NETWORKS = [Network(address(f"10.0.{number}.0"), 24) for number in range(4)]

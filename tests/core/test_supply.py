@@ -5,11 +5,11 @@ from __future__ import annotations
 import random
 
 from ddhcp.core import NodeConfig, Pool
-from ddhcp.core.ownership.supply import FORGIVEN_AFTER_S, Supply
-from ddhcp.core.state.part import State
+from ddhcp.core.ownership.spare_addresses import FORGIVEN_AFTER_S, SpareAddresses
+from ddhcp.core.state.component import State
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 
 def chaddr(number: int) -> bytes:
@@ -97,7 +97,7 @@ def test_steady_demand_is_foreseen() -> None:
 
 def test_a_spare_that_cannot_be_had_is_tried_again_ever_later_but_not_while_a_client_waits() -> None:
     """Each try costs others messages."""
-    supply = Supply(State(NodeConfig(Pool(0x0A000000, 20, 32), tentative_timeout_s=6), random.Random(1)))
+    supply = SpareAddresses(State(NodeConfig(Pool(0x0A000000, 20, 32), tentative_timeout_s=6), random.Random(1)))
     now, waits = 1000.0, []
     for _ in range(12):
         supply.note_in_vain(now)

@@ -9,7 +9,7 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.remedies import Remedy
 from ddhcp.swarm import SwarmCodec
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 20, 32)
 CONFIG = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False)

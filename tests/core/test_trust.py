@@ -12,11 +12,11 @@ from hypothesis import strategies as st
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.state.trust import WINDOW, _Session
+from ddhcp.core.state.authentication import WINDOW, _Session
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import Key, KeyRing, SwarmCodec, is_sealed
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 20, 32)
 KEY, OTHER = Key.derive(b"0123456789abcdef"), Key.derive(b"another sixteen bytes")
@@ -239,7 +239,7 @@ def test_a_plain_claim_takes_no_sealed_block_in_mixed_mode() -> None:
     assert states(swarm, 0)[ours] == 4
     assert any(isinstance(effect, f.SendMulticast) for effect in effects)  # the claim is upheld
     swarm.feed(0, strangers_claim(theirs))
-    assert swarm.nodes[0]._parts.ownership.owner_address(theirs) == swarm.addresses[1]
+    assert swarm.nodes[0]._components.ownership.owner_address(theirs) == swarm.addresses[1]
     assert swarm.nodes[0].statistics()["swarm.drop.outweighed-claim"] == 1
     swarm.feed(0, strangers_claim(100))
     assert states(swarm, 0)[100] == 2  # of what nobody sealed a plain claim is believed

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 
-from ddhcp.core.state.trust import WINDOW, Trust
+from ddhcp.core.state.authentication import WINDOW, Authenticator
 from ddhcp.swarm import CHALLENGE, MULTICAST_GROUP, Challenge, DecodeError, Extension, command_of, read_extension
 
 NO_NONCE = bytes(16)
@@ -29,7 +29,7 @@ class Session:
         return True
 
 
-class TimelessTrust(Trust):
+class TimelessTrust(Authenticator):
     def catch_up(self, now):
         if now - self._floor_at >= 1.0:
             former = self._floors[1] if now - self._floor_at < 2.0 else self._sealer.number + 1

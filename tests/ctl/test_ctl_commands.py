@@ -19,11 +19,11 @@ from typing import Any
 
 import pytest
 
-from ctl_daemon import Daemon
-from ddhcp.control.protocol import ERROR_PREFIX, Command, Request
+from ddhcp.control_protocol.protocol import ERROR_PREFIX, Command, Request
 from ddhcp.ctl import main as ctl
 from ddhcp.ctl.text import duration, safe
 from ddhcp.output import EXIT_UNREAD
+from support.ctl_daemon import Daemon
 
 CAPTURES = Path(__file__).parent.parent / "captures"
 CLASSIC = {

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from test_ctl_commands import Daemon, Run, daemon, run  # noqa: F401 (fixtures)
 
-from ddhcp.control.clients import COLUMNS, Ranking, matcher, with_maker, with_whereabouts
-from ddhcp.control.makers import maker_of
-from ddhcp.control.protocol import Request
+from ddhcp.control_protocol.client_search import COLUMNS, Ranking, matcher, with_maker, with_whereabouts
+from ddhcp.control_protocol.protocol import Request
+from ddhcp.control_protocol.vendors import maker_of
 
 PI = "B8:27:EB:00:00:01"
 

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from ctl_daemon import Daemon
-from ddhcp.control.protocol import Command, Request, parse_request
+from ddhcp.control_protocol.protocol import Command, Request, parse_request
 from ddhcp.ctl import connection
 from ddhcp.ctl import main as ctl
+from support.ctl_daemon import Daemon
 
 CAPTURES = Path(__file__).parent.parent / "captures"
 BLOCKS = (CAPTURES / "classic-ctl-b.txt").read_bytes()

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ddhcp.control.protocol import (
+from ddhcp.control_protocol.protocol import (
     MAX_REQUEST,
     Command,
     Request,

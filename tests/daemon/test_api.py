@@ -21,13 +21,13 @@ from ddhcp.core import events as e
 from ddhcp.core.inspection import MAX_LOOKED_AT, in_order
 from ddhcp.core.policy import Policy, Reservation
 from ddhcp.core.state.peers import GREETINGS
-from ddhcp.daemon.control.api import API_VERSION, MAX_PAGE, Answer, Api, RequestError
-from ddhcp.daemon.control.health import Facts
+from ddhcp.daemon.api.commands import API_VERSION, MAX_PAGE, Answer, Api, RequestError
+from ddhcp.daemon.api.health import Facts
 from ddhcp.daemon.logs.recent import MAX_EVENTS, RecentEvents
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import SwarmCodec
-from virtual_swarm import VirtualSwarm
+from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 20, 32)
 CONFIG = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False)

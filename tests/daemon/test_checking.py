@@ -7,12 +7,12 @@ from ipaddress import IPv4Address, IPv4Network
 import pytest
 
 from ddhcp.daemon.assemble import misfits, node_config
-from ddhcp.daemon.errors import StartError
 from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.daemon.links.ipv6 import lack_of_address
 from ddhcp.daemon.main import main
-from ddhcp.daemon.settings import load, parse
-from ddhcp.daemon.settings.document import effective, example
+from ddhcp.errors import StartError
+from ddhcp.settings import load, parse
+from ddhcp.settings.document import effective, example
 
 ALONE = 'network = "10.0.0.0/16"\nclient-interfaces = []\n'
 

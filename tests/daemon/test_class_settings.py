@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from ddhcp.core.policy import AddressRange, Policy, Sent
-from ddhcp.daemon.errors import StartError
-from ddhcp.daemon.settings import Settings, combine, parse
-from ddhcp.daemon.settings.document import effective
-from ddhcp.daemon.settings.policy import make_policy
+from ddhcp.errors import StartError
+from ddhcp.settings import Settings, combine, parse
+from ddhcp.settings.document import effective
+from ddhcp.settings.policy import make_policy
 
 FILE = """
 network = "10.0.0.0/16"

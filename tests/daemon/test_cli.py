@@ -11,9 +11,9 @@ import pytest
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.daemon.assemble import key_source, node_config
 from ddhcp.daemon.cli import build_parser, default_store_path, parse
-from ddhcp.daemon.errors import StartError
 from ddhcp.daemon.main import main
-from ddhcp.daemon.settings import DEFAULT_PATH, Settings, dhcp, schema
+from ddhcp.errors import StartError
+from ddhcp.settings import DEFAULT_PATH, Settings, dhcp, schema
 
 SHORT = (
     "-c a -c b -i bat0 -t 3 -L -d -N 10.0.128.0/17 -o 51:4:0.0.1.44 -o 6:4:10.0.0.53 -b 2 -B 20 -n 100 -s 5"

@@ -8,8 +8,8 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.daemon.cli import default_store_path, parse
-from ddhcp.daemon.errors import StartError
 from ddhcp.daemon.main import main
+from ddhcp.errors import StartError
 
 _BAD = [
     "--frobnicate", "surplus", "-c", "-i", "-b", "-b 8", "-b -1", "-b five", "-b 1.5", "-b 1_0", "-b \u0663",

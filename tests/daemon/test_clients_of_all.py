@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from test_api import CONFIG, SERVER_ID, Host, client, lease
 
 from ddhcp.core import NodeConfig
 from ddhcp.core import events as e
 from ddhcp.core.effects import HeardMemo
-from ddhcp.daemon.control.later import Later
-from ddhcp.daemon.mesh.exchange import BURST
-from ddhcp.daemon.mesh.memos import ClientsAsked, write
-from ddhcp.values import replace
-from virtual_swarm import VirtualSwarm
+from ddhcp.daemon.cluster.dispatcher import BURST
+from ddhcp.daemon.cluster.messages import ClientsRequest, write
+from ddhcp.daemon.runtime.deferred import Deferred
+from support.virtual_swarm import VirtualSwarm
 
 from ddhcp.dhcp import Message  # isort: skip
 from ddhcp.dhcp import constants as c
@@ -34,7 +35,7 @@ class Together:
     def ask(self, node: int, **arguments: object) -> dict[str, object]:
         """The answer to a question for clients, when it is there."""
         answer = self.hosts[node].api.answer({"command": "leases", "everywhere": True, **arguments})
-        if not isinstance(answer, Later):
+        if not isinstance(answer, Deferred):
             return answer
         found: list[object] = []
         answer.then(found.append)
@@ -143,6 +144,6 @@ def test_whoever_asks_without_end_is_not_answered_without_end(together: Together
     exchange, asker = together.hosts[1].api.exchange, together.swarm.addresses[0]
     before = together.hosts[1].node.statistics().get("direct.send_memo", 0)
     for _ in range(3 * BURST):
-        exchange.heard(HeardMemo(write(ClientsAsked(1, 0)), asker, is_trusted=True), together.swarm.now)
+        exchange.heard(HeardMemo(write(ClientsRequest(1, 0)), asker, is_trusted=True), together.swarm.now)
         exchange.heard(HeardMemo(b"\xffnonsense", asker, is_trusted=True), together.swarm.now)
     assert together.hosts[1].node.statistics()["direct.send_memo"] - before == BURST

@@ -10,17 +10,17 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.control.protocol import MAX_REQUEST, Command, Request
-from ddhcp.daemon.control.later import Later
-from ddhcp.daemon.control.socket_server import MAX_CONNECTION_S, MAX_CONNECTIONS, ControlSocket
-from ddhcp.daemon.errors import StartError
+from ddhcp.control_protocol.protocol import MAX_REQUEST, Command, Request
+from ddhcp.daemon.control_socket.server import MAX_CONNECTION_S, MAX_CONNECTIONS, ControlSocket
+from ddhcp.daemon.runtime.deferred import Deferred
+from ddhcp.errors import StartError
 
 LONG = "x" * (4 << 20)  # more than a socket buffers
 PATIENCE_S = 10
-LATER: Later[str] = Later()
+LATER: Deferred[str] = Deferred()
 
 
-def answer(request: Request) -> str | Later[str]:
+def answer(request: Request) -> str | Deferred[str]:
     if request.command is Command.SHOW_BLOCKS:
         return LONG
     if request.command is Command.STATISTICS:

@@ -14,8 +14,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from ddhcp.control.protocol import MAX_REQUEST, Command, Request
-from ddhcp.daemon.control.socket_server import ACCEPT_PAUSE_S, MAX_CONNECTION_S, MAX_CONNECTIONS, ControlSocket
+from ddhcp.control_protocol.protocol import MAX_REQUEST, Command, Request
+from ddhcp.daemon.control_socket.server import ACCEPT_PAUSE_S, MAX_CONNECTION_S, MAX_CONNECTIONS, ControlSocket
 
 _LONG = bytes([Command.STATISTICS])
 _BUGGY = bytes([Command.STATISTICS_RESET])

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.daemon.daemonize import PidFile
+from ddhcp.daemon.process.daemonize import PidFile
 
 
 def test_a_pid_file_that_may_not_be_deleted_is_left_empty(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

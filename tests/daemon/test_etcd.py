@@ -15,11 +15,11 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core.effects import AskRegistry
-from ddhcp.daemon.errors import StartError
 from ddhcp.daemon.registry import Etcd, EtcdError, RegistryClient
 from ddhcp.daemon.registry.client import read_address
 from ddhcp.daemon.registry.etcd import Entry
-from ddhcp.daemon.settings import Settings, combine, parse
+from ddhcp.errors import StartError
+from ddhcp.settings import Settings, combine, parse
 from ddhcp.testbed.waiting import wait_until
 
 POOL = Pool(0x0A000000, 16, 32)

@@ -7,6 +7,7 @@ import random
 import sqlite3
 from collections.abc import Callable
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -19,21 +20,20 @@ from test_store import committed, lease, remembered
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core.effects import HeardMemo, SaveHost, SaveLease, SavePast, StoreEffect
 from ddhcp.core.records import StoredHost, StoredPast
-from ddhcp.daemon import history as module
-from ddhcp.daemon.control.arguments import RequestError
-from ddhcp.daemon.control.host_names import HostNames
-from ddhcp.daemon.control.later import Later
-from ddhcp.daemon.errand import Errands
-from ddhcp.daemon.history import FORGET_EVERY_S, WRITTEN_EVERY_S, History
-from ddhcp.daemon.mesh.exchange import Exchange
-from ddhcp.daemon.mesh.memos import PAST_PER_MEMO, PastAsked, PastTold, read, write
-from ddhcp.daemon.mesh.poll import Polls
-from ddhcp.daemon.mesh.survey import BURST, QUESTIONS_PER_S
-from ddhcp.daemon.store.changes import pack, unpack
-from ddhcp.daemon.store.database import APPLICATION_ID, MIGRATIONS, SqliteStore
-from ddhcp.daemon.store.past import Past, read_past
+from ddhcp.daemon.api import history as module
+from ddhcp.daemon.api.arguments import RequestError
+from ddhcp.daemon.api.history import FORGET_EVERY_S, WRITTEN_EVERY_S, History
+from ddhcp.daemon.cluster.dispatcher import ClusterDispatcher
+from ddhcp.daemon.cluster.lease_query import BURST, QUESTIONS_PER_S
+from ddhcp.daemon.cluster.messages import PAST_PER_MEMO, HistoryReply, HistoryRequest, read, write
+from ddhcp.daemon.cluster.poll import Polls
+from ddhcp.daemon.host_names import HostNames
+from ddhcp.daemon.runtime.background_task import BackgroundTasks
+from ddhcp.daemon.runtime.deferred import Deferred
+from ddhcp.store.changes import pack, unpack
+from ddhcp.store.database import APPLICATION_ID, MIGRATIONS, SqliteStore
+from ddhcp.store.history import HistoryRow, read_past
 from ddhcp.swarm import Key, KeyRing
-from ddhcp.values import replace
 
 PHONE, PRINTER = bytes((2, 0, 0, 0, 0, 1)), bytes((2, 0, 0, 0, 0, 2))
 ADDRESS = 0x0A000307
@@ -49,15 +49,15 @@ def test_who_had_an_address_at_a_moment(tmp_path: Path) -> None:
     path = tmp_path / "store"
     committed(path, seen(100), seen(150), seen(200, is_end=True), seen(300, PRINTER))
     committed(path, seen(350, PRINTER))
-    assert read_past(path, ADDRESS, 160) == [Past(ADDRESS, PHONE, 100, 200, 200)]
+    assert read_past(path, ADDRESS, 160) == [HistoryRow(ADDRESS, PHONE, 100, 200, 200)]
     assert read_past(path, ADDRESS, 250) == []
-    assert read_past(path, PRINTER, None) == [Past(ADDRESS, PRINTER, 300, 350, None)]
+    assert read_past(path, PRINTER, None) == [HistoryRow(ADDRESS, PRINTER, 300, 350, None)]
     assert [past.mac for past in read_past(path, ADDRESS, None)] == [PRINTER, PHONE]
 
 
 def test_an_address_that_goes_to_somebody_else_was_had_until_it_was_last_heard(tmp_path: Path) -> None:
     committed(tmp_path / "store", seen(100), seen(150), seen(300, PRINTER))
-    assert read_past(tmp_path / "store", ADDRESS, None)[1] == Past(ADDRESS, PHONE, 100, 150, 150)
+    assert read_past(tmp_path / "store", ADDRESS, None)[1] == HistoryRow(ADDRESS, PHONE, 100, 150, 150)
 
 
 def test_nothing_is_kept_for_longer_than_it_may_be(tmp_path: Path) -> None:
@@ -87,8 +87,8 @@ def node() -> Node:
     return Node(NodeConfig(Pool(0x0A000000, 20, 32)), random.Random(1))
 
 
-def exchange() -> Exchange:
-    return Exchange(node(), lambda event: None, lambda: HostNames(()), lambda effect: None)
+def exchange() -> ClusterDispatcher:
+    return ClusterDispatcher(node(), lambda event: None, lambda: HostNames(()), lambda effect: None)
 
 
 class Clock:
@@ -108,7 +108,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
 
 def test_a_client_that_renews_often_is_not_written_down_each_time(clock: Clock) -> None:
     saved: list[SavePast] = []
-    history = History(node(), saved.append, None, Errands(lambda *_: None, lambda _: None), exchange())
+    history = History(node(), saved.append, None, BackgroundTasks(lambda *_: None, lambda _: None), exchange())
     history.note(("lease", "10.0.3.7", "02:00:00:00:00:01"))
     assert saved == []
     history.keep(3600, 0.0, has_past=False)
@@ -128,7 +128,7 @@ def test_a_client_that_renews_often_is_not_written_down_each_time(clock: Clock) 
 
 
 def test_without_a_record_it_is_said_how_to_get_one() -> None:
-    history = History(node(), lambda _: None, None, Errands(lambda *_: None, lambda _: None), exchange())
+    history = History(node(), lambda _: None, None, BackgroundTasks(lambda *_: None, lambda _: None), exchange())
     with pytest.raises(RequestError, match=r"store\.history"):
         history.answer({"subject": "10.0.3.7"})
     with pytest.raises(RequestError, match="neither"):
@@ -152,22 +152,22 @@ def test_a_store_of_the_released_version_is_taken_over(tmp_path: Path) -> None:
         assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (6,)
 
 
-class Known(Later[list[Past]]):
+class Known(Deferred[list[HistoryRow]]):
     """What a store says at once."""
 
-    def __init__(self, rows: list[Past]) -> None:
+    def __init__(self, rows: list[HistoryRow]) -> None:
         self._rows = rows
 
-    def then(self, done: Callable[[list[Past] | Exception], None]) -> None:
+    def then(self, done: Callable[[list[HistoryRow] | Exception], None]) -> None:
         done(self._rows)
 
 
-def asked_of_others(config: NodeConfig) -> tuple[dict[bytes, tuple[Past, ...]], set[bytes]]:
+def asked_of_others(config: NodeConfig) -> tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]:
     """What two other nodes answer, of which the second is then cut off."""
     together = Together(config)
     pass_time(together, 30)
     for number, host in enumerate(together.hosts):
-        seen_there = Past(ADDRESS, PHONE, 100 + number, 200, None if number == 1 else 300)
+        seen_there = HistoryRow(ADDRESS, PHONE, 100 + number, 200, None if number == 1 else 300)
         host.api.exchange.read_past = lambda subject, at, row=seen_there: Known([row] if subject == ADDRESS else [])  # type: ignore[misc]
     together.swarm.cut = lambda sender, receiver: 2 in (sender, receiver)
     found: list[Any] = []
@@ -180,7 +180,7 @@ def asked_of_others(config: NodeConfig) -> tuple[dict[bytes, tuple[Past, ...]], 
 def test_any_node_that_has_the_key_is_told_what_others_remember() -> None:
     key = Key.derive(b"0123456789abcdef0123456789abcdef")
     answers, silent = asked_of_others(replace(CONFIG, keys=KeyRing(key, (key,))))
-    assert list(answers.values()) == [(Past(ADDRESS, PHONE, 101, 200, None),)]
+    assert list(answers.values()) == [(HistoryRow(ADDRESS, PHONE, 101, 200, None),)]
     assert len(silent) == 1
 
 
@@ -189,7 +189,7 @@ def test_without_a_key_the_past_stays_at_its_node() -> None:
     together = Together()
     node = together.hosts[1]
     node.api.exchange.read_past = lambda subject, at: pytest.fail("a stranger asked")
-    question = HeardMemo(write(PastAsked(1, ADDRESS, 0)), together.swarm.addresses[0], is_trusted=True)
+    question = HeardMemo(write(HistoryRequest(1, ADDRESS, 0)), together.swarm.addresses[0], is_trusted=True)
     node.api.exchange.heard(question, together.swarm.now)
 
 
@@ -213,7 +213,9 @@ def test_of_a_thousand_nodes_a_few_are_asked_at_a_time() -> None:
 
 @pytest.mark.parametrize("subject", [ADDRESS, PHONE])
 def test_questions_about_the_past_are_read_as_they_were_written(subject: int | bytes) -> None:
-    asked = PastAsked(7, subject, 1_700_000_000)
+    asked = HistoryRequest(7, subject, 1_700_000_000)
     assert read(write(asked)) == asked
-    told = PastTold(7, (Past(ADDRESS, PHONE, 1, 2, None), Past(ADDRESS, PRINTER, 1, 2, 3)) * (PAST_PER_MEMO // 2))
+    told = HistoryReply(
+        7, (HistoryRow(ADDRESS, PHONE, 1, 2, None), HistoryRow(ADDRESS, PRINTER, 1, 2, 3)) * (PAST_PER_MEMO // 2)
+    )
     assert read(write(told)) == told

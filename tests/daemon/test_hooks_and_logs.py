@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.daemon.clock import boot_time
-from ddhcp.daemon.errors import StartError
+from ddhcp.clock import boot_time
 from ddhcp.daemon.hooks import Hooks, parse_command
 from ddhcp.daemon.hooks.queue import MAX_QUEUED
 from ddhcp.daemon.hooks.runner import MAX_RUN_S, MAX_RUNNING
 from ddhcp.daemon.logs.event_log import MAX_ITEMS, MAX_LINES_PER_EVENT, EventLog
 from ddhcp.daemon.logs.setup import make_handler
+from ddhcp.errors import StartError
 
 PATIENCE_S = 10
 

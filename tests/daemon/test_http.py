@@ -19,25 +19,25 @@ from typing import Any
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from bridged import BridgedNode
+from ddhcp.clock import boot_time
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.daemon.clock import boot_time
-from ddhcp.daemon.control.api import Api
-from ddhcp.daemon.control.bridge import MAX_WAITING, Bridge, Busy
-from ddhcp.daemon.errors import StartError
+from ddhcp.daemon.api.bridge import MAX_WAITING, Bridge, Busy
+from ddhcp.daemon.api.commands import Api
 from ddhcp.daemon.http.access import Access, read_token
 from ddhcp.daemon.http.app import MAX_STREAMS
-from ddhcp.daemon.http.doors import MAX_CONNECTIONS
-from ddhcp.daemon.http.guard import MAX_BODY, host_is_known
-from ddhcp.daemon.http.listen import Listen, parse_listen
+from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS
+from ddhcp.daemon.http.listeners import BACKLOG
 from ddhcp.daemon.http.metrics import Counters
+from ddhcp.daemon.http.middleware import MAX_BODY, host_is_known
 from ddhcp.daemon.http.service import HttpServer
-from ddhcp.daemon.http.sockets import BACKLOG
-from ddhcp.daemon.latency import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.recent import RecentEvents
+from ddhcp.errors import StartError
+from ddhcp.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
+from ddhcp.settings.listen_address import ListenAddress, parse_listen
 from ddhcp.swarm import SwarmCodec
+from support.bridged import BridgedNode
 
 POOL = Pool(0x0A000000, 20, 32)
 TOKEN = "a-token-that-nobody-guesses"
@@ -470,13 +470,13 @@ def test_no_counter_is_lost_on_its_way_to_prometheus() -> None:
 @pytest.mark.parametrize(
     ("text", "listen"),
     [
-        ("8067", Listen("127.0.0.1", 8067, None)),
-        ("0.0.0.0:80", Listen("0.0.0.0", 80, None)),
-        ("[::1]:8067", Listen("::1", 8067, None)),
-        ("unix:/run/x", Listen(None, 0, "/run/x")),
+        ("8067", ListenAddress("127.0.0.1", 8067, None)),
+        ("0.0.0.0:80", ListenAddress("0.0.0.0", 80, None)),
+        ("[::1]:8067", ListenAddress("::1", 8067, None)),
+        ("unix:/run/x", ListenAddress(None, 0, "/run/x")),
     ],
 )
-def test_where_to_listen(text: str, listen: Listen) -> None:
+def test_where_to_listen(text: str, listen: ListenAddress) -> None:
     assert parse_listen(text) == listen
     assert parse_listen(str(listen)) == listen
 

@@ -22,19 +22,19 @@ from schemathesis.specs.openapi.checks import (
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.effects import StoreEffect
-from ddhcp.daemon.control.api import Answer, Api
-from ddhcp.daemon.control.arguments import RequestError
-from ddhcp.daemon.control.bridge import Bridge
-from ddhcp.daemon.control.health import Facts
-from ddhcp.daemon.control.later import Later
+from ddhcp.daemon.api.arguments import RequestError
+from ddhcp.daemon.api.bridge import Bridge
+from ddhcp.daemon.api.commands import Answer, Api
+from ddhcp.daemon.api.health import Facts
 from ddhcp.daemon.http.access import Access
-from ddhcp.daemon.http.listen import parse_listen
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.http.service import HttpServer
-from ddhcp.daemon.latency import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 from ddhcp.daemon.logs.event_log import EventLog
+from ddhcp.daemon.runtime.deferred import Deferred
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from ddhcp.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
+from ddhcp.settings.listen_address import parse_listen
 
 TOKEN = "a-token-that-nobody-guesses"
 CLIENTS = 40
@@ -87,7 +87,7 @@ class Daemon:
     def remember(self, effect: StoreEffect) -> None:
         """Nothing is stored here."""
 
-    def history(self, arguments: object) -> Later[Answer]:
+    def history(self, arguments: object) -> Deferred[Answer]:
         raise RequestError("nothing is remembered", "conflict")
 
     def statistics(self) -> dict[str, int]:

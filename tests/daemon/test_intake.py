@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ddhcp.core.events import DhcpReceived
-from ddhcp.daemon.links.intake import AT_ONCE, FEW_AT_ONCE, KNOWN_AT_ONCE, MAX_WAITING, SHARE, Intake
+from ddhcp.daemon.links.receive_queue import AT_ONCE, FEW_AT_ONCE, KNOWN_AT_ONCE, MAX_WAITING, SHARE, ReceiveQueue
 
 
 def message(client: int) -> DhcpReceived:
@@ -19,7 +19,7 @@ def is_known(event: DhcpReceived) -> bool:
 
 
 def test_known_clients_go_first_and_all_at_once() -> None:
-    intake = Intake(is_known)
+    intake = ReceiveQueue(is_known)
     intake.put(map(message, range(1000, 1200)), 0.0)
     intake.put(map(message, range(9)), 0.0)
     first = intake.take(0.5)
@@ -29,13 +29,13 @@ def test_known_clients_go_first_and_all_at_once() -> None:
 
 
 def test_a_crowd_of_known_clients_does_not_hold_up_everything_else() -> None:
-    intake = Intake(lambda event: True)
+    intake = ReceiveQueue(lambda event: True)
     intake.put(map(message, range(1000)), 0.0)
     assert [len(intake.take(0.0)) for _ in range(4)] == [KNOWN_AT_ONCE] * 3 + [1000 - 3 * KNOWN_AT_ONCE]
 
 
 def test_strangers_wait_while_more_comes_than_can_be_read() -> None:
-    intake = Intake(is_known)
+    intake = ReceiveQueue(is_known)
     intake.put(map(message, range(1000, 1100)), 0.0)
     assert len(intake.take(0.0, is_flooded=True)) == FEW_AT_ONCE
 
@@ -43,14 +43,14 @@ def test_strangers_wait_while_more_comes_than_can_be_read() -> None:
 def test_who_sends_much_waits_behind_the_others() -> None:
     """Also in the name of a client that is there."""
     for noisy in (1, 1000):
-        intake = Intake(is_known)
+        intake = ReceiveQueue(is_known)
         intake.put([message(noisy)] * 500, 0.0)
         intake.put([message(2000)], 0.0)
         assert clients(intake.take(0.0))[: SHARE + 2] == [noisy] * SHARE + [2000, noisy]
 
 
 def test_what_waits_is_bounded() -> None:
-    intake = Intake(is_known)
+    intake = ReceiveQueue(is_known)
     intake.put(map(message, range(1000, 1000 + MAX_WAITING + 5)), 0.0)
     assert (len(intake), intake.dropped) == (MAX_WAITING, 5)
     intake.put([message(1)], 0.0)

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from ddhcp.daemon.cli import parse
-from ddhcp.daemon.errors import StartError
-from ddhcp.daemon.keys import MAX_KEYS, load_keys
 from ddhcp.daemon.main import _config, _reloader, main
+from ddhcp.daemon.process.swarm_keys import MAX_KEYS, load_keys
+from ddhcp.errors import StartError
 from ddhcp.swarm import Key, KeyRing
 
 NETWORK = IPv4Network("10.0.0.0/16")

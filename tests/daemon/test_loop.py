@@ -11,16 +11,16 @@ from typing import Any, cast
 
 import pytest
 
+from ddhcp.clock import boot_time
 from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.effects import Effect, ForgetLease, Log, Stopped, StoreEffect
-from ddhcp.daemon.clock import boot_time
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.setup import make_handler
 from ddhcp.daemon.loop import Loop
-from ddhcp.daemon.store.committer import Committer
-from ddhcp.daemon.store.database import MemoryStore, SqliteStore
-from ddhcp.daemon.store.writer import Writer
+from ddhcp.store.committer import Committer
+from ddhcp.store.database import MemoryStore, SqliteStore
+from ddhcp.store.writer import Writer
 
 
 class FailingNode:

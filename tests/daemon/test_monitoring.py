@@ -15,9 +15,9 @@ from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
 from ddhcp.core import Node, NodeConfig, Pool
-from ddhcp.daemon.control.health import PROBLEM_NAMES
+from ddhcp.daemon.api.health import PROBLEM_NAMES
 from ddhcp.daemon.http.metrics import exposition
-from ddhcp.daemon.latency import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
+from ddhcp.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 
 ROOT = Path(__file__).parents[2]
 RULES = ROOT / "packaging" / "prometheus" / "ddhcp.rules.yml"

@@ -12,7 +12,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridged import BridgedNode
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
@@ -22,6 +21,7 @@ from ddhcp.daemon.names.labels import label, line, names_of_others
 from ddhcp.daemon.names.table import Claim, NameTable
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from support.bridged import BridgedNode
 
 PATIENCE_S = 20
 

@@ -16,11 +16,11 @@ from ddhcp.core import Node
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
+from ddhcp.daemon.effect_runner import EffectRunner
 from ddhcp.daemon.logs.event_log import EventLog
-from ddhcp.daemon.performer import Performer
-from ddhcp.daemon.store import database as store_module
-from ddhcp.daemon.store.committer import Committer
-from ddhcp.daemon.store.database import SqliteStore
+from ddhcp.store import database as store_module
+from ddhcp.store.committer import Committer
+from ddhcp.store.database import SqliteStore
 
 PATIENCE_S = 30.0
 COUNTERS = ("daemon.commit_errors", "daemon.answers_withheld")
@@ -63,7 +63,7 @@ class Desk:
         self.counters = dict.fromkeys(COUNTERS, 0)
         self.told: list[str] = []
         self.raised: list[Exception] = []
-        self.performer = Performer(
+        self.performer = EffectRunner(
             cast(Node, self.script), store, self.committer, log, None, self.counters, self.send, self.raised.append
         )  # fmt: skip
         self.fails = False

@@ -16,10 +16,10 @@ from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.effects import SaveBlock, SaveClaim, SendDhcp, StoreEffect
 from ddhcp.core.records import StoredBlock, StoredClaim
-from ddhcp.daemon.store.database import Remembered, SqliteStore
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from segment import NODE_ADDRESS, NODE_MAC, Segment, address, request
+from ddhcp.store.database import Remembered, SqliteStore
+from support.segment import NODE_ADDRESS, NODE_MAC, Segment, address, request
 
 BEFORE = Pool(address("10.0.1.0"), 24, 32)
 PEER = b"\x02\0\0\0\x09\0\0\0", b"\xfe\x80" + bytes(13) + b"\x09"

@@ -14,12 +14,12 @@ import pytest
 
 from ddhcp.daemon.assemble import node_config
 from ddhcp.daemon.cli import parse
-from ddhcp.daemon.errors import SettingsError
 from ddhcp.daemon.hooks import parse_command
 from ddhcp.daemon.logs.event_log import EventLog
+from ddhcp.daemon.process.sd_notify import ServiceManager
 from ddhcp.daemon.reload import Change, Reloader, Reloads
-from ddhcp.daemon.service import ServiceManager
-from ddhcp.daemon.settings import Settings, dhcp, schema
+from ddhcp.errors import SettingsError
+from ddhcp.settings import Settings, dhcp, schema
 
 NETWORK = IPv4Network("10.0.0.0/16")
 PATIENCE_S = 30

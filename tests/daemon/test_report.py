@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ddhcp.core.views import BlockView, NodeView
-from ddhcp.daemon.control import report
-from ddhcp.daemon.control.report import CLASSIC_STATISTICS, blocks_text, options_text, statistics_text
+from ddhcp.daemon.control_socket import classic_output
+from ddhcp.daemon.control_socket.classic_output import CLASSIC_STATISTICS, blocks_text, options_text, statistics_text
 
 CAPTURES = Path(__file__).parent.parent / "captures"
 NODE = NodeView(
@@ -85,7 +85,7 @@ def test_blocks_that_are_only_spoken_of_are_not_in_use() -> None:
 
 
 def test_a_huge_pool_does_not_make_a_huge_table(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(report, "MAX_BLOCK_ROWS", 3)
+    monkeypatch.setattr(classic_output, "MAX_BLOCK_ROWS", 3)
     text = blocks_text(NODE, [foreign(0), foreign(1), foreign(2), own(3), foreign(4), own(5)])
     rows = text.split("timeout\n")[-1].split("\n\n")[0].splitlines()
     assert [row.split("\t")[0] for row in rows] == ["0", "3", "5"]

@@ -8,9 +8,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ddhcp.core.records import StoredHost
-from ddhcp.daemon.mesh import roster
-from ddhcp.daemon.mesh.memos import HOSTS_PER_MEMO, HostsCompared, HostsTold, MemoError, read, write
-from ddhcp.daemon.mesh.roster import MAX_LEAP, Roster
+from ddhcp.daemon.cluster import reservations
+from ddhcp.daemon.cluster.messages import (
+    HOSTS_PER_MEMO,
+    MessageError,
+    ReservationsDigest,
+    ReservationsUpdate,
+    read,
+    write,
+)
+from ddhcp.daemon.cluster.reservations import MAX_LEAP, ReservationMap
 
 MACS = [bytes((2, 0, 0, 0, 0, number)) for number in range(4)]
 AUTHORS = [bytes((number,)) * 8 for number in (1, 2)]
@@ -30,7 +37,7 @@ def host(mac: int = 0, version: int = 1, author: int = 0, *, address: int = 7, i
     st.randoms(),
 )  # fmt: skip
 def test_the_order_of_what_is_heard_does_not_matter(hosts: list[StoredHost], rng) -> None:  # type: ignore[no-untyped-def]
-    first, second = Roster(), Roster()
+    first, second = ReservationMap(), ReservationMap()
     for each in hosts:
         first.learn(each)
     for each in rng.sample(hosts, len(hosts)) + hosts[:2]:
@@ -41,7 +48,7 @@ def test_the_order_of_what_is_heard_does_not_matter(hosts: list[StoredHost], rng
 
 
 def test_a_change_made_after_another_was_heard_counts() -> None:
-    here, there = Roster(), Roster()
+    here, there = ReservationMap(), ReservationMap()
     first = here.change(MACS[0], 7, b"", AUTHORS[1], is_removed=False)
     assert here.learn(first)
     assert there.learn(first)
@@ -53,7 +60,7 @@ def test_a_change_made_after_another_was_heard_counts() -> None:
 
 
 def test_where_two_differ_is_found_and_nothing_else_told() -> None:
-    here, there = Roster(), Roster()
+    here, there = ReservationMap(), ReservationMap()
     for mac in range(4):
         here.learn(host(mac))
         there.learn(host(mac))
@@ -64,8 +71,8 @@ def test_where_two_differ_is_found_and_nothing_else_told() -> None:
 
 
 def test_removals_are_forgotten_beyond_a_limit(monkeypatch) -> None:  # type: ignore[no-untyped-def]
-    monkeypatch.setattr(roster, "MAX_REMOVED", 2)
-    known = Roster()
+    monkeypatch.setattr(reservations, "MAX_REMOVED", 2)
+    known = ReservationMap()
     for mac in range(4):
         known.learn(host(mac, version=mac + 1, is_removed=True))
     assert known.forget_removed() == MACS[:2]
@@ -73,7 +80,7 @@ def test_removals_are_forgotten_beyond_a_limit(monkeypatch) -> None:  # type: ig
 
 
 def test_nobody_has_the_last_word_for_ever() -> None:
-    known = Roster()
+    known = ReservationMap()
     assert known.learn(host(version=5))
     assert not known.learn(host(version=MAX_LEAP + 6))
     assert known.learn(host(version=MAX_LEAP + 5))
@@ -82,7 +89,7 @@ def test_nobody_has_the_last_word_for_ever() -> None:
 
 @given(st.integers(1, 6), st.binary(max_size=200))
 def test_whatever_another_node_sends_is_a_memo_or_refused(kind: int, data: bytes) -> None:
-    with contextlib.suppress(MemoError):
+    with contextlib.suppress(MessageError):
         assert read(write(read(bytes((kind,)) + data))) is not None
 
 
@@ -92,7 +99,7 @@ NAMES = st.text("abcxyz-", max_size=63)
 @given(st.integers(0, 0xFFFFFFFF) | st.none(), NAMES, st.integers(1, 1 << 60), st.booleans())
 def test_what_is_told_is_read_again(address: int | None, name: str, version: int, is_removed: bool) -> None:
     told = StoredHost(MACS[0], address, name.encode(), version, AUTHORS[0], is_removed)
-    memo = HostsTold((told,) * HOSTS_PER_MEMO)
+    memo = ReservationsUpdate((told,) * HOSTS_PER_MEMO)
     assert read(write(memo)) == memo
-    compared = HostsCompared(Roster().digests, wants_answer=True)
+    compared = ReservationsDigest(ReservationMap().digests, wants_answer=True)
     assert read(write(compared)) == compared

@@ -9,7 +9,7 @@ from ipaddress import IPv4Address
 import pytest
 from pyroute2 import IPRoute
 
-from ddhcp.daemon.links.routes import MAX_REMEMBERED, REMEMBERED_S, Route, Ways, route_to
+from ddhcp.daemon.links.routes import MAX_REMEMBERED, REMEMBERED_S, Route, RouteLookup, route_to
 
 
 def number(text: str) -> int:
@@ -33,7 +33,7 @@ def links(isolated: None) -> Iterator[tuple[IPRoute, int, int]]:
 def test_a_relay_counts_on_the_interface_that_leads_to_it(links: tuple[IPRoute, int, int]) -> None:
     route, first, second = links
     assert route_to(number("10.79.1.1")) == Route(second, number("10.78.0.9"), 16)
-    ways = Ways()
+    ways = RouteLookup()
     for relay, its_own in (("10.77.0.5", first), ("10.78.0.5", second), ("10.79.1.1", second)):
         found = [index for index in (first, second) if not ways.leads_elsewhere(number(relay), index, 1.0)]
         assert found == [its_own], relay
@@ -46,7 +46,7 @@ def test_a_relay_counts_on_the_interface_that_leads_to_it(links: tuple[IPRoute, 
 
 
 def test_what_is_remembered_is_bounded(links: tuple[IPRoute, int, int]) -> None:
-    ways = Ways()
+    ways = RouteLookup()
     for relay in range(MAX_REMEMBERED + 10):
         ways.leads_elsewhere(number("10.77.0.0") + relay, links[1], 1.0)
     assert len(ways._known) == MAX_REMEMBERED

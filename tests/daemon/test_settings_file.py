@@ -15,12 +15,12 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import policy as core
 from ddhcp.daemon.assemble import node_config
 from ddhcp.daemon.cli import parse as parse_command_line
-from ddhcp.daemon.errors import SettingsError, StartError
-from ddhcp.daemon.settings import Setting, Settings, dhcp, load, parse, schema
-from ddhcp.daemon.settings.document import effective, example
-from ddhcp.daemon.settings.kinds import BadValue
-from ddhcp.daemon.settings.lines import lines_of_keys
-from ddhcp.daemon.settings.policy import make_policy
+from ddhcp.errors import SettingsError, StartError
+from ddhcp.settings import Setting, Settings, dhcp, load, parse, schema
+from ddhcp.settings.document import effective, example
+from ddhcp.settings.kinds import BadValue
+from ddhcp.settings.line_numbers import lines_of_keys
+from ddhcp.settings.policy import make_policy
 
 NETWORK = IPv4Network("10.0.0.0/16")
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from test_api import CONFIG, Host, client, lease
 from test_clients_of_all import Together
@@ -10,10 +12,9 @@ from ddhcp.core import dotted
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.policy import Policy, Reservation
-from ddhcp.daemon.control.api import RequestError
+from ddhcp.daemon.api.commands import RequestError
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from ddhcp.values import replace
 
 PRINTER, PHONE = "02:00:00:00:02:01", "02:00:00:00:02:02"
 ADDRESS = "10.0.3.9"

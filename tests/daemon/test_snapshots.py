@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ddhcp.core import dotted
-from ddhcp.daemon.control.bridge import Bridge
+from ddhcp.daemon.api.bridge import Bridge
 from ddhcp.daemon.http.snapshots import Snapshots
 
 FIRST = 0x0A000000

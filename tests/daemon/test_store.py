@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from ddhcp.clock import boot_time
 from ddhcp.core.effects import (
     ForgetBlock,
     ForgetClaim,
@@ -24,11 +25,10 @@ from ddhcp.core.effects import (
     StoreEffect,
 )
 from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
-from ddhcp.daemon.clock import boot_time
-from ddhcp.daemon.errors import StartError
-from ddhcp.daemon.store.committer import MAX_WAITING, Batch, Committer
-from ddhcp.daemon.store.database import Handover, MemoryStore, Remembered, SqliteStore
-from ddhcp.daemon.store.writer import WritingThread
+from ddhcp.errors import StartError
+from ddhcp.store.committer import MAX_WAITING, Batch, Committer
+from ddhcp.store.database import Handover, MemoryStore, Remembered, SqliteStore
+from ddhcp.store.writer import WritingThread
 
 PATIENCE_S = 10
 

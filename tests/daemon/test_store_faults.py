@@ -18,9 +18,9 @@ from hypothesis import strategies as st
 
 from ddhcp.core.effects import ForgetBlock, ForgetLease, SaveBlock, SaveLease, StoreEffect, key_of
 from ddhcp.core.records import StoredBlock, StoredLease
-from ddhcp.daemon.errors import StartError
-from ddhcp.daemon.store import database as module
-from ddhcp.daemon.store.database import MemoryStore, SqliteStore
+from ddhcp.errors import StartError
+from ddhcp.store import database as module
+from ddhcp.store.database import MemoryStore, SqliteStore
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 NOW = 1000.0  # boot time when a test begins

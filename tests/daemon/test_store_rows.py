@@ -27,10 +27,10 @@ from ddhcp.core.effects import (
     key_of,
 )
 from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
-from ddhcp.daemon.errors import StartError
-from ddhcp.daemon.store import database as store_module
-from ddhcp.daemon.store.changes import pack, unpack
-from ddhcp.daemon.store.database import SqliteStore
+from ddhcp.errors import StartError
+from ddhcp.store import database as store_module
+from ddhcp.store.changes import pack, unpack
+from ddhcp.store.database import SqliteStore
 
 _INSTANTS_S = st.floats(-1e9, 1e9)
 _LEASES = st.builds(
@@ -213,7 +213,7 @@ def test_a_refused_file_is_not_kept_locked(tmp_path: Path) -> None:
 def test_a_store_held_by_another_process_is_refused_until_that_process_ends(tmp_path: Path) -> None:
     path = tmp_path / "leases.sqlite"
     script = (
-        "import sys, pathlib; from ddhcp.daemon.store.database import SqliteStore; "
+        "import sys, pathlib; from ddhcp.store.database import SqliteStore; "
         "s = SqliteStore(pathlib.Path(sys.argv[1])); print('open', flush=True); sys.stdin.read()"
     )
     source = Path(store_module.__file__).parents[2]

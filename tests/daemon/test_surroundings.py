@@ -8,8 +8,8 @@ from ipaddress import IPv4Address
 import pytest
 from pyroute2 import IPRoute
 
+from ddhcp.daemon.links.host_network import default_gateway, is_name_server, look_around, name_servers
 from ddhcp.daemon.links.interfaces import look
-from ddhcp.daemon.links.surroundings import default_gateway, is_name_server, look_around, name_servers
 
 
 def number(text):

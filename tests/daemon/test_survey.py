@@ -7,9 +7,9 @@ import random
 
 import pytest
 
-from ddhcp.daemon.mesh import survey
-from ddhcp.daemon.mesh.memos import UNKNOWN_S, Client, ClientsAsked, ClientsTold
-from ddhcp.daemon.mesh.survey import BURST, MIN_REST_S, QUESTIONS_PER_S, Found, Survey, Target
+from ddhcp.daemon.cluster import lease_query
+from ddhcp.daemon.cluster.lease_query import BURST, MIN_REST_S, QUESTIONS_PER_S, LeaseQuery, QueryResult, Target
+from ddhcp.daemon.cluster.messages import UNKNOWN_S, Client, ClientsReply, ClientsRequest
 
 PAGE = 20
 DELAY_S = 0.02
@@ -27,18 +27,18 @@ class Nodes:
         self.mute: set[bytes] = set()
         self.now = 0.0
         self.asked: list[float] = []
-        self._answers: list[tuple[float, bytes, ClientsTold]] = []
-        self.survey = Survey(lambda now: map(Target, clients), self._ask)
+        self._answers: list[tuple[float, bytes, ClientsReply]] = []
+        self.survey = LeaseQuery(lambda now: map(Target, clients), self._ask)
 
-    def _ask(self, address: bytes, memo: ClientsAsked) -> None:
+    def _ask(self, address: bytes, memo: ClientsRequest) -> None:
         self.asked.append(self.now)
         if address in self.mute:
             return
         rest = [each for each in self.clients[address] if each.address >= memo.first]
         following = rest[PAGE].address if len(rest) > PAGE else 0
-        self._answers.append((self.now + DELAY_S, address, ClientsTold(memo.number, tuple(rest[:PAGE]), following)))
+        self._answers.append((self.now + DELAY_S, address, ClientsReply(memo.number, tuple(rest[:PAGE]), following)))
 
-    def round(self) -> Found:
+    def round(self) -> QueryResult:
         """Want to know, and let time pass until all is said."""
         self.survey.want(self.now)
         while self.survey._open:
@@ -115,14 +115,14 @@ def test_a_node_that_tells_nonsense_neither_ends_up_in_the_list_nor_keeps_the_ot
     liar = b"l" * 16
 
     class Liars(Nodes):
-        def _ask(self, address: bytes, memo: ClientsAsked) -> None:
+        def _ask(self, address: bytes, memo: ClientsRequest) -> None:
             if address != liar:
                 super()._ask(address, memo)
                 return
             rng = random.Random(memo.first)
-            backwards = ClientsTold(memo.number, (client(9), client(8)), 10)
-            again = ClientsTold(memo.number, (client(9),), 9)
-            other = ClientsTold(memo.number + 1, (client(10),))
+            backwards = ClientsReply(memo.number, (client(9), client(8)), 10)
+            again = ClientsReply(memo.number, (client(9),), 9)
+            other = ClientsReply(memo.number + 1, (client(10),))
             self._answers.append((self.now + DELAY_S, address, rng.choice((backwards, again, other))))
 
     few = Liars({liar: [], b"b" * 16: [client(7)]})
@@ -133,8 +133,8 @@ def test_a_node_that_tells_nonsense_neither_ends_up_in_the_list_nor_keeps_the_ot
 
 def test_a_node_that_never_comes_to_an_end_is_left() -> None:
     class Endless(Nodes):
-        def _ask(self, address: bytes, memo: ClientsAsked) -> None:
-            self._answers.append((self.now, address, ClientsTold(memo.number, (), memo.first + 1)))
+        def _ask(self, address: bytes, memo: ClientsRequest) -> None:
+            self._answers.append((self.now, address, ClientsReply(memo.number, (), memo.first + 1)))
 
     found = Endless({b"e" * 16: []}).round()
     assert found.missing == {b"e" * 16: "endless"}
@@ -149,7 +149,7 @@ def test_what_nobody_asks_for_any_more_is_forgotten() -> None:
 
 
 def test_there_are_never_more_clients_than_there_is_room_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(survey, "MAX_CLIENTS", 50)
+    monkeypatch.setattr(lease_query, "MAX_CLIENTS", 50)
     found = nodes(2, 40).round()
     assert len(found.clients) == 50
     assert found.is_cut

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from ddhcp.daemon.clock import boot_time
-from ddhcp.daemon.timer import BootTimer
+from ddhcp.clock import boot_time
+from ddhcp.daemon.runtime.timer import BootTimer
 
 PATIENCE_S = 30
 

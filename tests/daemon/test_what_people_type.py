@@ -8,10 +8,10 @@ from ipaddress import IPv4Address, IPv4Network
 import pytest
 
 from ddhcp.core import policy as core
-from ddhcp.daemon.control.rows import parse_mac
-from ddhcp.daemon.errors import SettingsError
-from ddhcp.daemon.settings import Settings, dhcp, parse, schema
-from ddhcp.daemon.settings.policy import make_policy
+from ddhcp.daemon.api.rows import parse_mac
+from ddhcp.errors import SettingsError
+from ddhcp.settings import Settings, dhcp, parse, schema
+from ddhcp.settings.policy import make_policy
 
 MAC = bytes.fromhex("001122aabbcc")
 

@@ -13,8 +13,8 @@ import pytest
 from docs_exceptions import NOT_RUN, RUN_INSTEAD
 from docs_pages import HERE, PAGES, ROOT
 
-from ddhcp.daemon.settings.reading import combine, parse
-from ddhcp.daemon.settings.setting import Settings
+from ddhcp.settings.loader import combine, parse
+from ddhcp.settings.setting import Settings
 
 LONGEST_S = 180
 SHOWN = {"ini", "json", "text", "yaml"}

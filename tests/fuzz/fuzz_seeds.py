@@ -9,10 +9,10 @@ from fuzz_source import Source
 from scapy.all import IP, UDP, IPv6, rdpcap
 
 from ddhcp import swarm
-from ddhcp.control.protocol import Command, Request
+from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from segment import POOL, SERVER, discover, mac, request, say
+from support.segment import POOL, SERVER, discover, mac, request, say
 
 CAPTURES = Path(__file__).parent.parent / "captures"
 EXAMPLE = Path(__file__).parent.parent.parent / "packaging" / "examples" / "ddhcp.toml"

@@ -33,12 +33,12 @@ from ddhcp.core.policy import (
 from ddhcp.core.records import StoredBlock, StoredLease
 from ddhcp.core.state.leases import LeaseTable
 from ddhcp.core.state.peers import MAX_PEERS
-from ddhcp.daemon.control.api import Api
-from ddhcp.daemon.control.health import Facts
+from ddhcp.daemon.api.commands import Api
+from ddhcp.daemon.api.health import Facts
 from ddhcp.daemon.logs.recent import RecentEvents
 from ddhcp.daemon.logs.setup import EventFormatter
 from ddhcp.dhcp import constants as c
-from segment import NODE_ADDRESS, NODE_MAC, SERVER, SERVER_MAC, keep, mac
+from support.segment import NODE_ADDRESS, NODE_MAC, SERVER, SERVER_MAC, keep, mac
 
 POOL = Pool(0x0A000000, 26, 8)
 LINK = e.ClientLink("client0", SERVER, POOL.prefix_len, SERVER_MAC)

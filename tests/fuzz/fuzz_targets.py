@@ -18,20 +18,20 @@ from fuzz_session import fuzz_session
 from fuzz_source import Source
 
 from ddhcp import dhcp, swarm
-from ddhcp.control import protocol
+from ddhcp.control_protocol import protocol
 from ddhcp.core import Node
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.daemon.assemble import node_config
-from ddhcp.daemon.control.operator import Operator
-from ddhcp.daemon.errors import SettingsError, StartError
+from ddhcp.daemon.control_socket.handler import ControlHandler
+from ddhcp.daemon.effect_runner import EffectRunner
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.setup import EventFormatter
-from ddhcp.daemon.performer import Performer
-from ddhcp.daemon.settings import Settings, reading, schema
-from ddhcp.daemon.store.committer import Committer
-from ddhcp.daemon.store.database import MemoryStore
-from segment import POOL, Segment
+from ddhcp.errors import SettingsError, StartError
+from ddhcp.settings import Settings, loader, schema
+from ddhcp.store.committer import Committer
+from ddhcp.store.database import MemoryStore
+from support.segment import POOL, Segment
 
 SOURCE = b"\xfe\x80" + bytes(13) + b"\x09"
 RECEIVED = ("dhcp.recv_pkg", "mcast.recv_pkg", "direct.recv_pkg")
@@ -115,7 +115,7 @@ def fuzz_settings(data: bytes) -> None:
     """A file is read and makes a node, or is refused with lines that can be shown."""
     refusal = ""
     try:
-        settings = reading.combine(reading.parse(data, "ddhcp.toml"), Settings())
+        settings = loader.combine(loader.parse(data, "ddhcp.toml"), Settings())
         network = settings[schema.NETWORK_SETTING] or IPv4Network("10.0.0.0/24")
         Node(node_config(settings, network), random.Random(1))
     except (SettingsError, StartError) as error:
@@ -154,11 +154,11 @@ class ControlTarget:
         log = EventLog(_Lines(), logging.DEBUG)
         counters = {"daemon.exceptions": 0}
         store = MemoryStore()
-        self._performer = Performer(
+        self._effect_runner = EffectRunner(
             segment.node, store, Committer(store), log, None, counters, lambda effect, now: None, report=_raise
         )
-        self._operator = Operator(
-            segment.node, log, _Links(), performer=self._performer, is_durable=False, counters=counters,  # type: ignore[arg-type]
+        self._operator = ControlHandler(
+            segment.node, log, _Links(), performer=self._effect_runner, is_durable=False, counters=counters,  # type: ignore[arg-type]
             hooks=None, statistics=segment.node.statistics, stop=lambda reason, now: None, reload=lambda: {},
             history=lambda arguments: {},
         )  # fmt: skip

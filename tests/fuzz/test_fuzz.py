@@ -12,9 +12,9 @@ from fuzz_source import Source
 from fuzz_targets import TARGETS
 
 from ddhcp import swarm
-from ddhcp.control import protocol
-from ddhcp.daemon.settings import reading
+from ddhcp.control_protocol import protocol
 from ddhcp.dhcp import parse_request
+from ddhcp.settings import loader
 
 INPUTS = {"session": 100, "settings": 200, "node": 2500}  # how many mutations of all seeds together
 MOST_INPUTS = 5000
@@ -62,7 +62,7 @@ def test_seeds_parse() -> None:
     for seed in seeds("control"):
         protocol.parse_request(seed)
     for seed in seeds("settings"):
-        reading.parse(seed, "ddhcp.toml")
+        loader.parse(seed, "ddhcp.toml")
     kinds = set()
     for seed in seeds("swarm"):
         header, message = swarm.decode(seed)

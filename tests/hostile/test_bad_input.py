@@ -15,7 +15,7 @@ from ddhcp.core import events as e
 from ddhcp.core.policy import ClientClass, Conflicts, Limits, Network, Policy, Probe, Reservation, Subnet
 from ddhcp.dhcp import Message, parse_udp_frame
 from ddhcp.dhcp import constants as c
-from segment import (
+from support.segment import (
     EVERYBODY,
     NODE_ADDRESS,
     POOL,

@@ -7,11 +7,11 @@ from ipaddress import IPv4Interface, IPv4Network
 from pathlib import Path
 
 from ddhcp.daemon.assemble import node_config
-from ddhcp.daemon.settings import parse, schema
 from ddhcp.migrate.model import Findings
 from ddhcp.migrate.reading import read_all
 from ddhcp.migrate.surroundings import Surroundings
 from ddhcp.migrate.target import Wishes, write
+from ddhcp.settings import parse, schema
 
 NOW = 1_800_000_000.0
 

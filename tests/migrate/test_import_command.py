@@ -12,9 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ddhcp.daemon.clock import wall_minus_boot
-from ddhcp.daemon.settings import parse
-from ddhcp.daemon.store.database import SqliteStore
+from ddhcp.clock import wall_minus_boot
 from ddhcp.dhcp import hardware_identity
 from ddhcp.migrate import main as command
 from ddhcp.migrate.dnsmasq import Dnsmasq
@@ -24,6 +22,8 @@ from ddhcp.migrate.kea import Kea
 from ddhcp.migrate.model import Findings, ImportFailed
 from ddhcp.migrate.surroundings import Surroundings
 from ddhcp.migrate.target import Wishes, write
+from ddhcp.settings import parse
+from ddhcp.store.database import SqliteStore
 
 CONFIGURATION = "dhcp-range=192.168.1.50,192.168.1.150,12h\ndhcp-host=02:00:5e:00:00:07,192.168.1.9\n"
 

@@ -17,10 +17,10 @@ import pytest
 from bench.kills import Load, Tally, check, daemon
 from bench.network import CLIENTS_END, realms
 
-from ddhcp.control.answers import parse_statistics
-from ddhcp.control.protocol import Command, Request
+from ddhcp.clock import boot_time
+from ddhcp.control_protocol.answers import parse_statistics
+from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
-from ddhcp.daemon.clock import boot_time
 from ddhcp.testbed.waiting import wait_until
 
 pytestmark = pytest.mark.netns

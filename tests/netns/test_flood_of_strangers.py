@@ -22,7 +22,7 @@ from ddhcp.testbed.mesh import Mesh
 
 pytestmark = pytest.mark.netns
 
-FLOODER = Path(__file__).parent.parent / "flooder.py"
+FLOODER = Path(__file__).parent.parent / "support" / "flooder.py"
 SO_ATTACH_FILTER = 26
 PATIENCE_S = 30
 LEASE_S = 60  # a client that renews has six attempts: some are lost in the flood

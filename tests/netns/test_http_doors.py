@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 import pytest
 
-from ddhcp.daemon.http.doors import MAX_CONNECTIONS, MAX_OF_ONE
+from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS, MAX_OF_ONE
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.network import NETNS_DIRECTORY
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.netns
 PATIENCE_S = 15.0
 MANAGEMENT = "10.99.0.1"
 WAIT_LONG = "import ddhcp.daemon.http.connection as connection; connection.HEADERS_WITHIN_S = 60.0"
-LOOK_OFTEN = "import ddhcp.daemon.http.doors as doors; doors.LOOK_EVERY_S = 0.1"
+LOOK_OFTEN = "import ddhcp.daemon.http.connection_limits as doors; doors.LOOK_EVERY_S = 0.1"
 
 
 def ip(command: str) -> None:

@@ -13,7 +13,7 @@ from bench.kills import Load, Tally, daemon
 from bench.network import CLIENTS_END, realms
 
 from bench import flood
-from ddhcp.daemon.clock import boot_time
+from ddhcp.clock import boot_time
 from ddhcp.swarm import command_of
 
 pytestmark = pytest.mark.netns

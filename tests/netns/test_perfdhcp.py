@@ -13,8 +13,8 @@ from bench.kills import daemon
 from bench.network import CLIENTS_END, realms
 from bench.peers import INTERFACE
 
-from ddhcp.control.answers import parse_statistics
-from ddhcp.control.protocol import Command, Request
+from ddhcp.control_protocol.answers import parse_statistics
+from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.testbed.layout import node_namespace
 from ddhcp.testbed.waiting import wait_until

@@ -20,7 +20,7 @@ from ddhcp.testbed import layout
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
-from forwarder import Forwarder
+from support.forwarder import Forwarder
 
 pytestmark = pytest.mark.netns
 

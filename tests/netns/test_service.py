@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.control.protocol import RUNTIME_DIR_VARIABLE
+from ddhcp.control_protocol.protocol import RUNTIME_DIR_VARIABLE
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.nodes import DDHCP

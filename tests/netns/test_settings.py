@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.control.protocol import Command, Request
+from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import ask
 from ddhcp.testbed import kernel
 from ddhcp.testbed.mesh import Mesh

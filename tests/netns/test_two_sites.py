@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from ddhcp.control.protocol import Command, Request
+from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import ask
 from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.programs import UDHCPC

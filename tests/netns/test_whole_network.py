@@ -19,7 +19,7 @@ from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
 from ddhcp.testbed.layout import realm_bridge
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.waiting import wait_until
-from forwarder import Forwarder
+from support.forwarder import Forwarder
 
 pytestmark = pytest.mark.netns
 

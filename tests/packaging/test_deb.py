@@ -21,7 +21,7 @@ import pytest
 from ddhcp.testbed import kernel
 from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
 from ddhcp.testbed.waiting import wait_until
-from machine import Machine, NoInit, run
+from support.machine import Machine, NoInit, run
 
 pytestmark = pytest.mark.netns
 

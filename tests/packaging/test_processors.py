@@ -16,7 +16,7 @@ import pytest
 
 from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
 from ddhcp.testbed.waiting import wait_until
-from machine import run
+from support.machine import run
 
 pytestmark = pytest.mark.netns
 

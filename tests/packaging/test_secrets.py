@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.daemon.errors import StartError
 from ddhcp.daemon.http.access import read_token
-from ddhcp.daemon.keys import load_keys
+from ddhcp.daemon.process.swarm_keys import load_keys
+from ddhcp.errors import StartError
 
 ROOT = Path(__file__).resolve().parents[2]
 SERVICE, STRANGER = 12345, 12346  # a user, and the group of the same number

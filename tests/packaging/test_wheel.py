@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from machine import Machine
+from support.machine import Machine
 
 pytestmark = pytest.mark.netns
 

@@ -11,12 +11,12 @@ from hypothesis import strategies as st
 
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.daemon.cli import parse
-from ddhcp.daemon.settings import dhcp
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.plan import Demand, PlanError, make_plan
 from ddhcp.plan.main import duration_s, main
-from virtual_swarm import VirtualSwarm
+from ddhcp.settings import dhcp
+from support.virtual_swarm import VirtualSwarm
 
 DEMANDS = st.builds(
     Demand,

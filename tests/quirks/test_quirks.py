@@ -9,7 +9,7 @@ from ddhcp.core import Pool
 from ddhcp.core.policy import ClientClass, Conflicts, Policy, Probe, Profile, Reservation
 from ddhcp.dhcp import Message, parse_udp_frame, suboptions, udp_frame, vendor_identifying
 from ddhcp.dhcp import constants as c
-from segment import EVERYBODY, POOL, SERVER, Segment, address, chaddr_of, discover, mac, request, say
+from support.segment import EVERYBODY, POOL, SERVER, Segment, address, chaddr_of, discover, mac, request, say
 
 ELSEWHERE = address("192.168.178.1")
 

@@ -1,8 +1,12 @@
 """The pure core of a node: a state machine from events to effects."""
 
+from ..pickling import register_frozen
+from . import config, effects, events, policy, pool, records, views
 from .config import NodeConfig
 from .errors import ConfigError
 from .node import Node
 from .pool import Pool, PoolError, dotted
 
 __all__ = ["ConfigError", "Node", "NodeConfig", "Pool", "PoolError", "dotted"]
+
+register_frozen(*map(vars, (config, effects, events, policy, pool, records, views)))

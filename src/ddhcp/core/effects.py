@@ -11,11 +11,12 @@ times as long to make, and mypyc compiles only a constructor that it sees. Nobod
 
 from __future__ import annotations
 
-from ..values import dataclass
+from dataclasses import dataclass
+
 from .records import StoredBlock, StoredClaim, StoredHost, StoredLease, StoredPast, StoredPeer
 
 
-@dataclass(slots=True, frozen=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class SendMulticast:
     """Send ``data`` to the swarm, port 1234. ``for_ddhcp``: to the group that only ddhcp nodes of this version listen
     to, so that classic nodes are left in peace; else to the classic one, which all hear. ``destinations``: where no
@@ -81,7 +82,7 @@ class SendDhcp:
         self.binding = binding
 
 
-@dataclass(slots=True, frozen=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class ProbeAddress:
     """Ask on client interface ``link`` who uses IPv4 ``address``, by ARP (RFC 5227), and report an answer that comes
     within ``timeout_s`` as :class:`~ddhcp.core.events.AddressProbed`. Silence need not be reported."""
@@ -181,7 +182,7 @@ class SaveLease:
         self.lease = lease
 
 
-@dataclass(slots=True, frozen=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class ForgetLease:
     """Remove the binding of ``address``."""
 

@@ -11,13 +11,13 @@ import math
 from collections.abc import Callable, Collection, Iterator
 
 from ..swarm import CAN_TELL
-from .ownership.inquiring import INQUIRIES
+from .ownership.inquirer import INQUIRIES
 from .records import StoredLease
 from .state.blocks import Block, BlockState
-from .state.part import Part
+from .state.component import Component
 from .state.peers import GREETINGS, Peer
 from .views import BlockView, Census, PeerView, RegistryView, Sighting, Totals, Wait
-from .wiring import Parts
+from .wiring import Components
 
 MAX_LOOKED_AT = 16384  # block indices tried for one page: about a millisecond
 LATE_S = 1.0  # by which a node may speak late without being called silent
@@ -33,17 +33,17 @@ def in_order(indices: Collection[int], first: int, end: int, budget: int) -> tup
     return [index for index in range(first, stop) if index in indices], stop
 
 
-class Inspection(Part):
+class Inspection(Component):
     """What can be asked of a node."""
 
-    def __init__(self, parts: Parts) -> None:
-        super().__init__(parts)
-        self._learning = parts.learning
-        self._inquirer = parts.inquirer
-        self._peer_log = parts.peer_log
-        self._keepers = parts.keepers
-        self._holds = parts.holds
-        self._registry = parts.registry
+    def __init__(self, components: Components) -> None:
+        super().__init__(components)
+        self._learning = components.learning
+        self._inquirer = components.inquirer
+        self._peer_log = components.peer_log
+        self._keepers = components.keepers
+        self._holds = components.holds
+        self._registry = components.registry
 
     @property
     def address(self) -> bytes:
@@ -251,7 +251,7 @@ class Inspection(Part):
                 refreshes=peer.refreshes,
                 refreshes_lost=peer.refreshes_lost,
                 software=peer.software,
-                is_trusted=self._context.trust.is_trusted(peer.address),
+                is_trusted=self._context.authenticator.is_trusted(peer.address),
                 plan_differs=peer.plan_differs,
                 name=self.name_of(peer.address),
                 state=_state_of(peer, now),

@@ -24,18 +24,18 @@ from .effects import (
 )
 from .errors import ConfigError
 from .events import SwarmReceived
-from .incoming import Incoming
 from .inspection import Inspection
-from .ownership.promises import PROMISE_MARGIN_S
+from .ownership.claim_lifetime import PROMISE_MARGIN_S
+from .peer_dispatch import PeerDispatcher
 from .policy import Reservation
 from .records import StoredBlock, StoredClaim, StoredLease, StoredPeer
 from .state.blocks import BlockState
 from .state.decisions import Decisions
+from .state.internal_events import AddressesFree
 from .state.lease import LeaseState
-from .state.news import AddressesFree
-from .state.restoring import Restoring
+from .state.lease_restore import LeaseRestorer
 from .views import BlockView, NetworkView, NodeView
-from .wiring import Parts
+from .wiring import Components
 
 MAX_HELD = 4096  # addresses that the operator may keep from being handed out; more is a range in the configuration
 REFRESH_FACTOR = 4  # what classic control tools show; classic nodes refresh when a quarter of T has passed
@@ -52,14 +52,14 @@ class Node:
     """
 
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
-        parts = self._parts = Parts(config, rng)
-        self._context = parts.context
-        self._leases = parts.leases
-        self._peers = parts.peers
-        self._ownership = parts.ownership
-        self._own_blocks = parts.own_blocks
-        self._server = parts.server
-        self.inspect = Inspection(parts)
+        components = self._components = Components(config, rng)
+        self._context = components.context
+        self._leases = components.leases
+        self._peers = components.peers
+        self._ownership = components.ownership
+        self._own_blocks = components.own_blocks
+        self._server = components.server
+        self.inspect = Inspection(components)
         self._held: dict[int, None] = {}
         self._deadline = math.inf
         self._is_deadline_known = False
@@ -70,10 +70,10 @@ class Node:
             e.Wake: self._on_wake,
             e.ServerLinkUp: self._on_server_link_up,
             e.ServerLinkDown: self._on_server_link_down,
-            e.SwarmReceived: Incoming(parts).receive,
+            e.SwarmReceived: PeerDispatcher(components).receive,
             e.ClientLinkUp: self._on_client_link_up,
             e.ClientLinkDown: self._on_client_link_down,
-            e.AddressProbed: parts.offers.probed,
+            e.AddressProbed: components.offers.probed,
             e.SetOption: self._on_set_option,
             e.RemoveOption: self._on_remove_option,
             e.EndLease: self._on_end_lease,
@@ -92,14 +92,14 @@ class Node:
             return []  # its last word, which may still wait for the disk, tells of no lease that is granted now
         self._is_deadline_known = False
         self._ownership.catch_up(now)
-        if self._context.trust.has_key:
-            self._context.trust.catch_up(now)
+        if self._context.authenticator.has_key:
+            self._context.authenticator.catch_up(now)
         if isinstance(event, e.DhcpReceived):  # the most frequent of all
             self._server.receive(event, now)
         else:
             self._handlers[type(event)](event, now)
-        if self._context.news:
-            self._parts.pass_on(now)
+        if self._context.internal_events:
+            self._components.pass_on(now)
         self._tell_others(now)
         if self._context.stopping:
             self._finish_stop(now)
@@ -116,46 +116,46 @@ class Node:
 
     def _tell_others(self, now: float) -> None:
         """An event has been handled: what it changed goes to replicas and registrars before its other effects leave."""
-        parts, effects = self._parts, self._context.effects
+        components, effects = self._components, self._context.effects
         count = len(effects)
         changes = [effect for effect in effects if type(effect) in _CHANGES]
         if changes:
-            parts.replication.note(changes, now)
-            parts.registrars.note(changes, now)
-        parts.replication.run(now)
+            components.replication.note(changes, now)
+            components.directory.note(changes, now)
+        components.replication.run(now)
         if changes:
             _put_first(effects, count)
         if self._context.stopping:
-            parts.ack_gate.release_all()
+            components.ack_gate.release_all()
         else:
-            parts.ack_gate.hold(now)
+            components.ack_gate.hold(now)
 
     def deadline(self, now: float = -math.inf) -> float | None:
         """When the node next wants a Wake, in seconds on the clock of ``now``; None if nothing is pending. It may turn
         out later when that instant has come: asked with ``now``, the node looks again."""
         if not self._is_deadline_known or self._deadline <= now:
-            self._parts.table.look_at_lapses(now)
+            self._components.table.look_at_lapses(now)
             self._deadline = self._next_deadline()
             self._is_deadline_known = True
         return None if self._deadline == math.inf else self._deadline
 
     def _next_deadline(self) -> float:
-        parts = self._parts
+        components = self._components
         if self._has_stopped:
             return math.inf
-        at = min(parts.handover.deadline(), parts.forwarding.questions.deadline())
-        at = min(at, parts.streams.deadline())
+        at = min(components.handover.deadline(), components.forwarding.questions.deadline())
+        at = min(at, components.streams.deadline())
         if self._context.stopping:
             return at
         # The least of two is compiled to a comparison, that of more to a call.
         at = min(at, self._ownership.deadline())
         at = min(at, self._server.deadline())
-        at = min(at, parts.ack_gate.deadline())
-        at = min(at, parts.greeting.deadline())
-        at = min(at, parts.lookup.questions.deadline())
-        at = min(at, parts.lending.questions.deadline())
-        at = min(at, parts.peer_memory.deadline())
-        return min(at, parts.surrenders.questions.deadline())
+        at = min(at, components.ack_gate.deadline())
+        at = min(at, components.discovery.deadline())
+        at = min(at, components.lookup.questions.deadline())
+        at = min(at, components.lending.questions.deadline())
+        at = min(at, components.persisted_peers.deadline())
+        return min(at, components.surrenders.questions.deadline())
 
     # --- life -----------------------------------------------------------------------------------
 
@@ -164,7 +164,7 @@ class Node:
         # Even if the store knows of nothing: a disk gets lost.
         self._context.past_until = now + self._ownership.longest_promise_s
         self._leases.begin_restoring()
-        restoring = Restoring(self._context, self._leases, event.leases)
+        restoring = LeaseRestorer(self._context, self._leases, event.leases)
         ends = restoring.latest_ends()
         resumed = set[int]()
         for block in event.blocks:
@@ -177,9 +177,9 @@ class Node:
                 resumed.add(index)
         restoring.enter(resumed, now)
         for claim in event.claims:
-            self._parts.foreign_claims.restore(claim, now)
+            self._components.foreign_claims.restore(claim, now)
         for peer in event.peers:
-            self._parts.peer_memory.restore(peer, now)
+            self._components.persisted_peers.restore(peer, now)
         if resumed:
             self._context.log(logging.INFO, "resumed", blocks=len(resumed), leases=len(self._leases))
 
@@ -188,45 +188,45 @@ class Node:
         pool = self._context.pool
         if pool.block_size == 1:
             for index in (0, pool.block_count - 1):
-                self._parts.table.block_out(index)
+                self._components.table.block_out(index)
 
     def _on_stop(self, event: e.Stop, now: float) -> None:
         if self._context.stopping:
             return
         self._context.stopping = True
         self._own_blocks.abandon()
-        self._parts.registry.say_last(now)
-        self._parts.handover.give_all(now)
+        self._components.registry.say_last(now)
+        self._components.handover.give_all(now)
 
     def _finish_stop(self, now: float) -> None:
-        if self._parts.handover.is_idle:
+        if self._components.handover.is_idle:
             self._has_stopped = True
             self._ownership.announce_last(now)
-            self._parts.greeting.say_goodbye(now)
+            self._components.discovery.say_goodbye(now)
             self._context.effects.append(Stopped())
 
     def _on_wake(self, event: e.Wake, now: float) -> None:
-        parts = self._parts
-        parts.forwarding.questions.run(now)
-        parts.handover.run(now)
+        components = self._components
+        components.forwarding.questions.run(now)
+        components.handover.run(now)
         if self._context.stopping:
             return
-        parts.greeting.run(now)
-        parts.lookup.questions.run(now)
-        parts.lending.questions.run(now)
-        parts.surrenders.questions.run(now)
-        parts.peer_memory.run(now)
+        components.discovery.run(now)
+        components.lookup.questions.run(now)
+        components.lending.questions.run(now)
+        components.surrenders.questions.run(now)
+        components.persisted_peers.run(now)
         self._server.run(now)
         self._ownership.run(now)
-        parts.peer_log.run(now)
-        self._parts.served_links.ensure_supply(now)
+        components.peer_log.run(now)
+        self._components.served_links.ensure_supply(now)
 
     # --- links ----------------------------------------------------------------------------------
 
     def _on_server_link_up(self, event: e.ServerLinkUp, now: float) -> None:
         self._context.identify(event.mac, event.address)
         self._context.link_up, self._context.link_up_at = True, now
-        self._parts.greeting.greet_all(now)
+        self._components.discovery.greet_all(now)
         self._ownership.link_up(now)
 
     def _on_server_link_down(self, event: e.ServerLinkDown, now: float) -> None:
@@ -237,50 +237,50 @@ class Node:
 
     def _on_registry_answered(self, event: e.RegistryAnswered, now: float) -> None:
         was_alone = not self._context.nodes
-        if not self._parts.registry.on_answered(event, now):
+        if not self._components.registry.on_answered(event, now):
             return
         for index, owner_id, owner in event.refused:
-            self._parts.foreign_claims.refused(index, owner_id, owner, now)
+            self._components.foreign_claims.refused(index, owner_id, owner, now)
         self._ownership.registered(now)
         if was_alone and self._context.nodes:  # whatever this node said before nobody heard
-            self._parts.greeting.greet_all(now)
+            self._components.discovery.greet_all(now)
             self._ownership.link_up(now)
 
     def _on_clock_stood_still(self, event: e.ClockStoodStill, now: float) -> None:
-        self._context.trust.doubt_time()
+        self._context.authenticator.doubt_time()
         if self._peers:  # else nobody could have taken anything
             self._context.log(logging.WARNING, "clock-stood-still", seconds=int(event.seconds))
-            self._parts.copies.doubt_all()
+            self._components.copies.doubt_all()
             self._ownership.clock_stood_still(event.seconds, now)
 
     def _on_client_link_up(self, event: e.ClientLinkUp, now: float) -> None:
-        self._parts.served_links.up(event.link)
+        self._components.served_links.up(event.link)
         self._tell_of_links(now)
-        self._parts.inquirer.ensure_supply(now)
-        self._parts.served_links.ensure_supply(now)
+        self._components.inquirer.ensure_supply(now)
+        self._components.served_links.ensure_supply(now)
 
     def _on_client_link_down(self, event: e.ClientLinkDown, now: float) -> None:
-        self._parts.served_links.down(event.name)
+        self._components.served_links.down(event.name)
         self._tell_of_links(now)
 
     def _tell_of_links(self, now: float) -> None:
-        if self._parts.companions.update_served():
-            self._parts.greeting.tell_news(now)
+        if self._components.load_balancer.update_served():
+            self._components.discovery.tell_news(now)
 
     # --- the operator ---------------------------------------------------------------------------
 
     def _on_set_option(self, event: e.SetOption, now: float) -> None:
-        self._parts.served_links.set_option(event.code, event.value)
+        self._components.served_links.set_option(event.code, event.value)
         self._tell_of_links(now)
 
     def _on_remove_option(self, event: e.RemoveOption, now: float) -> None:
-        self._parts.served_links.remove_option(event.code)
+        self._components.served_links.remove_option(event.code)
         self._tell_of_links(now)
 
     def _on_end_lease(self, event: e.EndLease, now: float) -> None:
         lease = self._leases.at(event.address)
         if lease is not None and lease.state is LeaseState.LEASED:
-            self._parts.endings.release(event.address, now)
+            self._components.endings.release(event.address, now)
 
     def _on_reconfigure(self, event: e.Reconfigure, now: float) -> None:
         before, config = self._context.config, event.config
@@ -288,14 +288,14 @@ class Node:
             raise ConfigError("the pool of a running node cannot change")
         plan = self._leases.plan.digest
         self._context.reconfigure(config)
-        self._parts.served_links.reconfigure(before, config)
+        self._components.served_links.reconfigure(before, config)
         self._server.reconfigure(before, config)
         self._tell_of_links(now)
         if self._leases.plan.digest != plan:
-            self._parts.greeting.plan_changed(now)
+            self._components.discovery.plan_changed(now)
         elif config.name != before.name:
-            self._parts.greeting.tell_news(now)
-        self._parts.inquirer.ensure_supply(now)
+            self._components.discovery.tell_news(now)
+        self._components.inquirer.ensure_supply(now)
 
     def _on_hold_address(self, event: e.HoldAddress, now: float) -> None:
         if event.held:
@@ -305,7 +305,7 @@ class Node:
         elif event.address in self._held:
             del self._held[event.address]
             self._leases.unreserve(event.address)
-            self._context.news.append(AddressesFree())
+            self._context.internal_events.append(AddressesFree())
 
     def _on_send_memo(self, event: e.SendMemo, now: float) -> None:
         peer = self._peers.get(event.destination)
@@ -324,14 +324,14 @@ class Node:
 
     def options(self) -> dict[int, bytes]:
         """The DHCP options clients get, code to value."""
-        book = self._parts.book
+        book = self._components.policies
         options = book.options(next(iter(book.links.values()), None))
         options[OPT_LEASE_TIME] = self._context.lease_time_s.to_bytes(4, "big")
         return options
 
     def client_networks(self) -> list[NetworkView]:
         """The networks on the client links, with the options that everybody there gets."""
-        return self._parts.book.networks()
+        return self._components.policies.networks()
 
     def view(self) -> NodeView:
         """Who the node is and what it was told."""
@@ -350,13 +350,13 @@ class Node:
 
     def own_blocks(self, now: float) -> set[int]:
         """The blocks of this node whose promise runs, by index."""
-        return {index for index, block in self._parts.table.ours.items() if block.expires_at > now}
+        return {index for index, block in self._components.table.ours.items() if block.expires_at > now}
 
     def block_views(self, now: float) -> list[BlockView]:
         """Every block that is not FREE and whose time lies in the future, by index."""
         return [
             self.inspect.view_of(block, now)
-            for _, block in sorted(self._parts.table.known.items())
+            for _, block in sorted(self._components.table.known.items())
             if block.state is not BlockState.BLOCKED and (block.expires_at > now or block.state is BlockState.CLAIMING)
         ]
 
@@ -376,7 +376,7 @@ class Node:
     @property
     def decisions(self) -> Decisions:
         """What was lately decided about each client; to be read only."""
-        return self._parts.decisions
+        return self._components.decisions
 
     def leases(self) -> list[StoredLease]:
         """Every binding of this node's blocks, whatever its state."""
@@ -384,30 +384,30 @@ class Node:
 
     def claims(self) -> list[StoredClaim]:
         """What is remembered, in case of a restart, of other nodes' claims."""
-        return self._parts.memory.rows()
+        return self._components.persisted_claims.rows()
 
     def peers_of_ours(self) -> list[StoredPeer]:
         """What is remembered, in case of a restart, of which other nodes of this kind there are."""
-        return self._parts.peer_memory.rows()
+        return self._components.persisted_peers.rows()
 
     def statistics(self) -> dict[str, int]:
         """The counters and gauges by name, those of classic nodes under their classic names."""
-        parts, counts = self._parts, self._parts.table.counts
+        components, counts = self._components, self._components.table.counts
         return self._context.statistics() | {
-            "ddhcp.blocks.free": len(parts.table.free),
+            "ddhcp.blocks.free": len(components.table.free),
             "ddhcp.blocks.tentative": counts[BlockState.TENTATIVE],
             "ddhcp.blocks.claimed": counts[BlockState.CLAIMED],
             "ddhcp.blocks.claiming": counts[BlockState.CLAIMING],
             "ddhcp.blocks.ours": counts[BlockState.OURS],
             "ddhcp.blocks.orphan": counts[BlockState.ORPHAN],
-            "ddhcp.blocks.held": len(parts.holds),
+            "ddhcp.blocks.held": len(components.holds),
             "ddhcp.leases.free": self._leases.free_count,
             "ddhcp.peers": len(self._peers),
             "dhcp.declined": self._leases.declined_count,
-            "dhcp.waiting": parts.demand.total,
-            "swarm.forwards": len(parts.forwarding.questions),
-            "swarm.replica_leases": len(parts.copies),
-            "swarm.replication_lag": parts.streams.lag(),
+            "dhcp.waiting": components.demand.total,
+            "swarm.forwards": len(components.forwarding.questions),
+            "swarm.replica_leases": len(components.copies),
+            "swarm.replication_lag": components.streams.lag(),
         }
 
 

@@ -10,9 +10,8 @@ from __future__ import annotations
 import enum
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
-from dataclasses import fields
+from dataclasses import dataclass, field, fields
 
-from ..values import dataclass, field
 from .errors import ConfigError
 from .pool import Pool, dotted
 

@@ -6,7 +6,7 @@ writes and back when it reads (rule H3).
 
 from __future__ import annotations
 
-from ..values import dataclass
+from dataclasses import dataclass
 
 
 @dataclass(slots=True, frozen=True)

@@ -1,1 +1,1 @@
-"""The control client ``ddhcpctl`` and the protocol of the control socket, which the daemon shares."""
+"""The command-line client ``ddhcpctl``."""

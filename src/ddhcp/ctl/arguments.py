@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from datetime import time as time_of_day
 from typing import NoReturn
 
-from ..control.clients import COLUMNS
+from ..control_protocol.client_search import COLUMNS
 from . import commands
 from .commands import DEFAULT_ROWS, EXIT_FAILURE, Handler
 

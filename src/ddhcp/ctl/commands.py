@@ -15,18 +15,9 @@ from itertools import islice
 from typing import Any, NoReturn
 
 from .. import output
-from ..control.clients import (
-    about,
-    address_of,
-    is_called,
-    only_address,
-    with_maker,
-    with_whereabouts,
-)
-from ..control.protocol import Command, Request
-from .connection import CtlError
-from .daemon import PAGE, ClassicDaemon, Daemon, map_of_blocks
-from .everywhere import (
+from ..control_protocol.client_search import about, address_of, is_called, only_address, with_maker, with_whereabouts
+from ..control_protocol.protocol import Command, Request
+from .cluster_commands import (
     ask_all_nodes,
     is_address,
     leases_everywhere,
@@ -35,6 +26,8 @@ from .everywhere import (
     show,
     tell_missing,
 )
+from .connection import CtlError
+from .daemon import PAGE, ClassicDaemon, Daemon, map_of_blocks
 from .rows import print_json, show_rows
 
 Object = dict[str, Any]
@@ -344,7 +337,7 @@ def reload(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Object:
-    from ..control.options import parse_option
+    from ..control_protocol.options import parse_option
     from ..dhcp import option_code
     from . import views
 

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from ..control.protocol import ERROR_PREFIX, RUNTIME_DIR_VARIABLE, Command, Request, default_socket_path
+from ..control_protocol.protocol import ERROR_PREFIX, RUNTIME_DIR_VARIABLE, Command, Request, default_socket_path
 
 TIMEOUT_S = 10.0  # a daemon that says nothing for so long is stuck
 MAX_ANSWER = 1 << 28  # bytes read for --json; a block table of four million rows stays below

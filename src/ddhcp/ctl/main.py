@@ -10,15 +10,9 @@ from collections.abc import Sequence
 from ddhcp import __version__
 
 from .. import output
-from ..control.answers import Parser as AnswerParser
-from ..control.answers import parse_blocks, parse_options, parse_statistics
-from ..control.protocol import (
-    MAX_LOG_LEVEL,
-    Command,
-    Request,
-    default_socket_path,
-    lease_time_request,
-)
+from ..control_protocol.answers import Parser as AnswerParser
+from ..control_protocol.answers import parse_blocks, parse_options, parse_statistics
+from ..control_protocol.protocol import MAX_LOG_LEVEL, Command, Request, default_socket_path, lease_time_request
 from ..missing import how_to_get
 from .arguments import Parser, add_subcommands
 from .commands import EXIT_FAILURE, run
@@ -130,7 +124,7 @@ def build_request(options: argparse.Namespace) -> tuple[Request, AnswerParser | 
     if options.status:
         return Request(Command.JSON, arguments={"command": "status"}), _parse_json
     if options.set_option is not None:
-        from ..control.options import parse_option  # only now: it knows all options
+        from ..control_protocol.options import parse_option  # only now: it knows all options
 
         code, payload = parse_option(options.set_option)
         return Request(Command.SET_OPTION, code=code, payload=payload), None

@@ -8,7 +8,7 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from ..control.durations import duration
+from ..durations import duration
 
 if TYPE_CHECKING:
     from rich.console import Console, Group, RenderableType

@@ -6,21 +6,21 @@ import ipaddress
 import re
 import socket
 from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
 from ..core import ConfigError, NodeConfig, Pool, PoolError
 from ..core import config as defaults
 from ..core.pool import MIN_PREFIX_LEN
+from ..errors import StartError
+from ..settings import Settings, blaming, dhcp, refuse, schema
+from ..settings.policy import make_policy, pool_problems
+from ..settings.routers import router_problems
 from ..swarm import MAX_NAME_BYTES
-from ..values import dataclass
-from .errors import StartError
 from .hooks import parse_command
-from .keys import KeySource, load_keys
 from .links.interfaces import Interface
-from .settings import Settings, blaming, dhcp, refuse, schema
-from .settings.policy import make_policy, pool_problems
-from .settings.routers import router_problems
+from .process.swarm_keys import KeySource, load_keys
 
 UNNUMBERED = 31  # a prefix of this length or longer is an address without a network of clients
 

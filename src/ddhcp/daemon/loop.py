@@ -14,34 +14,34 @@ from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING
 
+from ..clock import boot_time, wall_minus_boot
 from ..core import Node
 from ..core import effects as f
 from ..core import events as e
+from ..settings import Settings, dhcp, schema
+from ..store.committer import Committer
+from ..store.database import Remembered, Store
+from ..store.writer import Writer
+from .api.bridge import Bridge
+from .api.history import History
 from .assemble import misfits
-from .clock import boot_time, wall_minus_boot
-from .control.bridge import Bridge
-from .control.operator import Operator
-from .control.socket_server import ControlSocket
-from .errand import Errands
-from .guard import Callback, Guard
-from .history import History
+from .control_socket.handler import ControlHandler
+from .control_socket.server import ControlSocket
+from .effect_runner import EffectRunner
 from .hooks import Hooks
 from .links.client_link import ClientSockets
 from .links.interfaces import Interface
 from .links.links import Links
 from .logs.event_log import EventLog
-from .performer import Performer
+from .process.sd_notify import ServiceManager
 from .reload import Change, Reloader, Reloads
-from .service import ServiceManager
-from .settings import Settings, dhcp, schema
-from .store.committer import Committer
-from .store.database import Remembered, Store
-from .store.writer import Writer
-from .timer import BootTimer
+from .runtime.background_task import BackgroundTasks
+from .runtime.exception_guard import Callback, ExceptionGuard
+from .runtime.timer import BootTimer
 
 if TYPE_CHECKING:  # what most daemons do without is imported when it is opened
+    from ..settings.listen_address import ListenAddress
     from .http.access import Access
-    from .http.listen import Listen
     from .http.service import HttpServer
     from .names import NamesFile
     from .registry import RegistryClient
@@ -97,7 +97,7 @@ class Loop:
         self._log = log
         self._remembered = store.load()
         self._counters = dict.fromkeys(_COUNTERS, 0)
-        self._guard = Guard(log, self._counters)
+        self._guard = ExceptionGuard(log, self._counters)
         self._committer = Committer(store, writer)
         self._hooks = hooks
         self._selector = selectors.DefaultSelector()
@@ -107,27 +107,35 @@ class Loop:
             counters=self._counters, look_around=look_around, is_known=lambda event: node.is_known(event),
             registry=registry, on_network=self._on_network,
         )  # fmt: skip
-        self._performer = Performer(
+        self._effect_runner = EffectRunner(
             node, store, self._committer, log, hooks, self._counters, self._links.send, self._guard.report
         )
-        self._links.feed = self._performer.take
+        self._links.feed = self._effect_runner.take
         self._reloads = Reloads(
             reloader, log, self._service, watch=self._watch, unwatch=self._unwatch, apply=self._take
         )
-        self._operator = Operator(
-            node, log, self._links, performer=self._performer, is_durable=store.is_durable, counters=self._counters,
-            hooks=hooks, statistics=self.statistics, stop=self._stop, reload=self._reloads.start,
+        self._operator = ControlHandler(
+            node,
+            log,
+            self._links,
+            effect_runner=self._effect_runner,
+            is_durable=store.is_durable,
+            counters=self._counters,
+            hooks=hooks,
+            statistics=self.statistics,
+            stop=self._stop,
+            reload=self._reloads.start,
             history=lambda arguments: self._history.answer(arguments),
-        )  # fmt: skip
+        )
         self._exchange = self._operator.api.exchange
-        errands = Errands(self._watch, self._unwatch)
-        self._history = History(node, self._performer.store, store.path, errands, self._exchange)
+        tasks = BackgroundTasks(self._watch, self._unwatch)
+        self._history = History(node, self._effect_runner.store, store.path, tasks, self._exchange)
         self._history_s = history_s
-        self._performer.listeners.append(self._history.note)
+        self._effect_runner.listeners.append(self._history.note)
         self._exchange.tells_leases = shares_clients
         self._exchange.hosts.is_on = shares_reservations
-        self._performer.on_memo = self._exchange.heard
-        self._performer.others = lambda: map(f.SaveHost, self._exchange.hosts.roster.rows())
+        self._effect_runner.on_memo = self._exchange.heard
+        self._effect_runner.others = lambda: map(f.SaveHost, self._exchange.hosts.roster.rows())
         self._control: ControlSocket | None = None
         self._bridge: Bridge | None = None
         self._http: HttpServer | None = None
@@ -139,19 +147,19 @@ class Loop:
         for sock in (self._signals, self._signal_writer):
             sock.setblocking(False)
         self._watch(self._timer.fileno(), self._on_timer)
-        self._watch(self._committer.fileno(), self._performer.on_committed)
+        self._watch(self._committer.fileno(), self._effect_runner.on_committed)
         self._watch(self._signals.fileno(), self._on_signal)
 
     def open_control(self, path: Path) -> None:
-        """Listen for control requests. Raises :class:`~ddhcp.daemon.errors.StartError`."""
+        """Listen for control requests. Raises :class:`~ddhcp.errors.StartError`."""
         self._control = ControlSocket(path, self._selector, self._operator.answer)
 
-    def open_http(self, listen: Listen, names: tuple[str, ...], access: Access) -> None:
-        """Serve HTTP as well. Raises :class:`~ddhcp.daemon.errors.StartError`."""
+    def open_http(self, listen: ListenAddress, names: tuple[str, ...], access: Access) -> None:
+        """Serve HTTP as well. Raises :class:`~ddhcp.errors.StartError`."""
         from .http.service import HttpServer
 
         bridge = self._make_bridge()
-        histograms = {"handling": self._performer.handling, "commit": self._committer.durations}
+        histograms = {"handling": self._effect_runner.handling, "commit": self._committer.durations}
         self._http = HttpServer(listen, bridge, self._log, histograms, names=names, access=access)
 
     def open_names(self, path: Path, domain: str | None, style: str, memory: Path | None) -> None:
@@ -159,7 +167,7 @@ class Loop:
         from .names import LeaseNames, NamesFile
 
         leases = LeaseNames(self._node, self._operator.api.host_names, boot_time)
-        self._performer.listeners.append(leases.note)
+        self._effect_runner.listeners.append(leases.note)
         self._names = self._operator.names = NamesFile(
             path, domain, style, memory=memory, leases=leases, bridge=self._make_bridge(), log=self._log
         )
@@ -198,7 +206,7 @@ class Loop:
             on_ready()
             is_sound = self._serve()
         finally:
-            self._performer.flush()
+            self._effect_runner.flush()
             self._links.flush()
             if self._hooks is not None:
                 self._hooks.finish(self._signals.fileno(), HOOKS_WITHIN_S if is_sound else 0.0)
@@ -207,7 +215,7 @@ class Loop:
 
     def _serve(self) -> bool:
         """Turn after turn until the node has stopped. False if nothing can be made durable any more."""
-        while not (self._performer.has_stopped and self._committer.is_idle):
+        while not (self._effect_runner.has_stopped and self._committer.is_idle):
             self._turn()
             if self._committer.failure:
                 self._log.write(logging.ERROR, "store-process-ended", {"because": self._committer.failure})
@@ -251,11 +259,11 @@ class Loop:
             self._log.write(logging.WARNING, "store-rows-skipped", {"rows": remembered.skipped})
         self._links.announce_adopted(now)
         blocks, leases = tuple(remembered.blocks), tuple(remembered.leases)
-        self._performer.take(e.Start(blocks, leases, tuple(remembered.claims), tuple(remembered.peers)), now)
+        self._effect_runner.take(e.Start(blocks, leases, tuple(remembered.claims), tuple(remembered.peers)), now)
         self._exchange.hosts.restore(remembered.hosts)
         self._history.keep(self._history_s, now, has_past=remembered.has_past)
         self._links.look(now)
-        self._performer.flush()
+        self._effect_runner.flush()
         self._links.flush()
         if self._http is not None:
             self._http.start()
@@ -276,7 +284,7 @@ class Loop:
                 self._guard.run(key.data, boot_time())
         if is_behind:
             self._guard.run(self._links.go_on, boot_time())
-        self._performer.flush()
+        self._effect_runner.flush()
         self._links.flush()
         if self._hooks is not None:
             self._guard.run(self._start_hooks, boot_time())
@@ -288,7 +296,7 @@ class Loop:
         before, self._wall_minus_boot = self._wall_minus_boot, wall_minus_boot()
         ahead_s = self._wall_minus_boot - before
         if ahead_s > STOOD_STILL_S and now > CLOCK_SET_WITHIN_S:
-            self._performer.take(e.ClockStoodStill(ahead_s), now)
+            self._effect_runner.take(e.ClockStoodStill(ahead_s), now)
 
     def _watch(self, descriptor: int, callback: Callback) -> None:
         self._selector.register(descriptor, selectors.EVENT_READ, callback)
@@ -334,7 +342,7 @@ class Loop:
         if deadline is None or max(deadline, self._held_until) > now:
             return
         self._held_until = now + AFTER_EXCEPTION_S  # stands if handling raises: else the loop would spin
-        self._performer.feed(e.Wake(), now)
+        self._effect_runner.feed(e.Wake(), now)
         self._held_until = 0.0
 
     # --- signals and hooks ----------------------------------------------------------------------
@@ -357,14 +365,14 @@ class Loop:
             self._log.write(logging.INFO, "stopping", {"signal": reason})
             self._service.stopping()
             self._stop_by = now + STOP_WITHIN_S
-            self._performer.feed(e.Stop(), now)
+            self._effect_runner.feed(e.Stop(), now)
 
     def _take(self, change: Change, now: float) -> None:
         """Put a new configuration into force."""
         self._exchange.hosts.is_on = change.settings[schema.SHARED_RESERVATIONS]
         if schema.HISTORY.key in change.applied:
             self._history.keep(change.settings[schema.HISTORY], now)
-        self._performer.feed(e.Reconfigure(self._exchange.hosts.added_to(change.config)), now)
+        self._effect_runner.feed(e.Reconfigure(self._exchange.hosts.added_to(change.config)), now)
         self._exchange.tells_leases = change.settings[schema.SHARE_CLIENTS]
         if dhcp.OPTIONS_OF_ALL.key in change.applied:
             self.tell_sources(change.settings)

@@ -11,31 +11,31 @@ import random
 import socket
 import sys
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from .. import __version__
-from ..control.protocol import RUNTIME_DIR_VARIABLE, default_socket_path
+from ..control_protocol.protocol import RUNTIME_DIR_VARIABLE, default_socket_path
 from ..core import Node, NodeConfig, Pool
-from ..values import replace
+from ..errors import StartError
+from ..settings import Settings, schema
+from ..store.database import MemoryStore, SqliteStore
+from ..store.writer import make_writer
 from .assemble import hook_command, key_source, node_config, node_name, pool_network
 from .cli import Invocation, default_store_path, parse
-from .daemonize import Background, PidFile
-from .errors import StartError
 from .hooks import Hooks
 from .links.client_link import open_at_start
+from .links.host_network import look_around
 from .links.interfaces import Interface, look
 from .links.server_link import check_at_start
-from .links.surroundings import look_around
 from .logs.event_log import EventLog
 from .logs.setup import make_handler
 from .loop import Loop
-from .privileges import Identity, drop, find_identity, give_directories
+from .process.daemonize import Background, PidFile
+from .process.privileges import Identity, drop, find_identity, give_directories
+from .process.sd_notify import ServiceManager
 from .reload import Reloader, level_number
-from .service import ServiceManager
-from .settings import Settings, schema
-from .store.database import MemoryStore, SqliteStore
-from .store.writer import make_writer
 
 if TYPE_CHECKING:
     from .registry import RegistryClient
@@ -74,12 +74,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _show(invocation: Invocation, settings: Settings) -> int:
     """What is asked for instead of running."""
-    from .checking import check, client_networks  # only now: a start is the faster for it
+    from .config_check import check, client_networks  # only now: a start is the faster for it
 
     for remark in check(settings):
         print(f"ddhcp: warning: {remark}", file=sys.stderr)
     if invocation.action == "print-config":
-        from .settings.document import effective
+        from ..settings.document import effective
 
         print(effective(settings, client_networks(settings)), end="")
     else:
@@ -151,7 +151,7 @@ def _import_rest(settings: Settings) -> None:
         from .http.service import require_libraries
 
         require_libraries()
-        from .http import serving  # noqa: F401
+        from .http import uvicorn_runner  # noqa: F401
 
 
 def _on_ready(background: Background | None, service: ServiceManager) -> None:
@@ -175,8 +175,8 @@ def _http(settings: Settings) -> Callable[[Loop], None]:
     listen = settings[schema.HTTP_LISTEN]
     if listen is None:
         return lambda loop: None
+    from ..settings.listen_address import parse_listen
     from .http.access import Access, is_private, read_token  # only now: a start is the faster for it
-    from .http.listen import parse_listen
 
     address, names = parse_listen(listen), settings[schema.HTTP_NAMES]
     files = (settings[schema.HTTP_TOKEN_FILE], settings[schema.HTTP_READ_TOKEN_FILE])
@@ -255,7 +255,7 @@ def _registry(settings: Settings, pool: Pool) -> RegistryClient | None:
     """What claims blocks in a registry, if there is one. Its keys may be readable for root alone."""
     if not settings[schema.REGISTRY_ENDPOINTS]:
         return None
-    from .registry.opening import open_registry  # only now: a start is the faster for it
+    from .registry.factory import open_registry  # only now: a start is the faster for it
 
     return open_registry(settings, pool)
 

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from ..core import NodeConfig
-from ..values import dataclass
-from .control.later import Later
-from .errand import Errand
-from .errors import StartError
-from .guard import Callback
+from ..errors import StartError
+from ..settings import Entries, Settings, schema
 from .logs.event_log import EventLog
-from .service import ServiceManager
-from .settings import Entries, Settings, schema
+from .process.sd_notify import ServiceManager
+from .runtime.background_task import BackgroundTask
+from .runtime.deferred import Deferred
+from .runtime.exception_guard import Callback
 
 _LOG_KEYS = tuple(setting.key for setting in schema.SETTINGS if setting.table == "log")
 
@@ -114,21 +114,21 @@ class Reloads:
         self._watch = watch
         self._unwatch = unwatch
         self._apply = apply
-        self._errand: Errand[Change] | None = None
-        self._present: Later[dict[str, object]] = Later()
-        self._next: Later[dict[str, object]] | None = None  # asked for while the file was being read already
+        self._errand: BackgroundTask[Change] | None = None
+        self._present: Deferred[dict[str, object]] = Deferred()
+        self._next: Deferred[dict[str, object]] | None = None  # asked for while the file was being read already
 
-    def start(self) -> Later[dict[str, object]]:
+    def start(self) -> Deferred[dict[str, object]]:
         """Read the configuration anew and take what of it can be taken; the answer says what that was. It ends in a
         ValueError, and changes nothing, if the configuration cannot be used. Raises ValueError if there is none."""
         if self._reloader is None:
             raise ValueError("this daemon was started without a configuration file; restart it to change its options")
         if self._errand is not None:
-            self._next = self._next or Later()
+            self._next = self._next or Deferred()
             return self._next
         self._service.reloading()
-        self._present = Later()
-        self._errand = Errand(self._reloader.prepare)
+        self._present = Deferred()
+        self._errand = BackgroundTask(self._reloader.prepare)
         self._watch(self._errand.fileno(), self._on_prepared)
         return self._present
 

@@ -5,6 +5,7 @@
 :func:`format_option` are for people. The numbers are in :mod:`ddhcp.dhcp.constants`.
 """
 
+from ..pickling import register_frozen
 from . import constants
 from ._bootp import build_bootp_reply, parse_bootp
 from ._delivery import Delivery, delivery
@@ -62,3 +63,5 @@ __all__ = [
     "udp_frame",
     "vendor_identifying",
 ]
+
+register_frozen(globals())

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import struct
+from dataclasses import dataclass
 from typing import Final
-
-from ..values import dataclass
 
 _HEADERS: Final = struct.Struct("!6s6sH BBHHHBBHII HHHH")  # Ethernet, IPv4 without options, UDP
 # The same: what is the same in all of ours in one piece, and size and checksum of UDP as one number.
@@ -71,7 +70,7 @@ def udp_frame(
     )  # fmt: skip
 
 
-@dataclass(slots=True, frozen=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class UdpFrame:
     """What :func:`parse_udp_frame` found. Addresses and ports are integers, MAC addresses 6 bytes."""
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..values import dataclass
+from dataclasses import dataclass
 
 _MAX_LABEL = 63
 _MAX_NAME = 255

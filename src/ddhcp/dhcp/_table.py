@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Mapping
+from dataclasses import dataclass
 
-from ..values import dataclass
 from ._aliases import ALIASES
 
 _MAX_CODE = 254

@@ -8,13 +8,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
+from ..clock import boot_time, wall_minus_boot
 from ..core import NodeConfig
 from ..core.effects import SaveBlock, SaveLease, StoreEffect
 from ..core.records import StoredBlock, StoredLease
-from ..daemon.clock import boot_time, wall_minus_boot
-from ..daemon.store.database import SqliteStore
 from ..dhcp import Message, identity
 from ..dhcp import constants as c
+from ..store.database import SqliteStore
 from .model import Lease
 
 PROMISE_MARGIN_S = 5.0  # between the end of a lease and that of the promise for its block
@@ -35,7 +35,7 @@ class Result:
 
 def hand_over(leases: Iterable[Lease], config: NodeConfig, path: Path) -> Result:
     """Write the leases into the store at ``path``. A lease that it has already, of another client and with a later end,
-    stays. Raises :class:`~ddhcp.daemon.errors.StartError` if a daemon uses it, OSError or sqlite3.Error."""
+    stays. Raises :class:`~ddhcp.errors.StartError` if a daemon uses it, OSError or sqlite3.Error."""
     result, now, to_boot = Result(), boot_time(), wall_minus_boot()
     store = SqliteStore(path, config.pool)
     try:

@@ -17,8 +17,8 @@ from .. import __version__, output
 from ..core import NodeConfig
 from ..daemon.assemble import node_config
 from ..daemon.cli import default_store_path
-from ..daemon.errors import StartError
-from ..daemon.settings import Settings, load, parse, schema
+from ..errors import StartError
+from ..settings import Settings, load, parse, schema
 from .handover import Result, hand_over
 from .model import Findings, ImportFailed
 from .reading import read_all

@@ -7,8 +7,8 @@ import socket
 from collections.abc import Iterable, Mapping, Set
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
+from ..daemon.links.host_network import look_around
 from ..daemon.links.interfaces import look
-from ..daemon.links.surroundings import look_around
 from .options import DNS_SERVERS, ROUTERS
 
 _LONGEST_NETWORK = 30  # a longer prefix is a single host's

@@ -10,8 +10,8 @@ from ipaddress import IPv4Address, IPv4Network
 from ..core.config import DEFAULT_BLOCK_BITS
 from ..core.policy import KNOWN, Network, finder
 from ..core.pool import MAX_PREFIX_LEN, MIN_PREFIX_LEN
-from ..daemon.settings.dhcp import MAX_CLASSES, MAX_RESERVATIONS, MAX_SUBNETS
-from ..daemon.settings.kinds import toml, toml_key
+from ..settings.dhcp import MAX_CLASSES, MAX_RESERVATIONS, MAX_SUBNETS
+from ..settings.kinds import toml, toml_key
 from .model import Findings, Group, Host, ImportFailed, Place, Subnet, Terms
 from .options import ROUTERS
 from .surroundings import Surroundings

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ..control.options import encode_given
+from ..control_protocol.options import encode_given
 from ..core.policy import LONGEST_GRANT_S
-from ..daemon.settings.options import MAX_OPTION_BYTES
 from ..dhcp import OPTIONS, Kind, encode_option, format_option, option_name
+from ..settings.options import MAX_OPTION_BYTES
 from .model import Findings, Place, Terms
 from .options import LISTS, NUMBERS, kind_of
 

@@ -9,11 +9,7 @@ import ipaddress
 import math
 from dataclasses import dataclass, field
 
-from ..core.ownership.promises import (
-    LOST_REFRESHES_TOLERATED,
-    PROMISE_MARGIN_S,
-    REFRESH_JITTER,
-)
+from ..core.ownership.claim_lifetime import LOST_REFRESHES_TOLERATED, PROMISE_MARGIN_S, REFRESH_JITTER
 from ..core.pool import MAX_PREFIX_LEN, MIN_PREFIX_LEN
 from ..core.state.blocks import MAX_TIMEOUT_S
 from ..core.state.context import PROMISE_SLACK_S

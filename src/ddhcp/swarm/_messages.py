@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from ..values import dataclass
+from dataclasses import dataclass
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Header:
     """The first 16 bytes of every message, for readers that are not bound to one swarm.
 
@@ -21,7 +21,7 @@ class Header:
     count: int
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Claim:
     """One claimed block: its index, for how many seconds (0-65535; 0 gives it up), and the reserved byte."""
 
@@ -30,14 +30,14 @@ class Claim:
     reserved: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class UpdateClaim:
     """The sender owns (or, with timeout 0, gives up) these blocks."""
 
     claims: tuple[Claim, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Inquire:
     """The sender wants these blocks; an empty one is valid and asks for nothing."""
 

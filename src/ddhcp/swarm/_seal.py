@@ -13,10 +13,10 @@ repetition, and a recent one from an old one, is up to the receiver, by epoch, n
 from __future__ import annotations
 
 import struct
+from dataclasses import dataclass, field
 from typing import Final
 
 from ..digests import blake2b, compare_digest
-from ..values import dataclass, field
 from . import constants as c
 from ._errors import DecodeError
 from ._extensions import VERSION
@@ -67,7 +67,7 @@ class KeyRing:
             raise ValueError("two of the keys are the same")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Opened:
     """What was sealed: the ``data`` of the message inside, as a datagram; its sender's ``epoch`` and ``number``; its
     ``stamp``, 0 if it has none."""

@@ -12,14 +12,9 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from ddhcp.control.answers import parse_blocks, parse_options
-from ddhcp.control.protocol import SOCKET_NAME, Command, Request
-from ddhcp.core.ownership.promises import (
-    ABUNDANCE,
-    LOST_REFRESHES_TOLERATED,
-    PROMISE_MARGIN_S,
-    REFRESH_JITTER,
-)
+from ddhcp.control_protocol.answers import parse_blocks, parse_options
+from ddhcp.control_protocol.protocol import SOCKET_NAME, Command, Request
+from ddhcp.core.ownership.claim_lifetime import ABUNDANCE, LOST_REFRESHES_TOLERATED, PROMISE_MARGIN_S, REFRESH_JITTER
 from ddhcp.core.state.context import PROMISE_SLACK_S
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.swarm import MAX_CLAIMS_PER_PACKET, MULTICAST_PORT, UNICAST_PORT

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from ddhcp.control.protocol import RUNTIME_DIR_VARIABLE
+from ddhcp.control_protocol.protocol import RUNTIME_DIR_VARIABLE
 
 from . import kernel, layout, processes
 from .links import Link, Netlink

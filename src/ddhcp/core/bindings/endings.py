@@ -16,10 +16,13 @@ from typing import Final
 from ..copies.replication import Replication
 from ..copies.streams import Streams
 from ..effects import ForgetLease, RunHook, SaveLease
+from ..formatting import mac_text
 from ..ownership.ownership import Ownership
 from ..pool import dotted
 from ..remedies import Remedy
 from ..state.blocks import DRIFT
+from ..state.component import Component, State
+from ..state.internal_events import AddressesFree, LeasesAcknowledged
 from ..state.lease import (
     ACTIVE,
     DECLINED,
@@ -34,10 +37,7 @@ from ..state.lease import (
     user_identity,
 )
 from ..state.limits import RateLimiter, remember
-from ..state.news import AddressesFree, LeasesAcknowledged
-from ..state.part import Part, State
 from ..state.timers import Timers
-from ..texts import mac_text
 
 ANSWERED_WITHIN_S: Final = 2.0  # then whoever would take this node's place is to know that the address is kept
 ASK_AGAIN_S: Final = 30.0  # while nodes with copies come, go or start anew
@@ -49,7 +49,7 @@ ANSWER_S: Final = 1.5  # within this an acknowledgement is with its client
 CROWDED: Final = 8  # while fewer than one in so many blocks are free, somebody may wait for an address anywhere
 
 
-class Endings(Part):
+class Endings(Component):
     """Ends bindings."""
 
     def __init__(self, state: State, ownership: Ownership, streams: Streams, replication: Replication) -> None:
@@ -104,7 +104,7 @@ class Endings(Part):
         """Nobody has an address any more; its client is remembered."""
         self._leases.end(lease, how)
         lease.expires_at, lease.ending = now, None
-        self._context.news.append(AddressesFree())
+        self._context.internal_events.append(AddressesFree())
 
     # --- whether others prolonged a lease ---------------------------------------------------------
 
@@ -226,7 +226,7 @@ class Endings(Part):
         """Nobody has the address of a binding any more, and no other node can have prolonged it."""
         self._tell(lease, "released")
         self._forget(lease)
-        self._context.news.append(AddressesFree())
+        self._context.internal_events.append(AddressesFree())
 
     def _forget(self, lease: Lease) -> None:
         self._leases.forget(lease)
@@ -280,4 +280,4 @@ class Endings(Part):
                 if lease.state is DECLINED:
                     self._leases.taint(lease.address)
                 self._leases.forget(lease)
-                self._context.news.append(AddressesFree())
+                self._context.internal_events.append(AddressesFree())

@@ -7,13 +7,13 @@ import math
 from typing import Final
 
 from ..effects import ProlongLease, RunHook, SaveLease
+from ..formatting import mac_text
 from ..ownership.ownership import Ownership
 from ..pool import dotted
+from ..state.component import Component, State
 from ..state.lease import HELD, ITS_CLIENTS, KEPT, LEASED, OFFERED, Lease, is_twin
 from ..state.leases import FEW_FREE, SHORTEST_GRANT_S
-from ..state.part import Part, State
 from ..state.peers import address_text
-from ..texts import mac_text
 from .endings import Endings
 
 # Whoever takes addresses in made-up names has most of them back within this, while clients that are there renew.
@@ -22,7 +22,7 @@ REPEATED_S: Final = 10  # a REQUEST that comes so soon after the first one says 
 _SAMPLES: Final = 16  # blocks of a subnet that are looked at
 
 
-class Granting(Part):
+class Granting(Component):
     """Binds addresses, for as long as their blocks are promised, and has that stored."""
 
     def __init__(self, state: State, ownership: Ownership, endings: Endings) -> None:

@@ -1,1 +1,1 @@
-"""What a DHCP client is told."""
+"""DHCP message processing: admit, classify, select a subnet, allocate, detect conflicts, reply."""

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from ...dhcp import Message, identity
-from ...values import dataclass
-from ..state.part import Part, State
+from ..state.component import Component, State
 from .renewal_cache import KnownRenewal
-from .terms import Terms, TermsBook
+from .subnets.client_policy import ClientPolicy, PolicyResolver
 
 _MAC_SIZE = 6
 MAX_AWAITING = 1024  # clients that wait for a block to have an owner again
@@ -21,7 +22,7 @@ class Exchange:
     were found to be there."""
 
     request: Message
-    terms: Terms
+    terms: ClientPolicy
     key: bytes
     link: str
     chaddr: bytes
@@ -35,7 +36,9 @@ class Exchange:
         """The first 6 bytes of the client's hardware address."""
         return self.chaddr[:_MAC_SIZE]
 
-    def __init__(self, request: Message, terms: Terms, key: bytes, source: int = 0, is_unicast: bool = False) -> None:
+    def __init__(
+        self, request: Message, terms: ClientPolicy, key: bytes, source: int = 0, is_unicast: bool = False
+    ) -> None:
         self.request = request
         self.terms = terms
         self.key = key
@@ -47,13 +50,13 @@ class Exchange:
         self.alive_beside = 0
 
 
-class Exchanges(Part):
+class Exchanges(Component):
     """Takes up messages again that had to wait: for another node's word, for an address, or for a block whose owner
     fell silent to have an owner again."""
 
-    def __init__(self, state: State, book: TermsBook) -> None:
+    def __init__(self, state: State, policies: PolicyResolver) -> None:
         super().__init__(state)
-        self._book = book
+        self._policies = policies
         self._awaiting: dict[int, dict[bytes, Exchange]] = {}  # by block, then by client: of each the latest message
         self._awaiting_count = 0
 
@@ -74,8 +77,8 @@ class Exchanges(Part):
 
     def refreshed(self, x: Exchange) -> Exchange | None:
         """The exchange with what holds for its client now, None if its link is gone."""
-        link = self._book.links.get(x.link)
-        terms = self._book.of(x.request, link) if link is not None else None
+        link = self._policies.links.get(x.link)
+        terms = self._policies.of(x.request, link) if link is not None else None
         if terms is None:
             return None
         return x if terms is x.terms else Exchange(x.request, terms, x.key, x.source, x.is_unicast)
@@ -86,8 +89,8 @@ class Exchanges(Part):
 
     def resumed(self, request: Message, link_name: str) -> Exchange | None:
         """The exchange for a request about which another node was asked."""
-        link = self._book.links.get(link_name)
-        terms = self._book.of(request, link) if link is not None else None
+        link = self._policies.links.get(link_name)
+        terms = self._policies.of(request, link) if link is not None else None
         if terms is None:
             return None
         key = identity(request, ignore_client_id=self._context.config.policy.ignore_client_id)

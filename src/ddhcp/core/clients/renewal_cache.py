@@ -4,13 +4,13 @@ the seconds since it began. Such a message need not be read again, nor its answe
 from __future__ import annotations
 
 from collections import OrderedDict
+from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message, ReplyTemplate
-from ...values import dataclass
 from ..effects import Log, RunHook
 from ..state.limits import remember
-from .terms import Terms
+from .subnets.client_policy import ClientPolicy
 
 MAX_RENEWALS: Final = 4096  # messages, the first remembered forgotten first; some 9 MB with their answers
 MAX_SIZE: Final = 576  # bytes of a message; longer ones are not remembered
@@ -27,7 +27,7 @@ class KnownRenewal:
     request: Message
     key: bytes
     hostname: bytes
-    terms: Terms | None
+    terms: ClientPolicy | None
     address: int
     lease_s: int
     answer: ReplyTemplate | None
@@ -43,11 +43,11 @@ class KnownRenewal:
         self.answer = None
         self.told = None
 
-    def find_answer(self, terms: Terms, address: int, lease_s: int) -> ReplyTemplate | None:
+    def find_answer(self, terms: ClientPolicy, address: int, lease_s: int) -> ReplyTemplate | None:
         """The answer with these contents, if that is the one known."""
         return self.answer if terms is self.terms and address == self.address and lease_s == self.lease_s else None
 
-    def learn(self, terms: Terms, address: int, lease_s: int, payload: bytes) -> None:
+    def learn(self, terms: ClientPolicy, address: int, lease_s: int, payload: bytes) -> None:
         """The message was acknowledged with ``payload``."""
         self.terms, self.address, self.lease_s = terms, address, lease_s
         self.answer, self.told = ReplyTemplate(payload), None

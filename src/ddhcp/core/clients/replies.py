@@ -9,13 +9,13 @@ from typing import Final
 from ...dhcp import Message, build_bootp_reply, build_reply, delivery, encode_fqdn_reply, format_option
 from ...dhcp import constants as c
 from ..effects import Log, RunHook, SendDhcp
+from ..formatting import dotted_or_none, mac_text
 from ..policy import Broadcast
 from ..pool import dotted
+from ..state.component import Component, State
 from ..state.limits import RateLimiter
-from ..state.part import Part, State
-from ..texts import dotted_or_none, mac_text
 from .exchange import Exchange
-from .terms import Terms
+from .subnets.client_policy import ClientPolicy
 
 # T1 and T2 are spread by up to this share of the lease, so that clients do not renew in step (C8).
 TIMER_JITTER: Final = 0.05
@@ -24,14 +24,14 @@ _ALWAYS: Final = Broadcast.ALWAYS
 _NEVER: Final = Broadcast.NEVER
 
 
-def server_id(request: Message, terms: Terms) -> int:
+def server_id(request: Message, terms: ClientPolicy) -> int:
     """Option 54: what a relay wants there (RFC 5107), else the link's (rule C3)."""
     if request.giaddr and c.OPT_RELAY_AGENT in request.options:
         return request.server_identifier_override or terms.server_id
     return terms.server_id
 
 
-class Replies(Part):
+class ReplySender(Component):
     """Builds OFFER, ACK and NAK and emits them; notes and logs what is not answered."""
 
     def __init__(self, state: State) -> None:
@@ -185,7 +185,7 @@ def relayed(request: Message) -> dict[str, object]:
     return fields
 
 
-def _answers(request: Message, terms: Terms, *, is_rapid: bool, has_selected: bool) -> dict[int, bytes]:
+def _answers(request: Message, terms: ClientPolicy, *, is_rapid: bool, has_selected: bool) -> dict[int, bytes]:
     """Options that answer the client's own: RFC 4702 4, RFC 3011 2, RFC 4039 4 (rule C17-C19)."""
     answers: dict[int, bytes] = {}
     fqdn = request.fqdn

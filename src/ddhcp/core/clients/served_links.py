@@ -9,35 +9,37 @@ from ...dhcp import constants as c
 from ..config import NodeConfig
 from ..events import ClientLink
 from ..policy import LONGEST_GRANT_S, Network
-from ..roaming.registrars import Registrars
-from ..state.addresses import AddressPlan
-from ..state.part import Part, State
-from .checks import Checks
-from .network_options import addresses_in
-from .offers import Offers
-from .places import networks_of
-from .terms import EXPECTED, TermsBook
+from ..roaming.client_directory import ClientDirectory
+from ..state.address_plan import AddressPlan
+from ..state.component import Component, State
+from .allocation.offers import Offers
+from .conflicts.arp_probe import ArpProbes
+from .subnets.client_policy import EXPECTED, PolicyResolver
+from .subnets.network_options import addresses_in
+from .subnets.subnet_selection import networks_of
 
 
-class ServedLinks(Part):
+class ServedLinks(Component):
     """Those of one node."""
 
-    def __init__(self, state: State, registrars: Registrars, book: TermsBook, checks: Checks, offers: Offers) -> None:
+    def __init__(
+        self, state: State, directory: ClientDirectory, policies: PolicyResolver, arp_probes: ArpProbes, offers: Offers
+    ) -> None:
         super().__init__(state)
-        self._registrars = registrars
-        self._book = book
-        self._checks = checks
+        self._directory = directory
+        self._policies = policies
+        self._arp_probes = arp_probes
         self._offers = offers
         self._subnets_here: tuple[int, ...] = ()
 
     def up(self, link: ClientLink) -> None:
         """Serve on a client link, or take its changed address into account."""
-        self._book.links[link.name] = link
+        self._policies.links[link.name] = link
         self._on_links_changed()
 
     def down(self, name: str) -> None:
         """Serve no more on a client link."""
-        if self._book.links.pop(name, None) is not None:
+        if self._policies.links.pop(name, None) is not None:
             self._on_links_changed()
 
     def set_option(self, code: int, value: bytes) -> None:
@@ -47,29 +49,29 @@ class ServedLinks(Part):
             if len(value) == 4 and any(value):
                 self._context.lease_time_s = min(int.from_bytes(value, "big"), LONGEST_GRANT_S)
                 self._context.cover_lease(self._context.lease_time_s)
-                self._book.refresh()
+                self._policies.refresh()
             return
         if code == c.OPT_SERVER_ID and len(value) != 4:
             return  # what is no address cannot name a server
-        self._book.node_options[code] = value
-        self._book.refresh()
+        self._policies.node_options[code] = value
+        self._policies.refresh()
         self._reserve_own()
 
     def remove_option(self, code: int) -> None:
         """Give option ``code`` no more, nor what clients would get by default."""
-        self._book.node_options.pop(code, None)
-        if any(link.surroundings is not None for link in self._book.links.values()) and code in EXPECTED:
-            self._book.node_options[code] = b""
-        self._book.refresh()
+        self._policies.node_options.pop(code, None)
+        if any(link.surroundings is not None for link in self._policies.links.values()) and code in EXPECTED:
+            self._policies.node_options[code] = b""
+        self._policies.refresh()
 
     def reconfigure(self, before: NodeConfig, config: NodeConfig) -> None:
         """Take a changed configuration."""
         if config.options != before.options:
-            self._book.node_options = dict(config.options)
+            self._policies.node_options = dict(config.options)
         if config.policy != before.policy:
             self._replan(self._networks())
         if config.policy != before.policy or config.lease_time_s != before.lease_time_s:
-            self._book.configure()
+            self._policies.configure()
         self._on_links_changed()
 
     def ensure_supply(self, now: float) -> None:
@@ -79,13 +81,13 @@ class ServedLinks(Part):
 
     def _on_links_changed(self) -> None:
         self._follow_networks()
-        self._book.refresh()
+        self._policies.refresh()
         self._reserve_own()
-        plan, on_links = self._leases.plan, self._book.places.on_links
+        plan, on_links = self._leases.plan, self._policies.places.on_links
         zones = {zone: network for network in chain(*on_links.values()) for zone in plan.zones_of(network)}
         self._demand.is_at_home = plan.zone_count == 1 or 0 in zones
         self._subnets_here = tuple(sorted(zones.keys() - {0}))
-        self._checks.links = {
+        self._arp_probes.links = {
             zone: tuple(name for name, networks in on_links.items() if network in networks)
             for zone, network in zones.items()
         }
@@ -94,32 +96,32 @@ class ServedLinks(Part):
         networks = self._networks()
         if networks != self._leases.plan.networks:
             self._replan(networks)
-            self._book.replan()
+            self._policies.replan()
 
     def _networks(self) -> tuple[Network, ...]:
         """The networks of client links that are subnets although nobody said so. One link alone may be in a part of the
         pool for all clients: that is what flags mean to the classic daemon."""
-        context, links, before = self._context, self._book.links.values(), self._leases.plan.networks
+        context, links, before = self._context, self._policies.links.values(), self._leases.plan.networks
         is_wanted = before or len(links) > 1 or any(link.surroundings is not None for link in links)
         return networks_of(links, context.pool, context.config.policy, before) if is_wanted else ()
 
     def _replan(self, networks: tuple[Network, ...]) -> None:
         if self._leases.replan(AddressPlan(self._context.pool, self._context.config.policy, networks)):
             self._copies.replan()
-            self._registrars.replan()
+            self._directory.replan()
         self._offers.configure()
 
     def _reserve_own(self) -> None:
         """Addresses that are no client's: network, broadcast, server, router."""
         pool = self._context.pool
         reserved = {pool.prefix, pool.broadcast}
-        reserved.update(address for link in self._book.links.values() for address, _ in link.addresses)
-        for view in self._book.networks():
+        reserved.update(address for link in self._policies.links.values() for address, _ in link.addresses)
+        for view in self._policies.networks():
             for code in (c.OPT_BROADCAST, c.OPT_ROUTER):
                 if code in view.options:
                     reserved.update(addresses_in(view.options[code].value))
         for code in (c.OPT_ROUTER, c.OPT_SERVER_ID):
-            reserved.update(addresses_in(self._book.node_options.get(code, b"")))
+            reserved.update(addresses_in(self._policies.node_options.get(code, b"")))
         for address in reserved:
             if address in pool:
                 self._leases.reserve(address)

@@ -15,22 +15,22 @@ from ..bindings.endings import Endings
 from ..config import NodeConfig
 from ..effects import RunHook
 from ..events import STALE_AFTER_S, ClientLink, DhcpReceived
+from ..formatting import mac_text
 from ..pool import dotted
+from ..state.component import Component, State
+from ..state.internal_events import ClientLocated
 from ..state.limits import RateLimiter
-from ..state.news import ClientLocated
-from ..state.part import Part, State
-from ..texts import mac_text
-from .admission import Admission
-from .companions import Companions
-from .discovers import Discovers
+from .admission.load_balancing import LoadBalancer
+from .admission.rate_limits import RateLimits
+from .allocation.offers import Offers
 from .exchange import Exchange, Exchanges
-from .leasequery import LeaseQueries
-from .offers import Offers
+from .handlers.discover import DiscoverHandler
+from .handlers.leasequery import LeaseQueryHandler
+from .handlers.release_decline import ReleaseDeclineHandler
+from .handlers.request import RequestHandler
 from .renewal_cache import KnownRenewal, RenewalCache
-from .replies import Replies
-from .requests import Requests
-from .returns import Returns
-from .terms import Terms, TermsBook
+from .replies import ReplySender
+from .subnets.client_policy import ClientPolicy, PolicyResolver
 
 _CHADDR_AT: Final = 28  # in a message, where a client's hardware address would be
 _CHADDR_SIZE: Final = 16
@@ -40,35 +40,35 @@ _BOOTP_SIGNS: Final = ("bootp", "bad-cookie")
 GIVEN_UP_AFTER_S: Final = 30.0  # the client of an older message has asked anew since, perhaps at another node
 
 
-class Server(Part):
+class Server(Component):
     """DHCP on the client links of one node."""
 
     def __init__(
         self,
         state: State,
         endings: Endings,
-        book: TermsBook,
+        policies: PolicyResolver,
         exchanges: Exchanges,
-        companions: Companions,
-        admission: Admission,
-        replies: Replies,
+        load_balancer: LoadBalancer,
+        rate_limits: RateLimits,
+        replies: ReplySender,
         offers: Offers,
-        discovers: Discovers,
-        requests: Requests,
-        returns: Returns,
-        queries: LeaseQueries,
+        discovers: DiscoverHandler,
+        requests: RequestHandler,
+        release_decline: ReleaseDeclineHandler,
+        queries: LeaseQueryHandler,
     ) -> None:
         super().__init__(state)
         self._endings = endings
-        self._book = book
+        self._policies = policies
         self._exchanges = exchanges
-        self._companions = companions
-        self._admission = admission
+        self._load_balancer = load_balancer
+        self._rate_limits = rate_limits
         self._replies = replies
         self._offers = offers
         self._discovers = discovers
         self._requests = requests
-        self._returns = returns
+        self._release_decline = release_decline
         self._queries = queries
         self._renewals = RenewalCache()
         self._foreign_rate = RateLimiter(1 / FOREIGN_SERVER_LOG_S, 1)
@@ -79,19 +79,19 @@ class Server(Part):
         data = event.data
         chaddr = data[_CHADDR_AT : _CHADDR_AT + _CHADDR_SIZE]
         if any(ciaddr := data[_CIADDR_AT : _CIADDR_AT + 4]):
-            return self._admission.has_address(chaddr, int.from_bytes(ciaddr, "big"))
+            return self._rate_limits.has_address(chaddr, int.from_bytes(ciaddr, "big"))
         giaddr = int.from_bytes(data[_CHADDR_AT - 4 : _CHADDR_AT], "big")
-        if giaddr and not self._book.accepts_relay(giaddr):
+        if giaddr and not self._policies.accepts_relay(giaddr):
             return False
-        zones = self._book.places.zones_near(event.link, giaddr)
-        return any(self._admission.is_known(chaddr, zone) for zone in zones)
+        zones = self._policies.places.zones_near(event.link, giaddr)
+        return any(self._rate_limits.is_known(chaddr, zone) for zone in zones)
 
     def receive(self, event: DhcpReceived, now: float) -> None:
         """A datagram from a client link."""
         context = self._context
         context.tally.received += 1
         context.tally.received_bytes += len(event.data)
-        link = self._book.links.get(event.link)
+        link = self._policies.links.get(event.link)
         if link is None:
             context.count("dhcp.drop.no-such-link")
             return
@@ -127,7 +127,7 @@ class Server(Part):
         context, kind = self._context, x.request.message_type
         if kind == c.DISCOVER:
             context.tally.discovers += 1
-            if not self._companions.puts_off(x, now):
+            if not self._load_balancer.puts_off(x, now):
                 self._discovers.discover(x, now)
         elif kind == c.REQUEST:
             context.tally.requests += 1
@@ -141,10 +141,10 @@ class Server(Part):
             self._replies.ignore(x.request, x.link, "stale", now)
         elif kind == c.RELEASE:
             context.counters["dhcp.recv_release"] += 1
-            self._returns.on_release(x, event.waited_s, now)
+            self._release_decline.on_release(x, event.waited_s, now)
         elif kind == c.DECLINE:
             context.count("dhcp.recv_decline")
-            self._returns.on_decline(x, now)
+            self._release_decline.on_decline(x, now)
             self._offers.ensure_supply(x.terms.zone, now)
         else:
             context.count("dhcp.recv_inform")
@@ -174,7 +174,7 @@ class Server(Part):
             logging.DEBUG, "datagram-dropped", reason=reason, source=dotted(event.source), link=event.link,
             mac=mac_text(event.data[_CHADDR_AT:]) or "-", bytes=len(event.data),
         )  # fmt: skip
-        is_own = any(link.has(event.source) for link in self._book.links.values())
+        is_own = any(link.has(event.source) for link in self._policies.links.values())
         if reason == "reply" and not is_own and self._foreign_rate.allows(event.link.encode(), now):
             self._context.log(logging.WARNING, "foreign-dhcp-server", address=dotted(event.source), link=event.link)
 
@@ -183,17 +183,17 @@ class Server(Part):
     ) -> Exchange | None:
         """Who is not served, and why."""
         reason = ""
-        terms: Terms | None = None
-        if request.giaddr and any(own.has(request.giaddr) for own in self._book.links.values()):
+        terms: ClientPolicy | None = None
+        if request.giaddr and any(own.has(request.giaddr) for own in self._policies.links.values()):
             reason = "own-giaddr"
-        elif request.giaddr and not self._book.accepts_relay(request.giaddr):
+        elif request.giaddr and not self._policies.accepts_relay(request.giaddr):
             reason = "relay-not-allowed"
         elif request.giaddr and (event.is_astray or self._is_beyond_another(request.giaddr, link)):
             reason = "relay-elsewhere"
-        elif self._book.is_denied(request):
+        elif self._policies.is_denied(request):
             reason = "denied"
         else:
-            terms = self._book.of(request, link)
+            terms = self._policies.of(request, link)
             reason = terms.denied if terms is not None else "no-subnet"
         if terms is None or reason:
             self._replies.ignore(request, link.name, reason, now)
@@ -202,7 +202,7 @@ class Server(Part):
 
     def _is_beyond_another(self, address: int, link: ClientLink) -> bool:
         """Whether an address belongs to the network of another client link."""
-        others = (other for other in self._book.links.values() if other is not link)
+        others = (other for other in self._policies.links.values() if other is not link)
         return any(self._is_on_link(address, other) for other in others) and not self._is_on_link(address, link)
 
     def _on_inform(self, x: Exchange, now: float) -> None:
@@ -211,7 +211,7 @@ class Server(Part):
         if not address or not (address in x.terms.network or self._is_on_link(address, x.terms.link)):
             self._replies.ignore(x.request, x.link, "inform-from-elsewhere", now, address)
             return
-        if not self._admission.may_be_informed(x, now):
+        if not self._rate_limits.may_be_informed(x, now):
             self._replies.ignore(x.request, x.link, "inform-rate", now, address)
             return
         self._replies.inform(x)
@@ -248,19 +248,19 @@ class Server(Part):
         if config.policy != before.policy:
             self._renewals = RenewalCache()
             self._replies.configure()
-            self._admission.configure()
+            self._rate_limits.configure()
             self._endings.configure()
 
     # --- time -----------------------------------------------------------------------------------
 
     def deadline(self) -> float:
         """When :meth:`run` wants to be called next; infinity if never."""
-        return min(self._offers.deadline(), self._endings.deadline(), self._companions.deadline())
+        return min(self._offers.deadline(), self._endings.deadline(), self._load_balancer.deadline())
 
     def run(self, now: float) -> None:
         """End what has run out."""
         self._endings.run(now)
-        for x in self._companions.take_due(now):
+        for x in self._load_balancer.take_due(now):
             current = self._exchanges.refreshed(x)
             if current is not None:
                 self._discovers.discover(current, now)

@@ -12,14 +12,14 @@ from collections import deque
 from collections.abc import Iterable
 
 from ..effects import Effect, SendDhcp, SendUnicast
-from ..state.part import Part, State
+from ..state.component import Component, State
 from .replication import Replication
 
 WAIT_S = 0.6  # long enough for one repetition of what was lost, far below the seconds after which clients ask again
 MAX_HELD = 4096  # answers held back at once; beyond that they leave without waiting
 
 
-class AckGate(Part):
+class AckGate(Component):
     """Holds acknowledgements back until enough replicas know what they promise."""
 
     def __init__(self, state: State, replication: Replication) -> None:

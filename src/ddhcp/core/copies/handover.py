@@ -11,13 +11,13 @@ from collections.abc import Iterable
 from typing import Final
 
 from ...swarm import CAN_INHERIT
-from ..neighbours.hello import Greeting
+from ..membership.discovery import PeerDiscovery
 from ..ownership.own_blocks import OwnBlocks
 from ..remedies import Remedy
 from ..state.blocks import BlockState
+from ..state.component import Component, State
+from ..state.internal_events import BlockLost
 from ..state.limits import remember
-from ..state.news import BlockLost
-from ..state.part import Part, State
 from ..state.peers import Peer
 from .replication import Replication
 from .streams import Streams
@@ -26,14 +26,14 @@ GIVE_WITHIN_S: Final = 3.5  # a node that stops does not wait longer than this
 MAX_OWED: Final = 1024  # lost blocks whose leases the winner has not acknowledged
 
 
-class Handover(Part):
+class Handover(Component):
     """Gives blocks and leases away, and remembers what is not acknowledged."""
 
     def __init__(
-        self, state: State, greeting: Greeting, own_blocks: OwnBlocks, streams: Streams, replication: Replication
+        self, state: State, discovery: PeerDiscovery, own_blocks: OwnBlocks, streams: Streams, replication: Replication
     ) -> None:
         super().__init__(state)
-        self._greeting = greeting
+        self._discovery = discovery
         self._own_blocks = own_blocks
         self._streams = streams
         self._replication = replication
@@ -120,7 +120,7 @@ class Handover(Part):
                 self._replication.on_ours(winner, False, now)  # it may have been silent, but has just been heard
                 leases = {lease.address: lease for lease in self._owed[index].leases}
                 self._streams.tell(winner.address, index, now, leases)
-        elif Greeting.has_greeted(winner):
+        elif PeerDiscovery.has_greeted(winner):
             del self._owed[index]
         else:
-            self._greeting.greet(winner, now)
+            self._discovery.greet(winner, now)

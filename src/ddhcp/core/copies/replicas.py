@@ -18,22 +18,22 @@ from ...swarm import (
     Section,
 )
 from ..ownership.foreign_claims import ForeignClaims
-from ..ownership.merging import Merging
+from ..ownership.lease_merge import LeaseMerger
 from ..ownership.own_blocks import OwnBlocks
 from ..ownership.ownership import Ownership
 from ..ownership.registry import Registry
 from ..remedies import Remedy
 from ..state.blocks import DRIFT, TRANSIT_S, BlockState
+from ..state.component import Component, State
 from ..state.lease_copies import CopiedBlock
 from ..state.leases import SHORTEST_GRANT_S
-from ..state.part import Part, State
 from ..state.peers import Peer
 from .lease_records import heard
 
 MAX_REPLICA_LEASES = 131_072  # of all blocks together, about 500 bytes each
 
 
-class Replicas(Part):
+class Replicas(Component):
     """The side that is told (``replication.py`` is the owner's)."""
 
     def __init__(
@@ -42,14 +42,14 @@ class Replicas(Part):
         ownership: Ownership,
         foreign_claims: ForeignClaims,
         own_blocks: OwnBlocks,
-        merging: Merging,
+        merger: LeaseMerger,
         registry: Registry,
     ) -> None:
         super().__init__(state)
         self._ownership = ownership
         self._foreign_claims = foreign_claims
         self._own_blocks = own_blocks
-        self._merging = merging
+        self._merger = merger
         self._registry = registry
         self._prolonged: dict[int, float] = {}  # leases that were prolonged in their owners' place; up to when
         self._full_until = -math.inf  # no copied block is over before this
@@ -164,7 +164,7 @@ class Replicas(Part):
         pool = self._context.pool
         told = ((heard(record, section.index, pool, now), record.age_s) for record in section.leases)
         leases = [(lease, now - age_s if age_s else None) for lease, age_s in told if lease is not None]
-        self._merging.merge_all(section.index, leases, now)
+        self._merger.merge_all(section.index, leases, now)
         return True
 
     def _take(self, index: int, giver: Peer, now: float) -> bool:

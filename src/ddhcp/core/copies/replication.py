@@ -1,6 +1,6 @@
 """Which nodes keep copies of this node's leases, and who gets its blocks when it stops.
 
-For each block those are the first nodes on the ring (``own_share.py``) that answer. How they are told is in
+For each block those are the first nodes on the ring (``placement.py``) that answer. How they are told is in
 ``streams.py``.
 """
 
@@ -12,10 +12,10 @@ from typing import Final
 
 from ...swarm import CAN_INHERIT, CAN_REPLICATE, Progress, ReplicateAck, Section
 from ..effects import Effect, ForgetBlock, ForgetLease, ProlongLease, SaveLease
-from ..neighbours.own_share import OwnShare
+from ..membership.placement import Placement
+from ..state.component import Component, State
+from ..state.internal_events import LeasesAcknowledged, LeasesInherited
 from ..state.lease import LEASED
-from ..state.news import LeasesAcknowledged, LeasesInherited
-from ..state.part import Part, State
 from ..state.peers import Peer
 from .streams import Stream, Streams
 
@@ -25,12 +25,12 @@ RENEWAL_WAITS: Final = 1 / 20
 BACK_AFTER_S: Final = 30.0  # a node that did not answer may keep copies again, if it is heard after that
 
 
-class Replication(Part):
+class Replication(Component):
     """The owner's side. What is stored is replicated: :meth:`note` looks at the effects of each event."""
 
-    def __init__(self, state: State, share: OwnShare, streams: Streams) -> None:
+    def __init__(self, state: State, placement: Placement, streams: Streams) -> None:
         super().__init__(state)
-        self._share = share
+        self._placement = placement
         self._streams = streams
         # By own block: the streams to those who keep copies, by address, in their order on the ring; and who will not.
         self._copied_to: dict[int, dict[bytes, Stream]] = {}
@@ -94,7 +94,7 @@ class Replication(Part):
             peer = self._peers.get(address)
             return peer is not None and peer.is_candidate and address not in refusals
 
-        chosen = self._share.heirs(index, self._count, may_keep, now)
+        chosen = self._placement.heirs(index, self._count, may_keep, now)
         streams = self._copied_to[index] = {
             address: before.get(address) or self._streams.tell(address, index, now) for address in chosen
         }
@@ -191,10 +191,10 @@ class Replication(Part):
         address, index = stream.link.address, stream.index
         if section.leases:
             told = tuple(record.address for record in section.leases)
-            self._context.news.append(LeasesAcknowledged(told, progress.has_prolonged))
+            self._context.internal_events.append(LeasesAcknowledged(told, progress.has_prolonged))
         is_all_given = stream.is_given and not stream.changed
         if is_all_given:
-            self._context.news.append(LeasesInherited(index, address))
+            self._context.internal_events.append(LeasesInherited(index, address))
         if is_all_given or stream.is_dropped:
             self._streams.end(stream, now)
             return

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable
+from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final
 
@@ -21,11 +22,10 @@ from ...swarm import (
     Section,
     record_size,
 )
-from ...values import dataclass, field
 from ..ownership.ownership import Ownership
 from ..state.blocks import DRIFT, TRANSIT_S
+from ..state.component import Component, State
 from ..state.lease import LASTING, Lease
-from ..state.part import Part, State
 from ..state.timers import Timers
 from .lease_records import gone, told
 
@@ -90,7 +90,7 @@ class Stream:
         return heard > 0 and not self.is_dropped and not is_under_way
 
 
-class Streams(Part):
+class Streams(Component):
     """All streams of this node. Who is to be told of which block is decided in ``replication.py``."""
 
     def __init__(self, state: State, ownership: Ownership) -> None:

@@ -7,16 +7,16 @@ from __future__ import annotations
 
 from ...swarm import Hello
 from ..state.blocks import Block, BlockState
-from ..state.part import Part, State
+from ..state.component import Component, State
 from ..state.peers import Peer
 from .foreign_claims import ForeignClaims
 from .holds import Holds
-from .inquiring import Inquirer
+from .inquirer import Inquirer
 from .keepers import Keepers
 from .relayed_claims import RelayedClaims
 
 
-class Consents(Part):
+class Consents(Component):
     """Gives this node's consent, and takes that of others."""
 
     def __init__(

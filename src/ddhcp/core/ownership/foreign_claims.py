@@ -8,40 +8,40 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 
 from ...swarm import Claim, HeardClaim, Hearsay
-from ...values import replace
-from ..neighbours.claim_memory import ClaimMemory
-from ..neighbours.learning import Learning
-from ..neighbours.sync import Sync
+from ..membership.claim_sync import ClaimSync
+from ..membership.learning import Learning
+from ..membership.persisted_claims import PersistedClaims
 from ..records import StoredClaim
 from ..remedies import Remedy
 from ..state.blocks import MAX_TIMEOUT_S, UNKNOWN_ADDRESS, ZERO_ID, Block, BlockEvent, BlockState
-from ..state.part import Part, State
+from ..state.component import Component, State
 from ..state.peers import Peer
-from .announcing import CLAIMS_PER_MESSAGE, Announcer
+from .announcer import CLAIMS_PER_MESSAGE, Announcer
+from .claim_lifetime import PROMISE_MARGIN_S, longest_period_s, longest_silence_s
 from .holds import Holds
-from .inquiring import Inquirer
+from .inquirer import Inquirer
 from .keepers import Keepers
 from .orphans import Orphans
 from .own_blocks import OwnBlocks
-from .promises import PROMISE_MARGIN_S, longest_period_s, longest_silence_s
 from .relayed_claims import RelayedClaims
-from .silent_owners import SilentOwners
+from .unreachable_owners import UnreachableOwners
 
 
-class ForeignClaims(Part):
+class ForeignClaims(Component):
     """Takes what other nodes ask, claim, give up and tell."""
 
     def __init__(
         self,
         state: State,
         learning: Learning,
-        sync: Sync,
-        memory: ClaimMemory,
+        sync: ClaimSync,
+        persisted_claims: PersistedClaims,
         keepers: Keepers,
         announcer: Announcer,
-        silent: SilentOwners,
+        unreachable: UnreachableOwners,
         inquirer: Inquirer,
         holds: Holds,
         orphans: Orphans,
@@ -51,10 +51,10 @@ class ForeignClaims(Part):
         super().__init__(state)
         self._learning = learning
         self._sync = sync
-        self._memory = memory
+        self._persisted_claims = persisted_claims
         self._keepers = keepers
         self._announcer = announcer
-        self._silent = silent
+        self._unreachable = unreachable
         self._inquirer = inquirer
         self._holds = holds
         self._orphans = orphans
@@ -66,14 +66,14 @@ class ForeignClaims(Part):
     def restore(self, claim: StoredClaim, now: float) -> None:
         """Another node owned this block before the restart, or had this node's consent to own it. If it is there it
         will say what holds now. If the block is this node's it was adopted, and may be another's too."""
-        self._memory.restored(claim)
+        self._persisted_claims.restored(claim)
         is_closed = claim.index < self._context.pool.block_count and claim.closed_until > now
         if is_closed and claim.index in self._table.ours:
             self._peers.note_missing(claim.owner, claim.owner_id, claim.closed_until, now)
             self._holds.hold_adopted(claim.index, now)
             self._table.ours[claim.index].former_owner = claim.owner
         elif not is_closed or self._table.state(claim.index) is not BlockState.FREE:
-            self._memory.forgotten(claim.index, now)
+            self._persisted_claims.forgotten(claim.index, now)
         elif claim.owner_id == ZERO_ID and claim.owner != UNKNOWN_ADDRESS:
             self._keepers.restore(claim)
         else:
@@ -117,7 +117,7 @@ class ForeignClaims(Part):
         before = self._table.state(index)
         if before is BlockState.CLAIMED and not self._context.has(Remedy.STICKY_CLAIMS):
             self._table.apply(index, BlockEvent.TIMED_OUT)
-        elif before is BlockState.CLAIMED and self._silent.is_given_up(self._table.known[index]):
+        elif before is BlockState.CLAIMED and self._unreachable.is_given_up(self._table.known[index]):
             self._free(index, now)
         elif self._orphans.is_to_be_adopted_at_once(index, peer, now):
             block = self._table.apply(index, BlockEvent.WE_ADOPT)
@@ -169,7 +169,7 @@ class ForeignClaims(Part):
         block.timeout_s = max(block.timeout_s, remaining_s)
         self._table.set_lapse(block, block.promised_until)
         self._peers.note_claim(peer, now + remaining_s)
-        self._memory.heard(block, now)
+        self._persisted_claims.heard(block, now)
 
     def _take(self, peer: Peer, claims: Sequence[Claim], now: float, *, is_hearsay: bool = False) -> list[Block]:
         """Enter a node's claims; returns the own blocks among them that stay this node's. ``is_hearsay``: each is for
@@ -187,7 +187,7 @@ class ForeignClaims(Part):
             else:
                 block = self._claimed(claim, event, peer, now, is_hearsay=is_hearsay)
                 if block.state is BlockState.OURS and not context.stopping:
-                    if not context.trust.is_outsider(peer.address):  # whose word keeps nobody from leasing
+                    if not context.authenticator.is_outsider(peer.address):  # whose word keeps nobody from leasing
                         self._hold_contested(block, now)
                     contested.append(block)
         return contested
@@ -210,13 +210,13 @@ class ForeignClaims(Part):
         if self._leases.has_block(block.index):
             self._own_blocks.lose(block, peer, now, was_owned=before is BlockState.OURS)
         is_rival = before is BlockState.CLAIMED and block.owner_address != peer.address
-        if is_rival and not self._silent.is_missing(block, now):  # else this is an adoption, as it should be
+        if is_rival and not self._unreachable.is_missing(block, now):  # else this is an adoption, as it should be
             self._sync.ask(now)
             self._relayed.on_rival(block, peer, now)
         self._table.enter_claim(block, peer.node_id, peer.address, claim.timeout_s, now, is_hearsay=is_hearsay)
         block.claim_count = 0
         self._orphans.on_claimed(block, now)
-        self._memory.heard(block, now)
+        self._persisted_claims.heard(block, now)
         return block
 
     def _hold_contested(self, block: Block, now: float) -> None:

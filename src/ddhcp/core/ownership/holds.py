@@ -11,29 +11,34 @@ agreed by name that it is this node's (``keepers.py``).
 
 from __future__ import annotations
 
-from ..neighbours.claim_memory import ClaimMemory
-from ..neighbours.hello import Greeting
+from ..membership.discovery import PeerDiscovery
+from ..membership.persisted_claims import PersistedClaims
 from ..state.blocks import Block
-from ..state.news import AddressesFree
-from ..state.part import Part, State
+from ..state.component import Component, State
+from ..state.internal_events import AddressesFree
 from ..state.peers import Peer
 from ..state.timers import Timers
-from .announcing import Announcer
+from .announcer import Announcer
 from .keepers import MAX_ASKED, Keepers
 
 ASK_AGAIN_S = 5.0  # who has not agreed to an adopted block is asked so often,
 FIRST_AGAIN_S = 1.0  # but sooner at first: most answers are there by then
 
 
-class Holds(Part):
+class Holds(Component):
     """The held blocks of one node."""
 
     def __init__(
-        self, state: State, greeting: Greeting, memory: ClaimMemory, keepers: Keepers, announcer: Announcer
+        self,
+        state: State,
+        discovery: PeerDiscovery,
+        persisted_claims: PersistedClaims,
+        keepers: Keepers,
+        announcer: Announcer,
     ) -> None:
         super().__init__(state)
-        self._greeting = greeting
-        self._memory = memory
+        self._discovery = discovery
+        self._persisted_claims = persisted_claims
         self._keepers = keepers
         self._announcer = announcer
         self._look_at: Timers[int] = Timers()  # when a hold may end
@@ -97,8 +102,8 @@ class Holds(Part):
             self.forget(index)
             if index in self._table.ours:
                 self._leases.resume_block(index)
-                self._memory.forgotten(index, now)
-                self._context.news.append(AddressesFree())
+                self._persisted_claims.forgotten(index, now)
+                self._context.internal_events.append(AddressesFree())
         for peer, blocks in asked.values():
             self._ask(peer, blocks[:MAX_ASKED], now)
 
@@ -106,4 +111,4 @@ class Holds(Part):
         """Tell a node alone that these blocks are owned here, as it may hear unicasts only, and ask whether it
         agrees."""
         self._announcer.tell_one(blocks, peer, now)
-        self._greeting.probe(peer.address, tuple(block.index for block in blocks), are_owned=True)
+        self._discovery.probe(peer.address, tuple(block.index for block in blocks), are_owned=True)

@@ -1,7 +1,7 @@
 """The keepers of a block: the few nodes that have a say in who owns it.
 
 All nodes find the same keepers without a word. They are the first two at or before the block on the ring of shares
-(``own_share.py``), so the first one is the node whose share the block belongs to. A node claims a block of its own
+(``placement.py``), so the first one is the node whose share the block belongs to. A node claims a block of its own
 share without asking. For any other block it needs the consent of both keepers, by name.
 
 A keeper consents to one node at a time, and writes that down before it answers. It refuses everybody else until that
@@ -17,13 +17,13 @@ from itertools import islice
 from typing import Final
 
 from ...swarm import CAN_CONSENT, CAN_KEEP
-from ..neighbours.claim_memory import ClaimMemory
-from ..neighbours.hello import Greeting
-from ..neighbours.own_share import OwnShare
+from ..membership.discovery import PeerDiscovery
+from ..membership.persisted_claims import PersistedClaims
+from ..membership.placement import Placement
 from ..records import StoredClaim
 from ..remedies import Remedy
 from ..state.blocks import ZERO_ID, Block
-from ..state.part import Part, State
+from ..state.component import Component, State
 from ..state.peers import Peer, Peers
 
 KEEPERS: Final = 2  # of a block; the claimer counts if it is one
@@ -35,14 +35,16 @@ MAX_PROBED: Final = 32  # nodes that are asked at a time
 MAX_GRANTED: Final = 65536  # blocks that this node has consented to; past that it refuses
 
 
-class Keepers(Part):
+class Keepers(Component):
     """Knows the keepers of each block, asks them for their consent, and gives this node's own."""
 
-    def __init__(self, state: State, greeting: Greeting, share: OwnShare, memory: ClaimMemory) -> None:
+    def __init__(
+        self, state: State, discovery: PeerDiscovery, placement: Placement, persisted_claims: PersistedClaims
+    ) -> None:
         super().__init__(state)
-        self._greeting = greeting
-        self._share = share
-        self._memory = memory
+        self._discovery = discovery
+        self._placement = placement
+        self._persisted_claims = persisted_claims
         self._granted: dict[int, tuple[bytes, float]] = {}  # by block: who has this node's consent, and since when
         self._doubted_at: dict[int, float] = {}  # by block: when that node was asked last whether it owns it
         self._silent_until: dict[bytes, float] = {}  # keepers that did not answer
@@ -70,7 +72,7 @@ class Keepers(Part):
 
     def _of(self, index: int, now: float) -> tuple[bytes, ...]:
         """The addresses of the keepers of a block, this node among them if it is one."""
-        return self._share.keepers(index, KEEPERS, lambda address: self._counts(address, now), now)
+        return self._placement.keepers(index, KEEPERS, lambda address: self._counts(address, now), now)
 
     def speaks_for(self, index: int, asking: Peer, now: float) -> bool:
         """Whether this node is one of the two that tell others of a block if its owner does not: the first that are
@@ -82,7 +84,7 @@ class Keepers(Part):
             is_heard = peer is not None and peer is not asking and peer.can(CAN_KEEP) and Peers.is_there(peer, now)
             return address == self._context.address or (is_heard and self._counts(address, now))
 
-        return self._context.address in self._share.keepers(index, KEEPERS, is_there, now)
+        return self._context.address in self._placement.keepers(index, KEEPERS, is_there, now)
 
     def _others(self, index: int, now: float) -> list[Peer]:
         """Who has to consent before this node owns a block."""
@@ -103,7 +105,7 @@ class Keepers(Part):
 
     def _is_own_share(self, index: int, now: float) -> bool:
         """Whether nobody can own a block without this node's consent."""
-        return self._share.is_ours(index, now) and not self._unheard(now)
+        return self._placement.is_ours(index, now) and not self._unheard(now)
 
     def _unheard(self, now: float) -> list[Peer]:
         """Who may own blocks without this node's knowledge: while its clock stood still for long the others reckoned
@@ -150,14 +152,14 @@ class Keepers(Part):
                 are_owned = block.is_forfeited and peer.can(CAN_KEEP)
                 asked.setdefault((peer.address, are_owned), []).append(block.index)
         for (address, are_owned), indices in islice(asked.items(), MAX_PROBED):
-            self._greeting.probe(address, tuple(indices[:MAX_ASKED]), are_owned=are_owned)
+            self._discovery.probe(address, tuple(indices[:MAX_ASKED]), are_owned=are_owned)
 
     def ask_former_owner(self, block: Block) -> None:
         """A block that another node owned is being claimed: that node may be there, and only its announcements, and
         this node's inquiries, be lost."""
         owner = self._peers.get(block.owner_address) if self._are_asked else None
         if owner is not None and owner.can(CAN_CONSENT):
-            self._greeting.probe(owner.address, (block.index,))
+            self._discovery.probe(owner.address, (block.index,))
 
     def note_in_vain(self, block: Block, now: float) -> None:
         """The claim of a block is given up, as somebody did not consent: others are chosen for a while."""
@@ -198,7 +200,7 @@ class Keepers(Part):
         if now - granted_at > self._context.config.tentative_timeout_s:  # else it only asks again
             self._granted[index] = (peer.address, now)
             until = now + self._context.promise_s
-            self._memory.may_be_anothers(StoredClaim(index, ZERO_ID, peer.address, until))
+            self._persisted_claims.may_be_anothers(StoredClaim(index, ZERO_ID, peer.address, until))
         return True
 
     def restore(self, claim: StoredClaim) -> None:
@@ -209,7 +211,7 @@ class Keepers(Part):
         """Ask the node that has this one's consent whether it owns the block."""
         if self.has_granted(index, now) and now - self._doubted_at.get(index, -math.inf) >= ASK_AGAIN_S / 2:
             self._doubted_at[index] = now
-            self._greeting.doubt(self._granted[index][0], (index,))
+            self._discovery.doubt(self._granted[index][0], (index,))
 
     def note_disclaimed(self, index: int, peer: Peer, now: float) -> None:
         """A node said that it does not own a block: others may have it."""
@@ -225,11 +227,11 @@ class Keepers(Part):
         """A block is no other node's any more, as far as is known. What is written down of its owner goes, but for this
         node's consent. ``is_free``: its owner gave it up."""
         if not self.has_granted(index, now):
-            self._memory.forgotten(index, now, is_free=is_free)
+            self._persisted_claims.forgotten(index, now, is_free=is_free)
 
     def _take_back(self, index: int, now: float) -> None:
         self.note_claimed(index)
-        self._memory.forgotten(index, now, is_free=True)
+        self._persisted_claims.forgotten(index, now, is_free=True)
 
 
 def is_late(block: Block, now: float) -> bool:

@@ -14,20 +14,20 @@ from __future__ import annotations
 import logging
 import math
 
-from ..neighbours.own_share import OwnShare
+from ..membership.placement import Placement
 from ..remedies import Remedy
 from ..state.blocks import DRIFT, TRANSIT_S, Block, BlockEvent, BlockState
+from ..state.component import Component, State
+from ..state.internal_events import BlockSettled
 from ..state.lease import TAKEN
 from ..state.leases import SHORTEST_GRANT_S
-from ..state.news import BlockSettled
-from ..state.part import Part, State
 from ..state.peers import Peer, Peers
 from ..state.timers import Timers
+from .claim_lifetime import tells_of_leases
 from .holds import Holds
-from .inquiring import URGENT_GAP_S, Inquirer
-from .merging import Merging
-from .promises import tells_of_leases
-from .silent_owners import SilentOwners
+from .inquirer import URGENT_GAP_S, Inquirer
+from .lease_merge import LeaseMerger
+from .unreachable_owners import UnreachableOwners
 
 MAX_RANK = 16  # survivors beyond this begin together, in the hope that one before them has
 URGENCY = 8  # by this factor the survivors follow each other more quickly if there are clients
@@ -39,18 +39,24 @@ SUCCESSION_S = 12.0  # within this after its end a block that others know leases
 MAX_AWAITED = 1024  # blocks that clients wait for to have an owner again; clients of others ask again by themselves
 
 
-class Orphans(Part):
+class Orphans(Component):
     """Keeps orphaned blocks closed, and adopts them when it is this node's turn."""
 
     def __init__(
-        self, state: State, share: OwnShare, silent: SilentOwners, inquirer: Inquirer, holds: Holds, merging: Merging
+        self,
+        state: State,
+        placement: Placement,
+        unreachable: UnreachableOwners,
+        inquirer: Inquirer,
+        holds: Holds,
+        merger: LeaseMerger,
     ) -> None:
         super().__init__(state)
-        self._share = share
-        self._silent = silent
+        self._placement = placement
+        self._unreachable = unreachable
         self._inquirer = inquirer
         self._holds = holds
-        self._merging = merging
+        self._merger = merger
         self._turns: Timers[int] = Timers()  # blocks that this node adopts when their time has come
         self._awaited: Timers[int] = Timers()  # blocks that clients wait for; up to when, at the latest
         self._in_vain: dict[int, float] = {}  # blocks that were waited for in vain; up to when nobody waits again
@@ -69,10 +75,10 @@ class Orphans(Part):
         """The time of a block that is not this node's ran out: it is free, an orphan, or its silent owner's still."""
         if block.state is BlockState.CLAIMED:
             known_until = self._copies.kept_until(block.index) if self._context.has(Remedy.GUARDIAN) else 0.0
-            block.orphan_until = max(self._silent.leases_end_at(block), known_until)
+            block.orphan_until = max(self._unreachable.leases_end_at(block), known_until)
             had_leases = tells_of_leases(block.timeout_s, self._context.config.block_timeout_s)
             has_leases = block.orphan_until > now and (had_leases or self._knows_leases(block.index, now))
-            at_work_until = self._silent.at_work_until(block, now)
+            at_work_until = self._unreachable.at_work_until(block, now)
             if at_work_until > now and not has_leases:
                 if block.index not in self._awaited:
                     # There is nothing to guard, and who adopts it may dispute it with its owner. That may be heard to
@@ -109,7 +115,7 @@ class Orphans(Part):
             is_there = peer is not None and peer.is_ours and peer.claimed_until > now and Peers.is_there(peer, now)
             return is_there or address == own_address
 
-        first = self._share.heirs(index, MAX_RANK, is_living, now)
+        first = self._placement.heirs(index, MAX_RANK, is_living, now)
         return first.index(own_address) if own_address in first else MAX_RANK
 
     def _plan(self, block: Block, now: float, *, is_urgent: bool, wait_s: float = 0.0) -> None:
@@ -142,7 +148,7 @@ class Orphans(Part):
             if self._has_no_owner(index, now):
                 self._in_vain = {index: until for index, until in self._in_vain.items() if until > now}
                 self._in_vain[index] = now + self._context.config.block_timeout_s
-            self._context.news.append(BlockSettled(index))
+            self._context.internal_events.append(BlockSettled(index))
 
     # --- clients that wait ----------------------------------------------------------------------
 
@@ -177,7 +183,7 @@ class Orphans(Part):
         block = self._table.get(index)
         if block is None or block.state in (BlockState.TENTATIVE, BlockState.ORPHAN):
             return True
-        if block.is_overdue or not self._silent.is_missing(block, now):
+        if block.is_overdue or not self._unreachable.is_missing(block, now):
             return self.is_adopting(block, now)  # else its owner may have leased what was free when it was heard last
         promise_s = min(block.timeout_s, self._context.promise_s)  # hearsay does not say how long it was
         margin_s = 2 * TRANSIT_S + DRIFT * promise_s + SHORTEST_GRANT_S + LAST_WORD_S
@@ -187,7 +193,7 @@ class Orphans(Part):
         """Block ``index`` has an owner that is announced: clients wait for it no longer."""
         if index in self._awaited:
             self._awaited.cancel(index)
-            self._context.news.append(BlockSettled(index))
+            self._context.internal_events.append(BlockSettled(index))
 
     # --- what others do -------------------------------------------------------------------------
 
@@ -203,9 +209,9 @@ class Orphans(Part):
                 self._plan(block, now, is_urgent=False, wait_s=2 * self._context.config.tentative_timeout_s)
             return False
         is_due = self.is_adopting(block, now)
-        is_others = block.owner_address != peer.address and self._silent.is_missing(block, now)
+        is_others = block.owner_address != peer.address and self._unreachable.is_missing(block, now)
         if is_others:
-            block.orphan_until = self._silent.leases_end_at(block)
+            block.orphan_until = self._unreachable.leases_end_at(block)
         if is_others or block.state is BlockState.ORPHAN:
             is_due = self.rank(index, now) == 0
             self._plan(block, now, is_urgent=True)
@@ -228,7 +234,7 @@ class Orphans(Part):
         self._turns.cancel(block.index)
         is_complete, copies = self._copies.is_complete(block.index), list(self._copies.of_block(block.index))
         self._copies.drop_block(block.index)
-        self._merging.merge_all(block.index, ((lease, None) for lease in copies), now)
+        self._merger.merge_all(block.index, ((lease, None) for lease in copies), now)
         until, block.orphan_until = block.orphan_until, 0.0
         if not until:
             return

@@ -1,6 +1,6 @@
 """The blocks of this node: how they come to be its own, and how they cease to be.
 
-Which blocks are claimed, and when, is decided in ``inquiring.py``; for how long they are promised in ``announcing.py``.
+Which blocks are claimed, and when, is decided in ``inquirer.py``; for how long they are promised in ``announcer.py``.
 """
 
 from __future__ import annotations
@@ -8,39 +8,39 @@ from __future__ import annotations
 import logging
 
 from ..effects import ForgetBlock, ForgetLease
-from ..neighbours.claim_memory import ClaimMemory
+from ..membership.persisted_claims import PersistedClaims
 from ..records import StoredBlock, StoredClaim
 from ..remedies import Remedy
 from ..state.blocks import Block, BlockEvent, BlockState
+from ..state.component import Component, State
+from ..state.internal_events import AddressesFree, BlockLost
 from ..state.lease import LEASED, Lease
-from ..state.news import AddressesFree, BlockLost
-from ..state.part import Part, State
 from ..state.peers import Peer
-from .announcing import Announcer
-from .choice import BlockChoice
+from .announcer import Announcer
+from .block_selection import BlockSelector
+from .claim_lifetime import full_timeout_s
 from .holds import Holds
-from .inquiring import Inquirer
+from .inquirer import Inquirer
 from .orphans import Orphans
-from .promises import full_timeout_s
-from .supply import Supply
+from .spare_addresses import SpareAddresses
 
 
-class OwnBlocks(Part):
+class OwnBlocks(Component):
     """Gains and gives up blocks."""
 
     def __init__(
         self,
         state: State,
-        memory: ClaimMemory,
-        choice: BlockChoice,
+        persisted_claims: PersistedClaims,
+        choice: BlockSelector,
         announcer: Announcer,
-        supply: Supply,
+        supply: SpareAddresses,
         inquirer: Inquirer,
         holds: Holds,
         orphans: Orphans,
     ) -> None:
         super().__init__(state)
-        self._memory = memory
+        self._persisted_claims = persisted_claims
         self._choice = choice
         self._announcer = announcer
         self._supply = supply
@@ -60,7 +60,7 @@ class OwnBlocks(Part):
         block.is_resumed = block.is_forfeited = block.was_free = False
         block.missed_s = 0.0
         block.consents = frozenset()
-        self._memory.forgotten(block.index, now)
+        self._persisted_claims.forgotten(block.index, now)
         self._leases.resume_block(block.index)
         if block.index in self._holds:
             self._leases.suspend_block(block.index)
@@ -68,7 +68,7 @@ class OwnBlocks(Part):
         if self._holds.is_adopted(block.index):
             block.former_owner = former
             until = now + self._context.promise_s
-            self._memory.may_be_anothers(StoredClaim(block.index, former_id, former, until))
+            self._persisted_claims.may_be_anothers(StoredClaim(block.index, former_id, former, until))
 
     def own_inquired(self, blocks: list[Block], now: float) -> None:
         """Nobody objected to these."""
@@ -79,7 +79,7 @@ class OwnBlocks(Part):
         self._announcer.refresh_soon(now)
         for block in blocks:
             self._orphans.settle(block.index)
-        self._context.news.append(AddressesFree())
+        self._context.internal_events.append(AddressesFree())
 
     def resume(self, stored: StoredBlock, now: float, *, are_addresses_kept: bool) -> bool:
         """Take a block from the store as this node's again; nothing is announced yet. If its promise ran out meanwhile
@@ -126,7 +126,7 @@ class OwnBlocks(Part):
     def lose(self, block: Block, winner: Peer, now: float, *, was_owned: bool) -> None:
         """The claim of another node stands over this one's. The clients of the block renew there."""
         context, lost = self._context, BlockLost(block.index, winner, self.forget(block))
-        context.news.append(lost)
+        context.internal_events.append(lost)
         # While this node stops it is the one that takes the block, whose claim outran its acknowledgement.
         level = logging.INFO if context.stopping else logging.WARNING
         if was_owned:
@@ -188,7 +188,7 @@ class OwnBlocks(Part):
         self._drop(block)
         theirs = self._table.apply(block.index, BlockEvent.CLAIMED_BY_STRONGER)
         self._table.enter_claim(theirs, node_id, address, timeout_s, now)
-        self._memory.heard(theirs, now)
+        self._persisted_claims.heard(theirs, now)
 
     def abandon(self) -> None:
         """Stop inquiring and give up the blocks that have no leases (the node stops)."""

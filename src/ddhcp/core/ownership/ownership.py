@@ -3,32 +3,32 @@ when it is time."""
 
 from __future__ import annotations
 
-from ..neighbours.claim_memory import ClaimMemory
-from ..neighbours.learning import Learning
-from ..neighbours.sync import Sync
+from ..membership.claim_sync import ClaimSync
+from ..membership.learning import Learning
+from ..membership.persisted_claims import PersistedClaims
 from ..remedies import Remedy
 from ..state.blocks import UNKNOWN_ADDRESS, BlockState
-from ..state.news import AddressesFree
-from ..state.part import Part, State
-from .announcing import Announcer
+from ..state.component import Component, State
+from ..state.internal_events import AddressesFree
+from .announcer import Announcer
+from .claim_lifetime import full_timeout_s
 from .holds import Holds
-from .inquiring import Inquirer
+from .inquirer import Inquirer
 from .keepers import Keepers
 from .orphans import Orphans
 from .own_blocks import OwnBlocks
-from .promises import full_timeout_s
 from .registry import Registry
 
 
-class Ownership(Part):
+class Ownership(Component):
     """The blocks of one node and of the others, as it knows them."""
 
     def __init__(
         self,
         state: State,
         learning: Learning,
-        sync: Sync,
-        memory: ClaimMemory,
+        sync: ClaimSync,
+        persisted_claims: PersistedClaims,
         keepers: Keepers,
         announcer: Announcer,
         inquirer: Inquirer,
@@ -40,7 +40,7 @@ class Ownership(Part):
         super().__init__(state)
         self._learning = learning
         self._sync = sync
-        self._memory = memory
+        self._persisted_claims = persisted_claims
         self._keepers = keepers
         self._announcer = announcer
         self._inquirer = inquirer
@@ -114,7 +114,7 @@ class Ownership(Part):
 
     def deadline(self) -> float:
         """When :meth:`run` wants to be called next; infinity if never."""
-        at = min(self._holds.deadline(), self._memory.deadline())
+        at = min(self._holds.deadline(), self._persisted_claims.deadline())
         at = min(at, self._table.next_lapse_at)
         at = min(at, self._learning.deadline())
         if self._context.link_up:
@@ -142,7 +142,7 @@ class Ownership(Part):
         """Do what has fallen due."""
         self._learning.run(now)
         self._holds.run(now)
-        self._memory.run(now)
+        self._persisted_claims.run(now)
         if self._context.link_up:
             self._orphans.run(now)
             self._claim(now)
@@ -169,7 +169,9 @@ class Ownership(Part):
         self._registry.ask_soon(now)
         self._announcer.link_up(now)
         if self._table.ours:
-            self._context.news.append(AddressesFree())  # what could not be promised while the link was away can be now
+            self._context.internal_events.append(
+                AddressesFree()
+            )  # what could not be promised while the link was away can be now
         self._sync.restart(now)
         self._inquirer.ensure_supply(now)
 
@@ -214,4 +216,4 @@ class Ownership(Part):
         """The node stops: promise each block that nobody took for as long as its longest lease runs."""
         if self._table.ours:
             self._announcer.announce_last(now)
-        self._memory.save_all()
+        self._persisted_claims.save_all()

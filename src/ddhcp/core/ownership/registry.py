@@ -18,7 +18,7 @@ from typing import Final
 from ..effects import AskRegistry
 from ..events import RegistryAnswered
 from ..state.blocks import DRIFT, UNKNOWN_ADDRESS, Block, BlockState
-from ..state.part import Part, State
+from ..state.component import Component, State
 from ..views import RegistryView
 
 RENEW_S: Final = 30.0  # between two questions when nothing is wanted
@@ -28,7 +28,7 @@ LEAST_S: Final = 2.0  # an announcement is for an even number of seconds
 MAX_WISHES: Final = 64  # in one question; more follow in the next
 
 
-class Registry(Part):
+class Registry(Component):
     """This node's entries. ``is_used``: whether there is a registry at all. ``failing_since``: since when it does not
     answer, None if it does; ``problem``: why."""
 

@@ -14,23 +14,23 @@ from itertools import islice
 from ...swarm import CAN_REDIRECT, HeardClaim, Redirect
 from ..remedies import Remedy
 from ..state.blocks import UNKNOWN_ADDRESS, ZERO_ID, Block, BlockState
-from ..state.part import Part, State
+from ..state.component import Component, State
 from ..state.peers import Peer
-from .announcing import CLAIMS_PER_MESSAGE, tell_claims
+from .announcer import CLAIMS_PER_MESSAGE, tell_claims
 from .keepers import Keepers
-from .silent_owners import SilentOwners
+from .unreachable_owners import UnreachableOwners
 
 MAX_TOLD = 8 * CLAIMS_PER_MESSAGE  # blocks told in answer to one question: a newcomer asks about the others by INQUIRE
 TELL_PAUSE_S = 1.0  # at least, between two answers to one node's question for everything
 
 
-class RelayedClaims(Part):
+class RelayedClaims(Component):
     """Tells what this node knows of other nodes' blocks."""
 
-    def __init__(self, state: State, keepers: Keepers, silent: SilentOwners) -> None:
+    def __init__(self, state: State, keepers: Keepers, unreachable: UnreachableOwners) -> None:
         super().__init__(state)
         self._keepers = keepers
-        self._silent = silent
+        self._unreachable = unreachable
         self._told_at: dict[bytes, float] = {}
 
     # --- who asks -------------------------------------------------------------------------------
@@ -48,7 +48,7 @@ class RelayedClaims(Part):
 
         def is_news(block: Block) -> bool:
             is_its_own = has_forgotten and block.owner_address == peer.address and block.state is BlockState.CLAIMED
-            is_unsaid = is_its_own or self._silent.is_silent(block, now)
+            is_unsaid = is_its_own or self._unreachable.is_silent(block, now)
             return is_unsaid and self._keepers.speaks_for(block.index, peer, now)
 
         self.tell(list(islice(filter(is_news, self._table.known.values()), MAX_TOLD)), peer, now)
@@ -61,7 +61,7 @@ class RelayedClaims(Part):
 
     def _is_to_know(self, peer: Peer, block: Block, now: float) -> bool:
         """Whether this node has to tell a peer that a block is another's."""
-        is_owned = block.state is BlockState.CLAIMED and self._silent.may_still_own(block)
+        is_owned = block.state is BlockState.CLAIMED and self._unreachable.may_still_own(block)
         return is_owned and self._keepers.speaks_for(block.index, peer, now)
 
     def on_rival(self, block: Block, peer: Peer, now: float) -> None:
@@ -75,7 +75,7 @@ class RelayedClaims(Part):
         """A ddhcp node asked this one about an address in another's block. If its owner is silent, tell what it was
         heard to promise: the asking node may have missed that, and its client is to wait."""
         block = self._table.get(self._context.pool.index_of(address))
-        if block is not None and block.state is BlockState.CLAIMED and self._silent.is_silent(block, now):
+        if block is not None and block.state is BlockState.CLAIMED and self._unreachable.is_silent(block, now):
             self.tell([block], peer, now)
         else:
             self.redirect(address, xid, chaddr, peer)
@@ -104,9 +104,9 @@ class RelayedClaims(Part):
         if is_orphan:
             until = block.orphan_until
         elif block.is_overdue and is_its_own:  # it is heard: leases alone may keep it off
-            until = self._silent.leases_end_at(block)
+            until = self._unreachable.leases_end_at(block)
         else:
-            until = self._silent.owned_until(block, now)
+            until = self._unreachable.owned_until(block, now)
         is_named = is_its_own or not is_orphan
         owner = (block.owner_id, block.owner_address) if is_named else (ZERO_ID, UNKNOWN_ADDRESS)
         return HeardClaim(block.index, math.floor(until - now), *owner)

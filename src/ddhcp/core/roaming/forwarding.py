@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message, identity
@@ -17,16 +18,15 @@ from ...swarm import (
     read_address,
     write_address,
 )
-from ...values import dataclass
 from ..copies.replicas import Replicas
-from ..neighbours.learning import Learning
-from ..neighbours.own_share import MAX_STAND_INS, OwnShare
+from ..membership.learning import Learning
+from ..membership.placement import MAX_STAND_INS, Placement
 from ..ownership.ownership import Ownership
 from ..remedies import Remedy
-from ..state.news import RenewalAnswered
-from ..state.part import Part, State
+from ..state.component import Component, State
+from ..state.internal_events import RenewalAnswered
 from ..state.peers import Peer
-from .questions import Questions
+from .pending_requests import PendingRequests
 
 # After each of the askings; then the client's own retransmission is awaited.
 RETRY_DELAYS_S = (0.25, 0.25, 0.5, 1.0, 2.0)
@@ -54,23 +54,23 @@ class Forward:
     stand_ins: tuple[bytes, ...] = ()
 
 
-class Forwarding(Part):
+class Forwarding(Component):
     """Asks owners. What comes of it is told as ``RenewalAnswered``."""
 
     def __init__(
         self,
         state: State,
-        share: OwnShare,
+        placement: Placement,
         learning: Learning,
         ownership: Ownership,
         replicas: Replicas,
     ) -> None:
         super().__init__(state)
-        self._share = share
+        self._placement = placement
         self._learning = learning
         self._ownership = ownership
         self._replicas = replicas
-        self.questions: Questions[tuple[int, bytes], Forward] = Questions(
+        self.questions: PendingRequests[tuple[int, bytes], Forward] = PendingRequests(
             RETRY_DELAYS_S, MAX_FORWARDS, ask=self._send, give_up=self._on_silence
         )
 
@@ -131,7 +131,7 @@ class Forwarding(Part):
         if asks_others and may_have_copies and self._context.is_replicated:
             # Its owner may not have reached all of the first ones: each time some more are asked.
             count = len(forward.stand_ins) + MAX_STAND_INS
-            forward.stand_ins = self._share.stand_ins(index, forward.owner, now, count)
+            forward.stand_ins = self._placement.stand_ins(index, forward.owner, now, count)
             for stand_in in forward.stand_ins:
                 self._tell(RENEWLEASE, stand_in, request, address, forward.lease_s)
         if not forward.owner and attempt == MAX_VAIN_ATTEMPTS + 1:
@@ -140,7 +140,7 @@ class Forwarding(Part):
     # --- answers --------------------------------------------------------------------------------
 
     def _tell_result(self, forward: Forward, lease_s: int | None) -> None:
-        self._context.news.append(RenewalAnswered(forward.request, forward.link, forward.address, lease_s))
+        self._context.internal_events.append(RenewalAnswered(forward.request, forward.link, forward.address, lease_s))
 
     def _answered(self, forward: Forward, lease_s: int) -> None:
         self.questions.take((forward.request.xid, forward.request.chaddr))

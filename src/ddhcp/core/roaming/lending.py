@@ -3,19 +3,19 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message
 from ...swarm import CAN_KEEP, Found, Locate, WantedClient
-from ...values import dataclass
 from ..bindings.granting import Granting
 from ..ownership.ownership import Ownership
+from ..state.component import Component, State
+from ..state.internal_events import ClientLocated
 from ..state.lease import OFFERED
 from ..state.leases import SHORTEST_GRANT_S
-from ..state.news import ClientLocated
-from ..state.part import Part, State
 from ..state.peers import Peer, Peers
-from .questions import Questions
+from .pending_requests import PendingRequests
 
 DELAYS_S = (0.08, 0.08, 0.08)  # after each asking; then the client waits on
 MAX_LOANS: Final = 1024  # asked for at once
@@ -35,14 +35,14 @@ class _Loan:
     lenders: list[bytes]
 
 
-class Lending(Part):
+class Lending(Component):
     """Borrows and lends. An address that was found is told as ``ClientLocated``."""
 
     def __init__(self, state: State, ownership: Ownership, granting: Granting) -> None:
         super().__init__(state)
         self._ownership = ownership
         self._granting = granting
-        self.questions: Questions[tuple[int, bytes], _Loan] = Questions(
+        self.questions: PendingRequests[tuple[int, bytes], _Loan] = PendingRequests(
             DELAYS_S, MAX_LOANS, ask=self._send, give_up=lambda loan, now: None
         )
         self._has_none_until: dict[bytes, float] = {}  # nodes that had no free address
@@ -82,7 +82,7 @@ class Lending(Part):
         elif message.holds_it and self._leases.plan.zone_at(message.address) == loan.zone:
             self.questions.take(key)
             located = ClientLocated(loan.request, loan.link, loan.identity, message.address, is_held=False)
-            self._context.news.append(located)
+            self._context.internal_events.append(located)
         elif not message.holds_it:
             self._has_none_until[peer.address] = now + HAS_NONE_S
             loan.lenders.remove(peer.address)

@@ -7,22 +7,22 @@ owner of the address then confirms it. Classic owners are not asked: they acknow
 from __future__ import annotations
 
 import math
+from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message
 from ...swarm import CAN_LOOKUP, Found, Locate, LookupMessage, Redirect, WantedClient
-from ...values import dataclass
-from ..neighbours.own_share import OwnShare
+from ..membership.placement import Placement
 from ..ownership.ownership import Ownership
 from ..ownership.relayed_claims import RelayedClaims
+from ..state.component import Component, State
+from ..state.internal_events import ClientLocated
 from ..state.lease import HELD, Lease
 from ..state.limits import RateLimiter
-from ..state.news import ClientLocated
-from ..state.part import Part, State
 from ..state.peers import Peer
+from .client_directory import ClientDirectory
 from .lending import LENT_S, Lending
-from .questions import Questions
-from .registrars import Registrars
+from .pending_requests import PendingRequests
 
 DELAYS_S = (0.08, 0.08, 0.08)  # after each asking; then the client gets another address: it soon asks again
 # What a client is told of is to hold while it asks for it, and for a shortest lease after that.
@@ -46,26 +46,26 @@ class _Question:
     was_redirected: bool = False
 
 
-class Lookup(Part):
+class Lookup(Component):
     """Asks about clients that may have an address of another node's, and answers such questions. What comes of it is
     told as ``ClientLocated``."""
 
     def __init__(
         self,
         state: State,
-        share: OwnShare,
+        placement: Placement,
         ownership: Ownership,
         relayed: RelayedClaims,
-        registrars: Registrars,
+        directory: ClientDirectory,
         lending: Lending,
     ) -> None:
         super().__init__(state)
-        self._share = share
+        self._placement = placement
         self._ownership = ownership
         self._relayed = relayed
-        self._registrars = registrars
+        self._directory = directory
         self._lending = lending
-        self.questions: Questions[tuple[int, bytes], _Question] = Questions(
+        self.questions: PendingRequests[tuple[int, bytes], _Question] = PendingRequests(
             DELAYS_S, MAX_LOOKUPS, ask=self._send, give_up=self._on_silence
         )
         self._asked_all = RateLimiter(0, 1, ASKED_ALL_PER_S, ASKED_ALL_PER_S)
@@ -107,15 +107,15 @@ class Lookup(Part):
         if self.questions.is_full or not self._context.link_up:
             return False
         chaddr, own_address = question.request.chaddr, self._context.address
-        registrars = self._registrars.of(chaddr, now)
+        directory = self._directory.of(chaddr, now)
         server = None
-        if own_address in registrars:
-            address = self._registrars.where(question.zone, chaddr)
+        if own_address in directory:
+            address = self._directory.where(question.zone, chaddr)
             if address is not None and self._ask_owner(question, address, now):
                 return True
-            server = self._peers.get(self._registrars.served_by(question.zone, chaddr, own_address))
+            server = self._peers.get(self._directory.served_by(question.zone, chaddr, own_address))
         question.was_redirected = server is not None
-        peers = [server] if server is not None else self._registrars.to_ask(registrars, now)
+        peers = [server] if server is not None else self._directory.to_ask(directory, now)
         earlier = self._peers.earlier(now)
         if earlier and self._asked_all.allows(b"", now):
             self._context.tell_all(self._locate(question), for_ddhcp=False)
@@ -137,7 +137,7 @@ class Lookup(Part):
         else:
             if not is_first:  # the first registrar may have died just now
                 known = (*question.asked, self._context.address)
-                question.asked += tuple(x for x in self._registrars.of(request.chaddr, now) if x not in known)
+                question.asked += tuple(x for x in self._directory.of(request.chaddr, now) if x not in known)
             message = self._locate(question)
         for asked in question.asked:
             self._context.tell(asked, message)
@@ -149,13 +149,15 @@ class Lookup(Part):
             return ()
         if is_first and not self._peers.is_missing(peer, now):
             return ()
-        return self._share.stand_ins(self._context.pool.index_of(address), owner, now)
+        return self._placement.stand_ins(self._context.pool.index_of(address), owner, now)
 
     # --- answers --------------------------------------------------------------------------------
 
     def _resolve(self, question: _Question, address: int | None, *, is_held: bool = True) -> None:
         self.questions.take((question.request.xid, question.request.chaddr))
-        self._context.news.append(ClientLocated(question.request, question.link, question.identity, address, is_held))
+        self._context.internal_events.append(
+            ClientLocated(question.request, question.link, question.identity, address, is_held)
+        )
 
     def _on_silence(self, question: _Question, now: float) -> None:
         """Nobody answers. A copy of the lease may speak for its owner, if it has time left."""
@@ -182,7 +184,7 @@ class Lookup(Part):
             if question.asked:
                 return  # another one may know more
             if not question.was_redirected:
-                self._registrars.note_informed(message.chaddr, peer.address)
+                self._directory.note_informed(message.chaddr, peer.address)
             self._resolve(question, None)
         elif peer.address == question.asked[0]:  # a stand-in may confirm in the owner's place, and nothing else
             self._resolve(question, None)
@@ -213,7 +215,7 @@ class Lookup(Part):
         if address not in self._context.pool:
             self._context.count("swarm.drop.outside-pool")
         elif message.is_note:
-            self._registrars.register(chaddr, address)
+            self._directory.register(chaddr, address)
         elif self._is_serving(address, now):
             lease = self._leases.at(address)
             holds_it = self._holds(lease, message)
@@ -270,10 +272,10 @@ class Lookup(Part):
 
     def _tell_where(self, client: WantedClient, zone: int, peer: Peer) -> bool:
         """Tell a peer which node may know more about a client that has no lease here. Whether there is one."""
-        address = self._registrars.where(zone, client.chaddr)
+        address = self._directory.where(zone, client.chaddr)
         if address is not None:
             return self._relayed.redirect(address, client.xid, client.chaddr, peer)
-        server = self._registrars.served_by(zone, client.chaddr, peer.address)
+        server = self._directory.served_by(zone, client.chaddr, peer.address)
         if server == peer.address:
             return False
         self._context.tell(peer.address, Redirect(0, client.xid, client.chaddr, server))

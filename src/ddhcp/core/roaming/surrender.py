@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from ...swarm import CAN_SURRENDER, Redirect, Surrender, SurrenderAck
-from ...values import dataclass
 from ..bindings.endings import Endings
 from ..ownership.relayed_claims import RelayedClaims
+from ..state.component import Component, State
 from ..state.lease import LEASED, is_named_by
-from ..state.part import Part, State
 from ..state.peers import Peer
-from .questions import Questions
+from .pending_requests import PendingRequests
 
 DELAYS_S = (0.25, 0.5, 1.0, 2.0, 4.0)
 MAX_SURRENDERS = 1024  # under way at once; beyond that the lease ends by itself, later
@@ -22,14 +23,14 @@ class _Question:
     was_redirected: bool = False
 
 
-class Surrenders(Part):
+class Surrenders(Component):
     """Tells owners what their clients gave back here until they confirm it, and hears the same from others."""
 
     def __init__(self, state: State, relayed: RelayedClaims, endings: Endings) -> None:
         super().__init__(state)
         self._relayed = relayed
         self._endings = endings
-        self.questions: Questions[tuple[int, int, bytes], _Question] = Questions(
+        self.questions: PendingRequests[tuple[int, int, bytes], _Question] = PendingRequests(
             DELAYS_S, MAX_SURRENDERS, ask=self._send, give_up=self._on_silence
         )
 

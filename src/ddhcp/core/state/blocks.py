@@ -7,8 +7,8 @@ import heapq
 import math
 import random
 from collections import OrderedDict
+from dataclasses import dataclass
 
-from ...values import dataclass
 from ..pool import Pool
 from .limits import remember
 

@@ -18,8 +18,8 @@ from ..config import NodeConfig
 from ..effects import Effect, Log, SendMulticast, SendUnicast
 from ..policy import LONGEST_GRANT_S
 from ..remedies import Remedy
+from .authentication import Authenticator
 from .blocks import UNKNOWN_ADDRESS, ZERO_ID
-from .trust import Trust
 
 # In the order in which the classic control tool prints them.
 CLASSIC_COUNTERS = (
@@ -99,11 +99,11 @@ class Context:
         self.stood_still_at = self.counted_out_until = -math.inf
         self.codec = self._make_codec()
         self.effects: list[Effect] = []
-        self.news: list[object] = []
+        self.internal_events: list[object] = []
         self.counters: dict[str, int] = dict.fromkeys(CLASSIC_COUNTERS, 0)
         self.tally = Tally()
         self.durable_multicasts = 0  # so many wait for the disk first, or did
-        self.trust = Trust(
+        self.authenticator = Authenticator(
             config.keys, self.incarnation, own_address=lambda: self.address, write=lambda m: self.codec.write(m),
             send=self._unicast_as_is, count=self.count,
         )  # fmt: skip
@@ -114,7 +114,7 @@ class Context:
             self.lease_time_s = min(config.lease_time_s, LONGEST_GRANT_S)
             self.cover_lease(self.lease_time_s)
         if config.keys is not None:
-            self.trust.renew(config.keys)
+            self.authenticator.renew(config.keys)
         self.config = config
         self.is_replicated = config.replicas > 0 and self.has(Remedy.REPLICATION)
 
@@ -153,7 +153,7 @@ class Context:
 
         Without the tie-break, as among classic nodes: of two equal ids nobody yields to an inquiry, both to a claim.
         """
-        if self.config.has_registry or self.trust.is_outsider(source):
+        if self.config.has_registry or self.authenticator.is_outsider(source):
             return False
         if not self.has(Remedy.TIE_BREAK):
             return node_id > self.node_id or (is_claim and node_id == self.node_id)
@@ -162,7 +162,7 @@ class Context:
     @property
     def claims_per_packet(self) -> int:
         """How many claims fit into one packet, a seal included."""
-        return SEALED_CLAIMS_PER_PACKET if self.trust.has_key else MAX_CLAIMS_PER_PACKET
+        return SEALED_CLAIMS_PER_PACKET if self.authenticator.has_key else MAX_CLAIMS_PER_PACKET
 
     @property
     def keep_s(self) -> int:
@@ -198,7 +198,7 @@ class Context:
         versions of ddhcp, need not hear it."""
         counters = self.counters
         self.count(f"mcast.send_{kind}")
-        for datagram in self.trust.for_all(data):
+        for datagram in self.authenticator.for_all(data):
             counters["mcast.send_pkg"] += 1
             counters["mcast.send_byte"] += len(datagram)
             self.durable_multicasts += durable
@@ -209,8 +209,8 @@ class Context:
     ) -> None:
         """Send to one peer; ``kind`` names the message in the statistics."""
         self.count(f"direct.send_{kind}")
-        if self.trust.has_key:
-            data = self.trust.for_one(data, destination)
+        if self.authenticator.has_key:
+            data = self.authenticator.for_one(data, destination)
         self._unicast_as_is(data, destination, durable, binding)
 
     def _unicast_as_is(

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections import OrderedDict
+from dataclasses import dataclass
 from typing import Final
-
-from ...values import dataclass
 
 MAX_CLIENTS: Final = 4096  # remembered, the longest silent forgotten first
 KEPT_PER_CLIENT: Final = 8  # decisions; some 200 bytes each, so that all together stay below 7 MB
@@ -14,7 +13,7 @@ KEPT_PER_CLIENT: Final = 8  # decisions; some 200 bytes each, so that all togeth
 _Entry = tuple[float, str, str, str, int, int]
 
 
-@dataclass(slots=True, frozen=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Decision:
     """``at``: when, on the node's clock. ``message``: what the client had sent, "DISCOVER" and so on, or "RENEWLEASE"
     if another node asked for it. ``outcome``: "offered", "granted", "refused", "ignored", "waiting" (for an address),

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 
 class Demand:
-    """Clients that wait. ``total``: in all zones of the pool (see ``addresses.py``). ``at_home``: outside the subnets;
+    """Clients that wait. ``total``: in all zones of the pool (see ``address_plan.py``). ``at_home``: outside the
+    subnets;
     ``is_at_home``: whether this node's own links may bring such clients. ``full``: zones in which no block was left
     when one was last needed."""
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field
 from typing import Final
 
-from ...values import dataclass, field
 from ..records import StoredLease
 from .blocks import DRIFT, TRANSIT_S, BlockState, BlockTable
 from .context import Context

@@ -10,8 +10,8 @@ from typing import Final
 
 from ..pool import Pool
 from ..records import StoredLease
-from .addresses import AddressPlan
-from .expiries import Expiries
+from .address_plan import AddressPlan
+from .expiry_queue import ExpiryQueue
 from .lease import (
     DECLINED,
     HELD,
@@ -71,7 +71,7 @@ class LeaseTable:
         self._blocks: dict[int, _BlockLeases] = {}
         self._tainted: set[int] = set()
         self._former: OrderedDict[bytes, None] = OrderedDict()  # clients that stayed, whose address somebody else got
-        self._expiries = Expiries(self.at)
+        self._expiries = ExpiryQueue(self.at)
         self._unfilled: list[int] | None = None  # blocks whose free addresses are not known before all bindings are
         self.offered_count = 0
         self.leased_count = 0

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv6Address
 
 from ...swarm import CAN_KEEP, AddressOrder
-from ...values import dataclass
 
 GREETINGS = 4  # HELLOs to a peer of unknown kind; one that answers none is taken for classic
 UNKNOWN_COUNTS_S = 120.0  # a peer of unknown kind is taken for classic for this long: until it must have answered

@@ -7,7 +7,7 @@ import math
 from itertools import islice
 from typing import Final
 
-from .by_client import ByClient
+from .client_index import ClientIndex
 
 MAX_TRIED: Final = 16  # addresses that are looked at for one that may be tried again
 
@@ -20,7 +20,7 @@ class SubnetLeases:
     __slots__ = ("_out_of_service", "clients", "free_count", "offers", "size", "with_free")
 
     def __init__(self) -> None:
-        self.clients = ByClient()
+        self.clients = ClientIndex()
         self.size = 0
         self.free_count = 0
         self.with_free: dict[int, None] = {}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from ..errors import StartError
+from ...errors import StartError
 
 SHELL = ("/bin/sh", "-e", "--")  # as the classic daemon runs its hooks, which need neither a mode bit nor a first line
 _HEAD = 256  # bytes that tell what a file is; Linux looks at as many for a first line (BINPRM_BUF_SIZE)

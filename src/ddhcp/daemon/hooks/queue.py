@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Mapping
-
-from ...values import dataclass
+from dataclasses import dataclass
 
 MAX_QUEUED = 16384  # calls that wait their turn: as many clients may come at once, say after a power cut
 MAX_ON_REQUEST = 1024  # of them, those that anybody can cause at will

@@ -10,11 +10,12 @@ import select
 import signal
 import time
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, BinaryIO
 
-from ...values import dataclass
-from ..clock import boot_time
-from ..errors import StartError
+from ...clock import boot_time
+from ...errors import StartError
+from ...settings.hook_events import EVENTS
 from ..logs.event_log import EventLog
 from .command import vector
 from .queue import ON_REQUEST, Call, HookQueue
@@ -29,19 +30,6 @@ MAX_RUN_S = 30.0  # a hook that runs longer is killed
 MAX_VARIABLE = 100_000  # characters; Linux starts no program with one of 128 KiB (execve(2), MAX_ARG_STRLEN)
 RECENTLY_S = 600.0  # how long a call that was given up is told as a problem
 
-# What a hook may be told besides the classic calls, by the event of the log that it follows from.
-EVENTS = {
-    "blocks-claimed": "claim",
-    "block-taken-over": "claim",
-    "block-adopted": "claim",
-    "blocks-given-up": "unclaim",
-    "block-handed-over": "unclaim",
-    "block-lost": "conflict",
-    "address-in-use": "conflict",
-    "peer-up": "peer-up",
-    "peer-down": "peer-down",
-}
-EVENT_NAMES = tuple(dict.fromkeys(EVENTS.values()))
 _CLASSIC_NAMES = ("event", "address", "mac")  # of a classic call's arguments
 
 

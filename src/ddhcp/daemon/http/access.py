@@ -6,12 +6,12 @@ import base64
 import binascii
 import hmac
 import ipaddress
+from dataclasses import dataclass
 from pathlib import Path
 
-from ...values import dataclass
-from ..errors import StartError
-from ..secret_files import read_secret
-from .listen import Listen
+from ...errors import StartError
+from ...settings.listen_address import ListenAddress
+from ..process.secret_files import read_secret
 
 MIN_TOKEN = 16  # characters: too many to guess
 MAX_TOKEN = 512
@@ -63,7 +63,7 @@ def _credentials(authorization: str) -> str:
             return ""
 
 
-def is_private(listen: Listen) -> bool:
+def is_private(listen: ListenAddress) -> bool:
     """Whether only users of this machine reach that place."""
     return listen.host is None or ipaddress.ip_address(listen.host).is_loopback
 

@@ -15,15 +15,15 @@ from starlette.responses import JSONResponse, Response, StreamingResponse
 from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
-from ...control.clients import COLUMNS
-from ...control.protocol import MAX_OPTION_CODE
-from ..control.api import DEFAULT_PAGE, LEASE_STATES, MAX_CELLS, MAX_PAGE
-from ..control.arguments import MAX_SEARCH, RequestError
-from ..control.bridge import Busy
-from ..latency import Histogram
+from ...control_protocol.client_search import COLUMNS
+from ...control_protocol.protocol import MAX_OPTION_CODE
+from ...histogram import Histogram
+from ..api.arguments import MAX_SEARCH, RequestError
+from ..api.bridge import Busy
+from ..api.commands import DEFAULT_PAGE, LEASE_STATES, MAX_CELLS, MAX_PAGE
 from ..logs.recent import RecentEvents
 from . import metrics
-from .guard import MAX_BODY, TooLarge, refusal
+from .middleware import MAX_BODY, TooLarge, refusal
 from .openapi import description
 from .snapshots import MAX_SKIPPED, Snapshots, Unavailable
 

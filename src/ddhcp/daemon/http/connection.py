@@ -10,7 +10,7 @@ from typing import Any
 
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
-from .doors import Guest
+from .connection_limits import LimitedConnection
 
 CHECK_EVERY_S = 1.0
 HEADERS_WITHIN_S = 5.0  # from the connection, or the end of the request before, to the whole head of a request
@@ -18,11 +18,15 @@ READ_WITHIN_S = 30.0  # by a client that takes nothing of what it is sent
 _AT_ONCE = struct.pack("ii", 1, 0)  # struct linger: on, for no time (socket(7))
 
 
-class Connection(H11Protocol, Guest):
+class Connection(H11Protocol, LimitedConnection):
     """``count_malformed`` is called for each request that is none. ``left``: when the connection has ended."""
 
     def __init__(
-        self, config: Any, server_state: Any, count_malformed: Callable[[], None], left: Callable[[Guest], None]
+        self,
+        config: Any,
+        server_state: Any,
+        count_malformed: Callable[[], None],
+        left: Callable[[LimitedConnection], None],
     ) -> None:
         super().__init__(config, server_state, {})
         self._left = left

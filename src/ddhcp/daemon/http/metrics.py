@@ -11,8 +11,8 @@ from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from ..control.health import PROBLEM_NAMES
-from ..latency import Histogram
+from ...histogram import Histogram
+from ..api.health import PROBLEM_NAMES
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 

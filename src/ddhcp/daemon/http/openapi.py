@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from ... import __version__
-from ...control.answers import STATE_NAMES
-from ...control.clients import COLUMNS
+from ...control_protocol.answers import STATE_NAMES
+from ...control_protocol.client_search import COLUMNS
 from ...swarm import MAX_NAME_BYTES
-from ..control.api import MAX_CELLS, MAX_PAGE
-from ..control.arguments import MAX_SEARCH
+from ..api.arguments import MAX_SEARCH
+from ..api.commands import MAX_CELLS, MAX_PAGE
 from .snapshots import MAX_SKIPPED
 
 Object = dict[str, Any]

@@ -9,15 +9,15 @@ from collections.abc import Mapping
 from importlib.util import find_spec
 from typing import Any
 
-from ..control.bridge import Bridge
-from ..errand import let_the_loop_go_first
-from ..errors import StartError
-from ..guard import MAX_REPORTED
-from ..latency import Histogram
+from ...errors import StartError
+from ...histogram import Histogram
+from ...settings.listen_address import ListenAddress
+from ...threads import shorten_switch_interval
+from ..api.bridge import Bridge
 from ..logs.event_log import EventLog
+from ..runtime.exception_guard import MAX_REPORTED
 from .access import HOW_TO_READ, Access
-from .doors import Doors
-from .listen import Listen
+from .connection_limits import ConnectionLimiter
 
 STOP_WITHIN_S = 2.0
 _PACKAGES = ("starlette", "uvicorn", "prometheus-client")
@@ -36,7 +36,7 @@ class HttpServer:
 
     def __init__(
         self,
-        listen: Listen,
+        listen: ListenAddress,
         bridge: Bridge,
         log: EventLog,
         histograms: Mapping[str, Histogram],
@@ -51,7 +51,7 @@ class HttpServer:
         self._histograms = histograms
         self._names = names
         self._access = access
-        self._doors = Doors(listen)
+        self._doors = ConnectionLimiter(listen)
         self._server: Any = None
         self._reported: set[str] = set()  # what failed, and where
         self._thread = threading.Thread(target=self._run, name="ddhcp-http", daemon=True)
@@ -71,7 +71,7 @@ class HttpServer:
         self._log.write(logging.INFO, "http-serving", fields)
         if not self._access.has_readers:
             self._log.write(logging.WARNING, "http-closed", {"advice": HOW_TO_READ})
-        let_the_loop_go_first()
+        shorten_switch_interval()
         self._thread.start()
 
     def close(self) -> None:
@@ -84,10 +84,10 @@ class HttpServer:
         self._doors.close()
 
     def _run(self) -> None:
-        from .serving import Serving
+        from .uvicorn_runner import UvicornRunner
 
         try:
-            self._server = Serving(
+            self._server = UvicornRunner(
                 self._bridge, self._log.recent, self._histograms, names=self._names, access=self._access,
                 check_host=self._listen.path is None, report=self._report,
             )  # fmt: skip

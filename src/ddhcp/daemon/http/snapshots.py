@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from typing import Any
 
-from ...control.clients import (
+from ...control_protocol.client_search import (
     Ranking,
     about,
     address_of,
@@ -20,9 +20,9 @@ from ...control.clients import (
     with_maker,
     with_whereabouts,
 )
-from ..control.api import API_VERSION, MAX_CELLS, MAX_PAGE
-from ..control.arguments import RequestError
-from ..control.bridge import Bridge, Busy
+from ..api.arguments import RequestError
+from ..api.bridge import Bridge, Busy
+from ..api.commands import API_VERSION, MAX_CELLS, MAX_PAGE
 
 Object = dict[str, Any]
 

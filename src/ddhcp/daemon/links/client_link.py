@@ -12,7 +12,7 @@ from typing import Final
 from ...core.effects import SendDhcp
 from ...core.events import ClientLink, DhcpReceived
 from ...dhcp import constants, udp_frame
-from ..errors import StartError
+from ...errors import StartError
 from .datagrams import HEADER, STAMP, SendQueue, Slots, ask_for_times, waited_s
 from .interfaces import Interface
 

@@ -11,8 +11,7 @@ import errno
 import socket
 import struct
 from collections.abc import Iterator
-
-from ...values import dataclass
+from dataclasses import dataclass
 
 _NETLINK_GET_STRICT_CHK = 12  # the kernel answers only for the interface asked for (Linux 4.20)
 _SOL_NETLINK = 270
@@ -67,7 +66,7 @@ def look(name: str) -> Interface | None:
     encoded = name.encode(errors="replace")
     if not 0 < len(encoded) <= _MAX_NAME_BYTES:
         return None
-    with contextlib.closing(Questions()) as kernel:
+    with contextlib.closing(NetlinkClient()) as kernel:
         wanted = _ATTRIBUTE.pack(_ATTRIBUTE.size + len(encoded) + 1, _IFLA_IFNAME) + encoded + b"\0"
         try:
             answer = kernel.ask(_RTM_GETLINK, 0, _LINK_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, 0) + wanted)
@@ -94,7 +93,7 @@ def look(name: str) -> Interface | None:
 
 def owner_of(address: bytes) -> str | None:
     """The interface that has an IPv4 or IPv6 address (4 or 16 bytes), None if none has it. Raises OSError."""
-    with contextlib.closing(Questions()) as kernel:
+    with contextlib.closing(NetlinkClient()) as kernel:
         for kind, body in kernel.ask(_RTM_GETADDR, _NLM_F_DUMP, _ADDRESS_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, 0)):
             attributes = dict(read_attributes(body, _ADDRESS_INFO.size)) if kind == _RTM_NEWADDR else {}
             if address == (attributes.get(_IFA_LOCAL) or attributes.get(_IFA_ADDRESS)):
@@ -102,7 +101,7 @@ def owner_of(address: bytes) -> str | None:
     return None
 
 
-def _addresses(kernel: Questions, index: int) -> tuple[list[tuple[int, int]], bytes | None]:
+def _addresses(kernel: NetlinkClient, index: int) -> tuple[list[tuple[int, int]], bytes | None]:
     """The IPv4 addresses with their prefix lengths, and the usable IPv6 link-local address of an interface."""
     ipv4: list[tuple[int, int]] = []
     link_local: bytes | None = None
@@ -129,7 +128,7 @@ def _addresses(kernel: Questions, index: int) -> tuple[list[tuple[int, int]], by
     return ipv4, link_local
 
 
-class Questions:
+class NetlinkClient:
     """A socket on which the kernel answers questions about links, addresses and routes."""
 
     def __init__(self) -> None:

@@ -8,28 +8,25 @@ import logging
 import selectors
 import socket
 from collections.abc import Callable, Iterable, MutableMapping
+from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import Protocol
 
+from ...clock import boot_time
 from ...core import effects as f
 from ...core import events as e
 from ...core.events import Surroundings
 from ...core.state.peers import address_text
-from ...values import replace
-from ..clock import boot_time
-from ..guard import Callback
 from ..logs.event_log import EventLog
+from ..runtime.exception_guard import Callback
 from .client_link import BATCH, ClientSockets, explain
-from .intake import Intake
 from .interfaces import ChangeMonitor, Interface, look
 from .ipv6 import lack_of_address
 from .prober import Prober
+from .receive_queue import ReceiveQueue
 from .routed_link import RoutedLink, look_at_address
-from .routes import Ways
+from .routes import RouteLookup
 from .server_link import ServerLink
-
-if TYPE_CHECKING:  # what most daemons do without is imported when it is wanted
-    from ..registry import RegistryClient
 
 RELOOK_S = 2.0  # how often an interface that is missing is looked for besides netlink's hints
 LOOK_AROUND_S = 60.0  # how often the same is done for what clients may use of this machine
@@ -39,6 +36,24 @@ _NO_RELAY = bytes(4)
 READ_FOR_S = 0.05  # a socket that goes on filling, before those are answered that matter most
 
 Feed = Callable[[e.Event, float], None]
+
+
+class RegistryChannel(Protocol):
+    """An asynchronous connection to the block registry."""
+
+    address: bytes
+
+    def fileno(self) -> int:
+        """Return a descriptor that is readable while responses are pending."""
+
+    def ask(self, request: f.AskRegistry, /) -> None:
+        """Queue a request."""
+
+    def take(self) -> list[e.RegistryAnswered]:
+        """Remove and return the pending responses."""
+
+    def close(self) -> None:
+        """Close the connection."""
 
 
 class Links:
@@ -60,7 +75,7 @@ class Links:
         server_interface: str,
         client_interfaces: Iterable[str],
         counters: MutableMapping[str, int],
-        registry: RegistryClient | None = None,
+        registry: RegistryChannel | None = None,
         look_around: Callable[[Interface], Surroundings] | None = None,
         is_known: Callable[[e.DhcpReceived], bool] = lambda event: False,
         on_network: Callable[[Interface], None] = lambda interface: None,
@@ -77,8 +92,8 @@ class Links:
         self._clients: dict[str, ClientSockets] = {}
         self._told: dict[str, e.ClientLink] = {}  # what the node knows of each client link
         self._is_known = is_known
-        self._ways = Ways()
-        self._intakes: dict[str, Intake] = {}  # by interface, where more messages came than could be answered
+        self._ways = RouteLookup()
+        self._intakes: dict[str, ReceiveQueue] = {}  # by interface, where more messages came than could be answered
         self._states: dict[str, str] = {}
         self._relook_at: float | None = None
         self._probers: dict[str, Prober] = {}
@@ -270,7 +285,7 @@ class Links:
         and begin with those that matter most."""
         intake = self._intakes.get(name)
         if intake is None:
-            intake = self._intakes[name] = Intake(self._is_known)
+            intake = self._intakes[name] = ReceiveQueue(self._is_known)
         intake.put(events, now)
         until = boot_time() + READ_FOR_S
         while len(events) == BATCH and boot_time() < until:

@@ -7,10 +7,10 @@ import socket
 import struct
 import sys
 from collections import OrderedDict
+from dataclasses import dataclass
 from typing import Final
 
-from ...values import dataclass
-from .interfaces import Questions, read_attributes
+from .interfaces import NetlinkClient, read_attributes
 
 _RTM_GETROUTE, _RTM_NEWROUTE = 26, 24
 _RTM_F_FIB_MATCH = 0x2000  # the answer is the entry of the routing table (Linux 4.13), not what follows from it
@@ -37,7 +37,7 @@ def route_to(address: int) -> Route | None:
     question = _ROUTE_INFO.pack(socket.AF_INET, 32, 0, 0, 0, 0, 0, 0, _RTM_F_FIB_MATCH)
     question += _ATTRIBUTE.pack(_ATTRIBUTE.size + len(wanted), _RTA_DST) + wanted
     try:
-        with contextlib.closing(Questions()) as kernel:
+        with contextlib.closing(NetlinkClient()) as kernel:
             answer = kernel.ask(_RTM_GETROUTE, 0, question)
     except OSError:
         return None
@@ -49,7 +49,7 @@ def route_to(address: int) -> Route | None:
     return None
 
 
-class Ways:
+class RouteLookup:
     """Where relays can be. Anybody can name a relay in a message; the answer would go another way."""
 
     def __init__(self) -> None:

@@ -10,8 +10,8 @@ from typing import Final
 
 from ...core.effects import SendMulticast, SendUnicast
 from ...core.events import SwarmReceived
+from ...errors import StartError
 from ...swarm import DDHCP_GROUP, MAX_DATAGRAM, MULTICAST_GROUP, MULTICAST_PORT, UNICAST_PORT
-from ..errors import StartError
 from .datagrams import STAMP, SendQueue, Slots, ask_for_times, waited_s
 from .interfaces import Interface
 

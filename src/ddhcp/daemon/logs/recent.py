@@ -8,8 +8,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
-
-from ...values import dataclass
+from dataclasses import dataclass
 
 MAX_EVENTS = 2048  # kept; a reader that falls further behind is told how many it missed
 MAX_TEXT = 256  # characters of one value; no host name or reason is longer
@@ -18,7 +17,7 @@ MAX_ITEMS = 64  # of a value that is a list
 Plain = str | int | float | bool | None | list[str | int | float]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Recorded:
     """One event. ``number``: 1 for the first since the start, then one more each time. ``at``: Unix time in seconds.
     ``level``: "info", "warning" and so on. ``name``: as in the log. ``fields``: plain values of bounded size."""

@@ -16,8 +16,8 @@ from pathlib import Path
 from queue import Empty, Queue
 from typing import TypeVar
 
-from ..control.bridge import Bridge, Busy
-from ..errand import let_the_loop_go_first
+from ...threads import shorten_switch_interval
+from ..api.bridge import Bridge, Busy
 from ..logs.event_log import EventLog
 from .holders import Holders
 from .labels import label, line, names_of_others
@@ -88,7 +88,7 @@ class NamesFile:
 
     def start(self) -> None:
         """Begin."""
-        let_the_loop_go_first()
+        shorten_switch_interval()
         self._leases.wake = self._woken.set
         self._log.recent.listen(self._on_event)
         self._thread.start()

@@ -9,7 +9,7 @@ from itertools import islice
 from ...core import Node
 from ...core.policy import Reservation
 from ...core.records import StoredLease
-from ..control.host_names import HostNames
+from ..host_names import HostNames
 
 AT_ONCE = 500  # leases told at a time
 _LEASED = "leased"

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from itertools import islice
 
-from ...values import dataclass
 from .holders import Holder, Holders
 from .labels import REFUSED
 

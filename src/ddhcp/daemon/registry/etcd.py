@@ -6,12 +6,12 @@ import io
 import re
 import ssl
 from base64 import b64decode, b64encode
+from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+from ...errors import StartError
 from ...missing import how_to_get
-from ...values import dataclass
-from ..errors import StartError
 
 try:
     from etcd3gw import Etcd3Client

@@ -1,0 +1,149 @@
+"""Clients of the whole swarm as people look for them: the makers of their devices, what matches a text, and an order.
+
+``ddhcpctl`` and the dashboard do this for themselves, so that a daemon with many clients only has to tell them.
+"""
+
+from __future__ import annotations
+
+import heapq
+import re
+from collections.abc import Callable, Iterable, Sequence
+from ipaddress import IPv4Address
+from typing import Any
+
+from ..durations import duration
+from .vendors import maker_of
+
+Row = dict[str, Any]
+
+MAX_NAMESAKES = 5  # whose addresses are told
+
+_SEARCHED = ("address", "hostname", "mac", "maker", "node", "at", "lessor")
+
+
+def _text(name: str) -> Callable[[Row], object]:
+    return lambda row: None if row[name] is None else str(row[name]).lower()
+
+
+# By the name of the column. Rows without a value come last, whichever way the others are ordered.
+COLUMNS: dict[str, Callable[[Row], object]] = {
+    "address": lambda row: int(IPv4Address(row["address"])),
+    "name": _text("hostname"),
+    "mac": _text("mac"),
+    "maker": _text("maker"),
+    "state": _text("state"),
+    "node": _text("node"),
+    "there": lambda row: row["there_s"],
+    "heard": lambda row: row["heard_ago_s"],
+    "left": lambda row: row["expires_in_s"],
+}
+
+
+def is_in_order(column: str, *, is_descending: bool) -> bool:
+    """Whether a daemon tells its clients in that order: then the first can be shown before the others are looked at."""
+    return column == "address" and not is_descending
+
+
+def with_maker(row: Row) -> Row:
+    """A client with the maker of its device. An earlier daemon does not tell where it is."""
+    return {"node": None, "there_s": None, "heard_ago_s": None} | row | {"maker": maker_of(row["mac"])}
+
+
+def matcher(text: str) -> Callable[[Row], bool]:
+    """Whether a client has the text in its address, name, hardware address or maker, or in the name or address of its
+    node. Hardware addresses may be written with or without separators."""
+    wanted = text.strip().lower()
+    digits = re.sub(r"[:.-]", "", wanted)
+    # Without separators a few such digits may as well be a word: "face", "cafe".
+    is_hardware = len(digits) >= (6 if digits == wanted else 4) and not digits.strip("0123456789abcdef")
+
+    def matches(row: Row) -> bool:
+        if any(wanted in str(row[name]).lower() for name in _SEARCHED if row[name] is not None):
+            return True
+        return is_hardware and digits in row["mac"].replace(":", "").lower()
+
+    return matches if wanted else lambda row: True
+
+
+class Ranking:
+    """The first ``count`` of however many rows, in the order of a column; no more than these are kept."""
+
+    def __init__(self, column: str, count: int | None, *, is_descending: bool = False) -> None:
+        self._key, self._count = COLUMNS[column], count
+        self._address = COLUMNS["address"]
+        self._is_descending = is_descending
+        self._valued: list[Row] = []
+        self._others: list[Row] = []
+        self.total = 0
+
+    def add(self, rows: Iterable[Row]) -> None:
+        """Take some more."""
+        for row in rows:
+            self.total += 1
+            (self._others if self._key(row) is None else self._valued).append(row)
+        if self._count is not None and len(self._valued) > 2 * self._count:
+            self._valued = self._first(self._count)
+        if self._count is not None:
+            del self._others[self._count :]
+
+    def _first(self, count: int) -> list[Row]:
+        choose = heapq.nlargest if self._is_descending else heapq.nsmallest
+        return choose(count, self._valued, key=lambda row: (self._key(row), self._address(row)))
+
+    def rows(self) -> list[Row]:
+        """The first of all that were added."""
+        rows = [*self._first(len(self._valued)), *self._others]
+        return rows if self._count is None else rows[: self._count]
+
+
+def about(explained: Row) -> Callable[[Row], bool]:
+    """Whether a client is the one, or has the address, that an explanation is about."""
+    address, mac = explained.get("address"), explained.get("mac")
+    return lambda row: row["mac"] == mac if mac is not None else row["address"] == address
+
+
+def only_address(explained: Row) -> str | None:
+    """The one address that an explanation is about; None if the client may have others elsewhere."""
+    if explained.get("mac") is None:
+        address: str | None = explained.get("address")
+        return address
+    lease = explained.get("lease") or {}
+    return lease["address"] if lease.get("state") == "leased" else None
+
+
+def is_called(name: str) -> Callable[[Row], bool]:
+    """Whether a client that has an address has that name."""
+    wanted = name.strip().lower()
+    return lambda row: row["state"] == "leased" and (row["hostname"] or "").lower() == wanted
+
+
+def address_of(name: str, called: Sequence[Row]) -> str | None:
+    """The address of the client that is called so, None if there is none. Raises ValueError if there are several."""
+    if len(called) > 1:
+        addresses = ", ".join(row["address"] for row in called[:MAX_NAMESAKES])
+        more = f" and {len(called) - MAX_NAMESAKES} more" if len(called) > MAX_NAMESAKES else ""
+        raise ValueError(f"several clients are called {name!r}: {addresses}{more}; give the address of one")
+    return called[0]["address"] if called else None
+
+
+def with_whereabouts(explained: Row, clients: Iterable[Row]) -> Row:
+    """An explanation with what all nodes know of where the client is."""
+    found = [row for row in clients if row["node"] is not None or row.get("lessor")]
+    told = []
+    for row in found:
+        who = row["hostname"] or row["mac"]
+        who += f" ({row['maker']})" if row["maker"] else ""
+        if row["state"] != "leased":
+            told.append(f"{row['address']} was had by {who} before; that lease is {row['state']}.")
+            continue
+        if row["node"] is None:
+            lessor = row.get("lessor_name") or row["lessor"]
+            told.append(f"{who} has {row['address']} from {lessor}, which does not tell where it is.")
+            continue
+        since = "" if row["there_s"] is None else f" for {duration(row['there_s'])}"
+        heard = "" if row["heard_ago_s"] is None else f", and was last heard {duration(row['heard_ago_s'])} ago"
+        told.append(f"{who} has {row['address']}. It has been at {row['node']}{since}{heard}.")
+    is_somewhere = any(row["state"] == "leased" for row in found)
+    moot = explained.get("if_nowhere", ()) if is_somewhere else ()
+    because = [*told, *(reason for reason in explained["because"] if reason not in moot)]
+    return explained | {"because": because, "clients": found}

@@ -1,0 +1,29 @@
+"""Who made a network card, by the list of the IEEE in ``vendors.txt`` (written by tools/vendors.py)."""
+
+from __future__ import annotations
+
+import mmap
+from functools import cache, lru_cache
+from pathlib import Path
+
+_PREFIX_CHARACTERS = 6  # half of a hardware address names its maker
+_CHOSEN_BY_ITSELF = 2  # in the first byte: the device made the address up, as phones do for each network
+
+
+@cache
+def _listing() -> mmap.mmap:
+    with Path(__file__).with_name("vendors.txt").open("rb") as file:
+        return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+
+
+def maker_of(mac: str) -> str | None:
+    """The maker of the device with a hardware address such as 02:00:5E:10:00:01, None if it is not known."""
+    digits = mac.replace(":", "")[:_PREFIX_CHARACTERS].upper()
+    return None if int(digits[:2] or "0", 16) & _CHOSEN_BY_ITSELF else _look_up(digits)
+
+
+@lru_cache(maxsize=4096)
+def _look_up(digits: str) -> str | None:
+    listing = _listing()
+    at = listing.find(f"\n{digits}".encode())
+    return listing[at + 1 + _PREFIX_CHARACTERS : listing.find(b"\n", at + 1)].decode() if at >= 0 else None

@@ -1,0 +1,1 @@
+"""Decide whether this node answers a message: rate limits and load balancing."""

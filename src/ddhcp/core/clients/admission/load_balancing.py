@@ -1,0 +1,179 @@
+"""Other servers on the Ethernet that clients of this one are on: two machines on a LAN, or several routers.
+
+Each of them hears a new client. Which one answers it follows from the client alone, so that nobody else keeps an
+address for it in vain. The others answer after a moment if the client has not gone on with the first by then. Nobody
+leases an address that is a server's.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import zlib
+from dataclasses import dataclass, field
+from typing import Final
+
+from ....dhcp import constants as c
+from ....digests import blake2b
+from ....swarm import ServedLink
+from ...events import ClientLink
+from ...pool import dotted
+from ...state.component import Component, State
+from ...state.peers import Peer
+from ..exchange import Exchange
+from ..subnets.client_policy import PolicyResolver
+
+# For the one that answers first, which may ask other nodes and probe an address before. Clients ask again after a
+# second at the earliest.
+FIRST_WORD_S: Final = 0.7
+MAX_PUT_OFF: Final = 4096  # clients that wait for another server; any more are answered at once
+MAX_ADDRESSES: Final = 1024  # of other servers, kept from clients; a swarm has far more nodes, but not on one Ethernet
+IN_VAIN: Final = 2  # clients that a silent server left waiting: from then on nobody waits for it until it is heard
+_DIGEST_SIZE: Final = 8
+_MAC_SIZE: Final = 6
+
+
+@dataclass(slots=True)
+class _LinkPeer:
+    """``links``: the names of this node's links on which it serves clients, too. ``left_waiting``: how many clients it
+    did not answer since ``heard_at``."""
+
+    peer: Peer
+    addresses: frozenset[int]
+    links: set[str] = field(default_factory=set)
+    told: tuple[bytes, bytes] = (b"", b"")
+    left_waiting: int = 0
+    heard_at: float = 0.0
+
+
+@dataclass(slots=True)
+class _DeferredMessage:
+    x: Exchange
+    until: float
+    first: _LinkPeer
+
+
+class LoadBalancer(Component):
+    """Those of one node."""
+
+    def __init__(self, state: State, policies: PolicyResolver) -> None:
+        super().__init__(state)
+        self._policies = policies
+        self._known: dict[bytes, _LinkPeer] = {}  # by address on the server link
+        self._put_off: dict[
+            tuple[str, bytes], _DeferredMessage
+        ] = {}  # by link and client, in the order in which they came
+        self._reserved: set[int] = set()
+
+    # --- who is there ---------------------------------------------------------------------------
+
+    def update_served(self) -> bool:
+        """Work out what others are to be told of this node's client links; whether that has changed."""
+        before = self._context.served
+        self._context.served = tuple(
+            ServedLink(link.address, link.prefix_len, self._digest(link)) for link in self._policies.links.values()
+        )
+        return self._context.served != before
+
+    def _digest(self, link: ClientLink) -> bytes:
+        """What stands for all that clients on a link are told, but for the server's own address."""
+        options = {code: value for code, value in self._policies.options(link).items() if code != c.OPT_SERVER_ID}
+        told = repr((sorted(options.items()), self._context.lease_time_s)).encode()
+        return blake2b(told, digest_size=_DIGEST_SIZE).digest()
+
+    def heard(self, peer: Peer, served: tuple[ServedLink, ...]) -> None:
+        """A peer says where it serves clients."""
+        own = {link.address for link in self._policies.links.values()}
+        addresses = frozenset(each.address for each in served) - own  # in a mesh all nodes have the same
+        known = self._known.get(peer.address)
+        if known is None or known.peer is not peer or known.addresses != addresses:
+            self._known.pop(peer.address, None)
+            if not addresses:
+                return
+            known = self._known[peer.address] = _LinkPeer(peer, addresses)
+            self._keep_from_clients(addresses)
+        for link in self._policies.links.values():
+            if link.mac == self._context.node_id[:_MAC_SIZE] and any(_is_on(address, link) for address in addresses):
+                known.links.add(link.name)  # servers talk to each other on this very link
+            for each in served:
+                if link.name in known.links and _is_on(each.address, link):
+                    self._compare(known, link, each)
+
+    def _keep_from_clients(self, addresses: frozenset[int]) -> None:
+        for address in addresses - self._reserved:
+            if address in self._context.pool and len(self._reserved) < MAX_ADDRESSES:
+                self._reserved.add(address)
+                self._leases.reserve(address)
+
+    def _compare(self, companion: _LinkPeer, link: ClientLink, served: ServedLink) -> None:
+        """Whether clients are told the same there, whichever of the two they take. Told once for each change."""
+        ours = next((own.terms for own in self._context.served if own.address == link.address), b"")
+        both = ours, served.terms
+        if companion.told != both and both[0] != both[1]:
+            self._context.log(logging.WARNING, "peer-options-differ", address=dotted(served.address), link=link.name)
+        companion.told = both
+
+    # --- who answers ----------------------------------------------------------------------------
+
+    def puts_off(self, x: Exchange, now: float) -> bool:
+        """Whether another server is to answer this DISCOVER first. It comes back from :meth:`take_due` if need be."""
+        if not self._known or x.request.giaddr:
+            return False
+        key = x.link, x.key
+        waiting = self._put_off.get(key)
+        if waiting is not None:
+            waiting.x = x
+            return True
+        first = self._first(x, now)
+        if first is None or len(self._put_off) >= MAX_PUT_OFF:
+            return False
+        self._put_off[key] = _DeferredMessage(x, now + FIRST_WORD_S, first)
+        return True
+
+    def _first(self, x: Exchange, now: float) -> _LinkPeer | None:
+        """Who answers this client first, None if it is this node: the highest by a hash that all of them compute."""
+        best, highest = None, _rank(self._context.node_id, x)
+        for companion in self._known.values():
+            if x.link in companion.links and not companion.peer.has_left and self._is_there(companion):
+                rank = _rank(companion.peer.node_id, x)
+                if rank > highest:
+                    best, highest = companion, rank
+        return best
+
+    @staticmethod
+    def _is_there(companion: _LinkPeer) -> bool:
+        if companion.peer.heard_at > companion.heard_at:
+            companion.left_waiting, companion.heard_at = 0, companion.peer.heard_at
+        return companion.left_waiting < IN_VAIN
+
+    def chosen(self, x: Exchange, server_id: int) -> None:
+        """A client on a link goes on with another server: that one is on this link, and answers."""
+        self._put_off.pop((x.link, x.key), None)
+        for companion in self._known.values():
+            if server_id in companion.addresses:
+                companion.links.add(x.link)
+                companion.left_waiting = 0
+
+    def take_due(self, now: float) -> list[Exchange]:
+        """The clients that the first server did not answer, or that did not take what it offered."""
+        due: list[Exchange] = []
+        while self._put_off and (key := next(iter(self._put_off))) and self._put_off[key].until <= now:
+            waiting = self._put_off.pop(key)
+            waiting.first.left_waiting += 1
+            # The first may have leased it an address at once, of which nobody else hears: then an offer does no harm.
+            waiting.x.request.options.pop(c.OPT_RAPID_COMMIT, None)
+            due.append(waiting.x)
+        return due
+
+    def deadline(self) -> float:
+        """When :meth:`take_due` has something; infinity if never."""
+        return next((waiting.until for waiting in self._put_off.values()), math.inf)
+
+
+def _is_on(address: int, link: ClientLink) -> bool:
+    """Whether an address is in the network of a link."""
+    return address >> (32 - link.prefix_len) == link.address >> (32 - link.prefix_len)
+
+
+def _rank(node_id: bytes, x: Exchange) -> tuple[int, bytes]:
+    return zlib.crc32(node_id + x.chaddr), node_id

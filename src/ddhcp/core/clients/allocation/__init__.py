@@ -1,0 +1,1 @@
+"""Choose the address to offer to a client."""

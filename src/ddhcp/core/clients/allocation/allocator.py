@@ -1,0 +1,132 @@
+"""The search for an address for a client that has none: a free one, else one that somebody left without a word."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ...bindings.endings import Endings
+from ...bindings.granting import Granting
+from ...state.component import Component, State
+from ...state.lease import OFFERED, Lease
+from ...state.subnet_leases import MAX_TRIED
+from ..conflicts.arp_probe import NOBODY, ArpProbes, Then
+from ..conflicts.probed_addresses import ProbedAddresses
+from ..exchange import Exchange
+
+OFFER_LIFETIME_S: Final = 12.0  # an offer nobody took up is free again after this, as in classic nodes
+# One that nobody took up by now makes room when addresses are short: its client has asked again by now, or was none
+# (RFC 2131 4.1: the first retransmission comes after 4 s).
+OFFER_GRACE_S: Final = 4.0
+TRIED_AGAIN_S: Final = 60.0  # an address that is still in use is not tried again before this
+ALIVE_ENOUGH: Final = 3  # clients behind one hardware address that are there: then so are the others, it is assumed
+LATER: Final = 0  # instead of an address: it is being found out whether there is one
+
+
+class Allocator(Component):
+    """Looks in own blocks alone."""
+
+    def __init__(
+        self,
+        state: State,
+        granting: Granting,
+        endings: Endings,
+        arp_probes: ArpProbes,
+        probed_addresses: ProbedAddresses,
+    ) -> None:
+        super().__init__(state)
+        self._granting = granting
+        self._arp_probes = arp_probes
+        self._probed_addresses = probed_addresses
+        self._endings = endings
+
+    def find(self, x: Exchange, now: float, then: Then) -> int | None:
+        """An address of ours for a client; None if there is none. ``LATER``: ``then`` is called when to look again."""
+        zone = x.terms.zone
+        if self._granting.is_crowded(x.chaddr, zone) and x.alive_beside < ALIVE_ENOUGH:
+            address = self._make_room(x, x.chaddr, now, then)
+            if address is not None or x.alive_beside < ALIVE_ENOUGH:
+                return address
+        if not x.request.giaddr:
+            address = self._probed_addresses.take(x.key, zone, now)
+            if address is not None:
+                return address
+        address = self._leases.pick_free(x.key, zone)
+        if address is None:
+            address = self._recycle(zone, now)
+        if address is None:
+            address = self._make_room(x, b"", now, then)
+        return address if address is not None else self._try_again(x, now, then)
+
+    def _recycle(self, zone: int, now: float) -> int | None:
+        """The address of the oldest offer, if nobody took it up for long: floods of DISCOVERs shall not keep addresses
+        from those who go on to lease one (I25)."""
+        oldest = self._leases.oldest_offer(zone)
+        if oldest is None or not self._is_vain(oldest, now) or self._arp_probes.is_awaited(oldest.address):
+            return None
+        self._context.count("dhcp.offers_recycled")
+        return self._forget(oldest)
+
+    @staticmethod
+    def _is_vain(offer: Lease, now: float) -> bool:
+        return offer.expires_at - OFFER_LIFETIME_S + OFFER_GRACE_S <= now
+
+    def _forget(self, offer: Lease) -> int | None:
+        self._leases.forget(offer)
+        return offer.address if self._leases.is_free(offer.address) else None
+
+    def _abandon(self, lease: Lease) -> int | None:
+        self._endings.abandon(lease)
+        return lease.address if self._leases.is_free(lease.address) else None
+
+    def _make_room(self, x: Exchange, chaddr: bytes, now: float, then: Then) -> int | None:
+        """The address that has been unused for longest by the clients behind one hardware address, b"" for any that has
+        many, if nobody answers for it: a machine that calls itself something else at each start leaves one each time.
+        """
+        for _ in range(MAX_TRIED):
+            lease = self._leases.make_room(x.terms.zone, chaddr)
+            if lease is None:
+                return None
+            if lease.state is OFFERED:
+                return self._forget(lease) if self._is_vain(lease, now) else None
+            user = self._arp_probes.user(lease.address, now)
+            if user is None and self._can_ask(x):
+                return self._ask(x, lease.address, now, then)
+            if user == NOBODY or (user is None and self._has_missed_renewal(lease, now)):
+                if lease.chaddr == x.chaddr:  # it is the same machine, here: no other node may have prolonged it
+                    return self._abandon(lease)
+                if not lease.place:  # else it was last heard at another node
+                    self._endings.release(lease.address, now)
+                    return lease.address if self._leases.is_free(lease.address) else None
+            elif user is None:
+                return None
+            self._leases.note_alive(lease)
+            x.alive_beside += 1
+            if x.alive_beside >= ALIVE_ENOUGH:
+                return None
+        return None
+
+    @staticmethod
+    def _has_missed_renewal(lease: Lease, now: float) -> bool:
+        """Whether the client should have renewed by now: at half of its lease, or somewhat later (RFC 2131 4.4.5)."""
+        return lease.granted_s > 0 and lease.expires_at - now < lease.granted_s / 4
+
+    def _try_again(self, x: Exchange, now: float, then: Then) -> int | None:
+        """The address that was out of service for longest, if nobody uses it any more."""
+        for _ in range(MAX_TRIED):
+            lease = self._leases.longest_out_of_service(x.terms.zone, now)
+            if lease is None:
+                return None
+            user = self._arp_probes.user(lease.address, now)
+            if user is None:
+                return self._ask(x, lease.address, now, then) if self._can_ask(x) else None
+            if user in (NOBODY, x.mac):
+                return self._abandon(lease)
+            self._leases.keep_out_of_service(lease.address, now + TRIED_AGAIN_S)
+        return None
+
+    def _can_ask(self, x: Exchange) -> bool:
+        return not x.request.giaddr and self._arp_probes.can_ask(x.terms.zone)
+
+    def _ask(self, x: Exchange, address: int, now: float, then: Then) -> int:
+        self._arp_probes.ask(address, x.terms.zone, now, then, x.key)
+        return LATER

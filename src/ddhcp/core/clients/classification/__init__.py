@@ -1,0 +1,1 @@
+"""Match a client to its classes and its reservation."""

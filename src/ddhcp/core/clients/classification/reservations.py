@@ -1,0 +1,68 @@
+"""Which reservation is a client's: by what it sends, and in which subnet it is."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from ....dhcp import Message
+from ...policy import Reservation
+
+_MAC_SIZE = 6
+
+
+class _Identifiers:
+    """Reservations, as their numbers, by one kind of identifier. Most identifiers stand at one reservation. Of others
+    the one with an address in the client's subnet counts, else one without an address, else the first."""
+
+    __slots__ = ("_anywhere", "_by_zone")
+
+    def __init__(self) -> None:
+        self._anywhere: dict[bytes, int] = {}
+        self._by_zone: dict[tuple[int, bytes], int] = {}
+
+    def __bool__(self) -> bool:
+        return bool(self._anywhere)
+
+    def add(self, identifier: bytes, number: int, zone: int | None) -> None:
+        """``zone``: of the reserved address, None if there is none."""
+        if zone is None:
+            self._anywhere[identifier] = number
+        else:
+            self._anywhere.setdefault(identifier, number)
+            self._by_zone[zone, identifier] = number
+
+    def find(self, identifier: bytes, zone: int) -> int | None:
+        found = self._anywhere.get(identifier)
+        return None if found is None else self._by_zone.get((zone, identifier), found)
+
+
+class ReservationIndex:
+    """The reservations by what their hosts are recognised by. ``zone_at``: the subnet of an address; without it every
+    host has one reservation."""
+
+    def __init__(self, reservations: Sequence[Reservation], zone_at: Callable[[int], int | None] = lambda _: 0) -> None:
+        self._by_mac, self._by_client_id = _Identifiers(), _Identifiers()
+        self._by_duid, self._by_name = _Identifiers(), _Identifiers()
+        for number, each in enumerate(reservations):
+            zone = zone_at(each.address) if each.address is not None else None
+            for index, identifiers in (
+                (self._by_mac, each.hardware_addresses),
+                (self._by_client_id, each.client_ids),
+                (self._by_duid, each.duids),
+                (self._by_name, tuple(name.lower() for name in each.hostnames)),
+            ):
+                for identifier in identifiers:
+                    index.add(identifier, number, zone)
+
+    def of(self, request: Message, zone: int = 0) -> int | None:
+        """The number of the sender's reservation: by hardware address, else client identifier, DUID, host name."""
+        found = self._by_mac.find(request.chaddr[:_MAC_SIZE], zone)
+        if found is None and self._by_client_id:
+            # A client that sends none is the one that would send hardware type and address (G2).
+            client_id = request.client_id or bytes((request.htype,)) + request.hardware_address
+            found = self._by_client_id.find(client_id, zone)
+        if found is None and self._by_duid:
+            found = self._by_duid.find(request.duid or b"", zone)
+        if found is None and self._by_name:
+            found = self._by_name.find(request.name.lower(), zone)
+        return found

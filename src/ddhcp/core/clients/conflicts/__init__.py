@@ -1,0 +1,1 @@
+"""Detect address conflicts (RFC 5227) and duplicate client identifiers."""

@@ -1,0 +1,117 @@
+"""Finding out whether somebody uses an address, by asking for it on the client links (RFC 5227, rule B8).
+
+Whoever needs to know asks, and goes on when the answer is there: nothing else waits for it.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from ...effects import ProbeAddress
+from ...events import AddressProbed
+from ...policy import Probe
+from ...remedies import Remedy
+from ...state.component import Component, State
+from ...state.limits import remember
+from .proxy_arp import ProxyArpDetector
+
+MAX_CHECKS: Final = 8192  # under way at once; past that an address is offered unchecked rather than late
+FRESH_S: Final = 10.0  # so long after an address was asked for, the answer still counts
+NOBODY: Final = b""
+
+Then = Callable[[float], None]  # called with the instant at which the answer is there
+
+
+@dataclass(slots=True)
+class _Probe:
+    until: float
+    then: dict[bytes, Then]  # by who wants to know
+
+
+class ArpProbes(Component):
+    """``links``: the names of the client links by subnet, which the server sets. An address is asked for on all links
+    of its subnet; where there are none, because its clients are behind relays, nobody can be asked."""
+
+    def __init__(self, state: State, proxy_arp: ProxyArpDetector) -> None:
+        super().__init__(state)
+        self._proxy_arp = proxy_arp
+        self._under_way: OrderedDict[int, _Probe] = OrderedDict()
+        self._found: OrderedDict[int, tuple[float, bytes]] = OrderedDict()  # by address: when, and who uses it
+        self.links: Mapping[int, tuple[str, ...]] = {}
+        self.configure()
+
+    def configure(self) -> None:
+        """Take a changed policy."""
+        conflicts = self._context.config.policy.conflicts
+        self._is_on = conflicts.probe is not Probe.NEVER and self._context.has(Remedy.PROBING)
+        self._timeout_s = conflicts.probe_timeout_s
+
+    def __len__(self) -> int:
+        return len(self._under_way)
+
+    def can_ask(self, zone: int) -> bool:
+        """Whether anybody can be asked about the addresses of a subnet now."""
+        return self._is_on and bool(self.links.get(zone)) and len(self._under_way) < MAX_CHECKS
+
+    def user(self, address: int, now: float) -> bytes | None:
+        """The hardware address (6 bytes) of who was found to use ``address`` lately, ``NOBODY``, or None if that is not
+        known."""
+        found = self._found.get(address)
+        return found[1] if found is not None and now - found[0] <= FRESH_S else None
+
+    def is_awaited(self, address: int) -> bool:
+        """Whether some client waits for the answer about ``address``."""
+        check = self._under_way.get(address)
+        return check is not None and any(check.then)
+
+    def ask(self, address: int, zone: int, now: float, then: Then, client: bytes = b"") -> None:
+        """Ask who uses ``address``, and call ``then`` when that is known; of several calls for one client the last one
+        counts. ``client``: its identity, b"" if none waits."""
+        check = self._under_way.get(address)
+        if check is None:
+            check = self._under_way[address] = _Probe(now + self._timeout_s, {})
+            self._found.pop(address, None)
+            self._context.count("dhcp.probes")
+            for link in self.links.get(zone, ()):
+                self._context.effects.append(ProbeAddress(link, address, self._timeout_s))
+        check.then[client] = then
+
+    def note(self, address: int, user: bytes, now: float) -> None:
+        """What was found out about ``address``, if it was in another way."""
+        remember(self._found, address, (now, user), MAX_CHECKS)
+
+    def forget(self, address: int) -> None:
+        """``address`` is about to be used: what was found out does not hold any more."""
+        self._found.pop(address, None)
+
+    def probed(self, event: AddressProbed, now: float) -> None:
+        """Somebody answered, or it is certain already that nobody does."""
+        if event.in_use and self._proxy_arp.is_answer_void(event, now):
+            return
+        if event.address in self._under_way:
+            self._finish(event.address, event.mac if event.in_use else NOBODY, now)
+
+    def _finish(self, address: int, user: bytes, now: float) -> None:
+        check = self._under_way.pop(address)
+        self.note(address, user, now)
+        for then in list(check.then.values()):
+            then(now)
+
+    def deadline(self) -> float:
+        """When :meth:`run` wants to be called next; infinity if never."""
+        # All wait equally long, so the first is the first to end.
+        at = next(iter(self._under_way.values())).until if self._under_way else math.inf
+        return min(at, self._proxy_arp.deadline())
+
+    def run(self, now: float) -> None:
+        """Nobody answered for these in time."""
+        self._proxy_arp.run(now)
+        while self._under_way:
+            address, check = next(iter(self._under_way.items()))
+            if check.until > now:
+                return
+            self._finish(address, NOBODY, now)

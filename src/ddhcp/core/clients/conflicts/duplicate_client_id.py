@@ -1,0 +1,57 @@
+"""Telling machines apart that look like one client: copies of one disk send one client identifier, and containers share
+the hardware address of their host, which may send no identifier at all."""
+
+from __future__ import annotations
+
+import logging
+
+from ...formatting import mac_text
+from ...pool import dotted
+from ...state.component import Component, State
+from ...state.lease import HELD, Lease, is_twin, twin_identity
+from ..exchange import Exchange
+from .arp_probe import NOBODY, ArpProbes, Then
+
+
+class DuplicateClientIds(Component):
+    """A lease that was found for a client may be that of another machine. If so, that one answers for the address while
+    the client, which is looking for one, does not use it."""
+
+    def __init__(self, state: State, arp_probes: ArpProbes) -> None:
+        super().__init__(state)
+        self._arp_probes = arp_probes
+
+    def _is_certain(self, x: Exchange, lease: Lease) -> bool:
+        """Whether there is nothing to doubt: the client is the lease's by identifier and hardware address."""
+        if lease.state not in HELD or (lease.chaddr == x.chaddr and (lease.identity == x.key or is_twin(lease))):
+            return True
+        return self._leases.is_its_hosts(lease, x.chaddr)
+
+    def is_another(self, x: Exchange, lease: Lease, now: float) -> bool:
+        """Whether ``lease`` is another machine's, as far as is known."""
+        if self._is_certain(x, lease):
+            return False
+        user = self._arp_probes.user(lease.address, now)
+        if lease.chaddr != x.chaddr and user == x.mac:
+            return False
+        return user is not None and user != NOBODY
+
+    def find_out(self, x: Exchange, lease: Lease, now: float, then: Then) -> bool:
+        """Ask whose ``lease`` is, if that is in doubt and can be asked; ``then`` is called when it is known. False if
+        there is nothing to wait for."""
+        if self._is_certain(x, lease) or x.request.giaddr or self._arp_probes.user(lease.address, now) is not None:
+            return False
+        if not self._arp_probes.can_ask(x.terms.zone):
+            return False
+        self._arp_probes.ask(lease.address, x.terms.zone, now, then, x.key)
+        return True
+
+    def tell_apart(self, x: Exchange, lease: Lease) -> None:
+        """``lease`` is another machine's: from now on the client is one of its own."""
+        if lease.identity != x.key:
+            return
+        x.key = twin_identity(x.key, x.chaddr)
+        self._context.log(
+            logging.WARNING, "client-id-shared", mac=mac_text(x.chaddr), other=mac_text(lease.chaddr),
+            address=dotted(lease.address), client_id=lease.identity[1:].hex(),
+        )  # fmt: skip

@@ -1,0 +1,115 @@
+"""Devices that answer ARP for every address (proxy ARP): some modems and routers do. What they say of an address tells
+nothing about it, and must not take the whole pool out of service."""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections import OrderedDict
+from dataclasses import dataclass, field
+from typing import Final
+
+from ...bindings.endings import Endings
+from ...effects import ProbeAddress
+from ...events import AddressProbed, ClientLink
+from ...formatting import mac_text
+from ...state.component import Component, State
+from ...state.limits import remember
+from ..subnets.client_policy import PolicyResolver
+
+SUSPICIOUS: Final = 3  # addresses that one device answered for; a client has one
+SAMPLES: Final = 3  # addresses from all over the network that a suspicious device is asked for
+SAMPLE_WAIT_S: Final = 1.0  # for its answers
+MAX_DEVICES: Final = 1024  # remembered; each with as many
+MAX_ADDRESSES: Final = 1024
+_STRIDE: Final = 0x9E3779B1  # odd, so that its multiples pass through every address of a network
+
+
+@dataclass(slots=True)
+class _Device:
+    """``answered``: addresses that it answered for. ``suspicious_at``: how many make it suspicious. ``samples``: those
+    that it has still to answer for, to be recognised by ``until``."""
+
+    answered: dict[int, None] = field(default_factory=dict)
+    suspicious_at: int = SUSPICIOUS
+    samples: set[int] = field(default_factory=set)
+    until: float = math.inf
+
+
+class ProxyArpDetector(Component):
+    """Recognises them, and puts the addresses that they answered for back into service."""
+
+    def __init__(self, state: State, endings: Endings, policies: PolicyResolver) -> None:
+        super().__init__(state)
+        self._endings = endings
+        self._policies = policies
+        self._devices: OrderedDict[bytes, _Device] = OrderedDict()
+        self._known: OrderedDict[bytes, None] = OrderedDict()
+        self._tested: dict[bytes, _Device] = {}
+
+    def is_answer_void(self, event: AddressProbed, now: float) -> bool:
+        """Somebody answered for an address: whether that says nothing about the address."""
+        mac = event.mac
+        if mac in self._known:
+            return True
+        device = self._devices.get(mac)
+        if device is None:
+            device = self._devices[mac] = _Device()
+            if len(self._devices) > MAX_DEVICES:
+                self._tested.pop(self._devices.popitem(last=False)[0], None)
+        if event.address in device.samples:
+            device.samples.discard(event.address)
+            if not device.samples:
+                self._recognise(mac, device, event.link)
+            return True
+        if len(device.answered) < MAX_ADDRESSES:
+            device.answered[event.address] = None
+        link = self._policies.links.get(event.link)
+        if len(device.answered) >= device.suspicious_at and not device.samples and link is not None:
+            self._test(mac, device, link, now)
+        return mac in self._known
+
+    def _test(self, mac: bytes, device: _Device, link: ClientLink, now: float) -> None:
+        """Ask for addresses that it has no reason to have."""
+        device.samples = self._samples(device, link)
+        device.until = now + SAMPLE_WAIT_S
+        if not device.samples:  # there is no other address in this network
+            self._recognise(mac, device, link.name)
+            return
+        self._tested[mac] = device
+        for address in sorted(device.samples):
+            self._context.effects.append(ProbeAddress(link.name, address, SAMPLE_WAIT_S))
+
+    @staticmethod
+    def _samples(device: _Device, link: ClientLink) -> set[int]:
+        size = 1 << (32 - link.prefix_len)
+        first = link.address & ~(size - 1)
+        found: set[int] = set()
+        for number in range(1, min(size, MAX_ADDRESSES)):
+            address = first + number * _STRIDE % size
+            if address - first in (0, size - 1) or address == link.address or address in device.answered:
+                continue
+            found.add(address)
+            if len(found) == SAMPLES:
+                break
+        return found
+
+    def _recognise(self, mac: bytes, device: _Device, link: str) -> None:
+        self._tested.pop(mac, None)
+        del self._devices[mac]
+        remember(self._known, mac, None, MAX_DEVICES)
+        self._context.log(logging.WARNING, "proxy-arp", mac=mac_text(mac), link=link)
+        for address in device.answered:
+            self._endings.put_back(address, mac)
+
+    def deadline(self) -> float:
+        """When :meth:`run` wants to be called next; infinity if never."""
+        return min((device.until for device in self._tested.values()), default=math.inf) if self._tested else math.inf
+
+    def run(self, now: float) -> None:
+        """Who has not answered for all samples by now has several addresses, and no more."""
+        for mac, device in list(self._tested.items()):
+            if device.until <= now:
+                del self._tested[mac]
+                device.samples, device.until = set(), math.inf
+                device.suspicious_at = 2 * len(device.answered)

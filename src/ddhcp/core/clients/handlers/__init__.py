@@ -1,0 +1,1 @@
+"""Handle each DHCP message type (RFC 2131 4.3, RFC 4388)."""

@@ -1,0 +1,112 @@
+"""DHCPLEASEQUERY (RFC 4388): who has which address, for relays and others that are configured to ask."""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict
+from typing import Final
+
+from ....dhcp import MIN_REPLY, Message, hardware_identity
+from ....dhcp import constants as c
+from ...effects import SendDhcp
+from ...events import ClientLink
+from ...ownership.ownership import Ownership
+from ...state.component import Component, State
+from ...state.lease import LEASED, Lease
+from ...state.limits import remember
+
+_CHADDR_SIZE: Final = 16
+_NO_CHADDR: Final = bytes(_CHADDR_SIZE)
+MAX_RELAYED: Final = 65_536  # clients of which it is known what their relay said, some 10 MB; the oldest are forgotten
+MAX_ASSOCIATED: Final = 64  # addresses of one client that are told: more do not fit a datagram beside the rest
+
+
+class LeaseQueryHandler(Component):
+    """Answers for the blocks of this node. What other nodes know is "unknown" here, which sends the asker on to another
+    server (RFC 4388 6.4.2)."""
+
+    def __init__(self, state: State, ownership: Ownership) -> None:
+        super().__init__(state)
+        self._ownership = ownership
+        self._relayed: OrderedDict[int, tuple[bytes, bytes]] = OrderedDict()  # by address: its client, and option 82
+
+    def note_relay(self, address: int, request: Message) -> None:
+        """A client got ``address`` by way of a relay: remember what that one said of it."""
+        said = request.chaddr, request.options.get(c.OPT_RELAY_AGENT, b"")
+        remember(self._relayed, address, said, MAX_RELAYED)
+
+    def answer(self, query: Message, link: ClientLink, now: float) -> None:
+        """A query arrived. It is answered only to a configured source, at its giaddr (RFC 4388 6.4)."""
+        context = self._context
+        context.count("dhcp.recv_leasequery")
+        sources = context.config.policy.leasequery_sources
+        if not query.giaddr or not any(query.giaddr in source for source in sources):
+            context.count("dhcp.drop.leasequery-source")
+            return
+        leases = [lease for lease in self._leases_of(query) if lease.state is LEASED and lease.expires_at > now]
+        if leases:
+            kind, reply = c.LEASEACTIVE, self._active(query, leases, now)
+        else:  # nothing but what was asked for
+            is_ours = query.ciaddr in context.pool and self._is_serving(query.ciaddr, now)
+            kind = c.LEASEUNASSIGNED if is_ours else c.LEASEUNKNOWN
+            reply = Message(ciaddr=query.ciaddr, htype=query.htype, hlen=query.hlen, chaddr=query.chaddr)
+            if query.client_id is not None:
+                reply.options[c.OPT_CLIENT_ID] = query.client_id
+        reply.op, reply.xid, reply.flags, reply.giaddr = c.BOOTREPLY, query.xid, query.flags, query.giaddr
+        fixed = {c.OPT_MESSAGE_TYPE: bytes((kind,)), c.OPT_SERVER_ID: link.address.to_bytes(4, "big")}
+        reply.options = fixed | reply.options
+        payload = reply.encode(min_size=MIN_REPLY)
+        context.effects.append(SendDhcp(link.name, payload, link.address, query.giaddr, c.SERVER_PORT, None))
+
+    def _is_serving(self, address: int, now: float) -> bool:
+        return self._ownership.is_serving(self._context.pool.index_of(address), now)
+
+    def _leases_of(self, query: Message) -> list[Lease]:
+        """By address, else by client identifier, else by hardware address (RFC 4388 6.2)."""
+        if query.ciaddr:
+            lease = self._leases.at(query.ciaddr)
+            return [lease] if lease is not None else []
+        if query.client_id is not None:
+            repeats = query.client_id[:1] == bytes((c.HTYPE_ETHERNET,)) and len(query.client_id) == 7
+            key = hardware_identity(c.HTYPE_ETHERNET, query.client_id[1:]) if repeats else b"\0" + query.client_id
+            return self._leases.everywhere(key, _NO_CHADDR)
+        if not any(query.hardware_address):
+            return []
+        key = hardware_identity(query.htype, query.hardware_address)
+        return self._leases.everywhere(key, query.hardware_address.ljust(_CHADDR_SIZE, b"\0"))
+
+    def _active(self, query: Message, leases: list[Lease], now: float) -> Message:
+        """Who has the address and for how long (RFC 4388 6.4.3). Of several leases the latest is told, and in option 92
+        the addresses of all."""
+        lease = leases[0]
+        reply = Message(ciaddr=lease.address, chaddr=lease.chaddr)
+        if lease.identity[:1] != b"\0":
+            reply.htype, reply.hlen = lease.identity[1], len(lease.identity) - 2
+        else:
+            reply.options[c.OPT_CLIENT_ID] = lease.identity[1:]
+            if not any(lease.chaddr):
+                reply.hlen = 0
+        wanted = query.parameter_list
+        for code, seconds in _times(lease, now).items():
+            if code in wanted and seconds > 0:  # what has passed is left out
+                reply.options[code] = int(seconds).to_bytes(4, "big")
+        if c.OPT_LAST_TRANSACTION in wanted and lease.renewed_at > -math.inf:
+            reply.options[c.OPT_LAST_TRANSACTION] = int(now - lease.renewed_at).to_bytes(4, "big")
+        chaddr, relayed = self._relayed.get(lease.address, (b"", b""))
+        if c.OPT_RELAY_AGENT in wanted and relayed and chaddr == lease.chaddr:
+            reply.options[c.OPT_RELAY_AGENT] = relayed
+        if not query.ciaddr:
+            addresses = (each.address.to_bytes(4, "big") for each in leases[:MAX_ASSOCIATED])
+            reply.options[c.OPT_ASSOCIATED_ADDRESS] = b"".join(addresses)
+        return reply
+
+
+def _times(lease: Lease, now: float) -> dict[int, float]:
+    """What is left of a lease, and of the time until its client renews and rebinds, by option."""
+    remaining_s = lease.expires_at - now
+    granted_s = lease.granted_s if lease.renewed_at == -math.inf else lease.expires_at - lease.renewed_at
+    return {
+        c.OPT_LEASE_TIME: remaining_s,
+        c.OPT_T1: remaining_s - granted_s / 2 if granted_s else 0,
+        c.OPT_T2: remaining_s - granted_s / 8 if granted_s else 0,
+    }

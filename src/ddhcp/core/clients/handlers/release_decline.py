@@ -1,0 +1,81 @@
+"""RELEASE and DECLINE: a client here gives an address back, or found it in use. If the address is another node's, that
+one is told."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ....swarm import Surrender
+from ...bindings.endings import Endings
+from ...ownership.ownership import Ownership
+from ...roaming.forwarding import Forwarding
+from ...roaming.surrender import Surrenders
+from ...state.component import Component, State
+from ...state.lease import HELD, is_named_by
+from ..exchange import Exchange
+from ..replies import ReplySender
+from ..subnets.client_policy import PolicyResolver
+
+MOST_WAITED_S: Final = 0.1  # a RELEASE that was read later than this may have been overtaken by a replica's word
+
+
+class ReleaseDeclineHandler(Component):
+    """Believes only who holds an address."""
+
+    def __init__(
+        self,
+        state: State,
+        ownership: Ownership,
+        endings: Endings,
+        forwarding: Forwarding,
+        surrenders: Surrenders,
+        policies: PolicyResolver,
+        replies: ReplySender,
+    ) -> None:
+        super().__init__(state)
+        self._ownership = ownership
+        self._endings = endings
+        self._forwarding = forwarding
+        self._surrenders = surrenders
+        self._policies = policies
+        self._replies = replies
+
+    def on_release(self, x: Exchange, waited_s: float, now: float) -> None:
+        """RFC 2131 4.3.4; no answer. ``waited_s``: since it arrived; a replica may have stood in meanwhile."""
+        request = x.request
+        address = request.ciaddr
+        if address not in self._context.pool or self._policies.names_another(request, x.terms):
+            self._replies.ignore(request, x.link, "release-of-no-lease", now, address)
+            return
+        owner = self._ownership.owner_address(self._context.pool.index_of(address))
+        if owner is not None:
+            self._decisions.note(x.chaddr, now, "RELEASE", "asking", "other-node", address)
+            self._copies.forget(address, x.key, x.chaddr)
+            if not self._surrenders.tell(Surrender(address, request.xid, x.chaddr, x.key), owner, now):
+                self._forwarding.tell_released(request, address, owner)
+            return
+        lease = self._leases.at(address)
+        if lease is None or lease.state not in HELD or not is_named_by(lease, x.key, x.chaddr):
+            self._replies.ignore(request, x.link, "release-of-no-lease", now, address)
+            return
+        self._decisions.note(x.chaddr, now, "RELEASE", "ended", "", address)
+        self._endings.release(address, now, is_hearsay=waited_s > MOST_WAITED_S)
+
+    def on_decline(self, x: Exchange, now: float) -> None:
+        """RFC 2131 4.3.3: the client found its address in use."""
+        request = x.request
+        address = request.requested_address or 0
+        if address not in self._context.pool or self._policies.names_another(request, x.terms):
+            self._replies.ignore(request, x.link, "decline-of-no-lease", now, address)
+            return
+        owner = self._ownership.owner_address(self._context.pool.index_of(address))
+        if owner is not None:
+            self._decisions.note(x.chaddr, now, "DECLINE", "asking", "other-node", address)
+            self._copies.forget(address, x.key, x.chaddr)
+            self._surrenders.tell(Surrender(address, request.xid, x.chaddr, x.key, is_declined=True), owner, now)
+            return
+        if not self._endings.may_decline(address, x.key, x.chaddr, now):
+            self._replies.ignore(request, x.link, "decline-of-no-lease", now, address)
+            return
+        self._decisions.note(x.chaddr, now, "DECLINE", "ended", "", address)
+        self._endings.decline(address, now)

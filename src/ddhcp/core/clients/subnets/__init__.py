@@ -1,0 +1,1 @@
+"""Select a client's subnet and resolve its options and lease times."""

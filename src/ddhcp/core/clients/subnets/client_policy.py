@@ -1,0 +1,294 @@
+"""What a client gets: its subnet, classes and reservation resolved into one set of terms, each set made only once."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from ....dhcp import Message, OptionSet, option_name
+from ....dhcp import constants as c
+from ...events import ClientLink
+from ...policy import DEFAULT_MIN_LEASE_S, LONGEST_GRANT_S, Broadcast, ClientClass, Network, Profile, Reservation
+from ...state.component import Component, State
+from ...views import GivenOption, NetworkView
+from ..classification.reservations import ReservationIndex
+from .network_options import network_options, own_address
+from .subnet_selection import SubnetSelector
+
+MAX_TERMS: Final = 4096  # sets kept; more combinations than that are made anew each time around
+_MAC_SIZE: Final = 6
+# Strings that are NUL-terminated for clients that do so themselves (rule Q12).
+_STRINGS: Final = (c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, 17, 40, 64, c.OPT_TFTP_SERVER, c.OPT_BOOT_FILE)
+_BOOT_SERVERS: Final = (c.OPT_TFTP_SERVER, c.OPT_TFTP_SERVERS)
+EXPECTED: Final = (c.OPT_ROUTER, c.OPT_DNS)  # without these there is no internet, so they have defaults
+
+
+@dataclass(slots=True)
+class ClientPolicy:
+    """``zone``: where its address comes from. ``network``: its subnet. ``source``: this node's address there.
+    ``lease_s``, ``min_s``, ``max_s``: lease times. ``options_with_nul``: the same options for clients whose strings end
+    with NUL. ``denied``: the reason why it is not served, "" if it is. ``reservation``: with or without an address.
+    ``reserved``: its address, if the subnet has it."""
+
+    link: ClientLink
+    zone: int
+    network: Network
+    source: int
+    server_id: int
+    options: OptionSet
+    options_with_nul: OptionSet
+    lease_s: int
+    min_s: int
+    max_s: int
+    next_server: int
+    boot_file: bytes
+    server_name: bytes
+    broadcast: Broadcast
+    v6only: bool
+    domain: str
+    reservation: Reservation | None
+    reserved: int | None
+    denied: str
+
+    def lease_time_s(self, wanted: int | None) -> int:
+        """The lease time for a client that asks for ``wanted`` seconds (rule C9). For ever is not to be had: a
+        block is never promised for so long."""
+        return self.lease_s if wanted is None else max(self.min_s, min(wanted, self.max_s))
+
+
+class PolicyResolver(Component):
+    """The terms of every client, and the links they are on."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self.links: dict[str, ClientLink] = {}
+        self.node_options: dict[int, bytes] = dict(self._context.config.options)
+        self.places = SubnetSelector(state)
+        self._lacking: dict[tuple[str, str], str] = {}  # by link and network: what was told that its clients do without
+        self._plain: dict[str, ClientPolicy] = {}
+        self._known: dict[tuple[str, int, int | None, int], ClientPolicy] = {}
+        self.configure()
+
+    def configure(self) -> None:
+        """Take the configured policy, which may have changed; :meth:`refresh` is to follow."""
+        self._policy = self._context.config.policy
+        self._relays: dict[int, bool] = {}
+        self.replan()
+        longest_s = self._context.config.lease_time_s
+        for profile in self._profiles():
+            longest_s = max(longest_s, profile.lease_time_s or 0, profile.max_lease_s or 0)
+        self._context.cover_lease(longest_s)
+        if longest_s > LONGEST_GRANT_S:
+            self._context.log(logging.WARNING, "lease-time-limited", configured=longest_s, seconds=LONGEST_GRANT_S)
+
+    def replan(self) -> None:
+        """Take changed subnets; :meth:`refresh` is to follow."""
+        policy, plan = self._policy, self._leases.plan
+        self._plan = plan
+        self.places.configure()
+        self._hosts = ReservationIndex(policy.reservations, plan.network_at) if policy.reservations else None
+        self._is_only_one = not any(zone.subnet for zone in plan.zones)
+        self._has_no_rules = not (policy.reservations or policy.classes) and plan.zone_count == 1
+
+    def _profiles(self) -> Iterable[Profile]:
+        policy = self._policy
+        yield policy.everyone
+        for group in (policy.subnets, policy.classes, policy.reservations):
+            for each in group:
+                yield each.profile
+
+    # --- changes --------------------------------------------------------------------------------
+
+    def refresh(self) -> None:
+        """An option, a link or the lease time changed."""
+        self._known.clear()
+        self.places.look(self.links.values())
+        self._is_plain = self._has_no_rules and all(self.places.on_links.values())
+        self._plain = {name: self._make(link, 0, None, ()) for name, link in self.links.items()}
+        for view in self.networks():
+            self._tell_what_lacks(view)
+
+    def _tell_what_lacks(self, view: NetworkView) -> None:
+        """Log that clients get no router or no name server although nobody said that they are to do without."""
+        lacking, place = "", (view.interface, view.network)
+        if self.links[view.interface].surroundings is not None:
+            lacking = ", ".join(option_name(code) for code in EXPECTED if code not in view.options)
+        if lacking != self._lacking.get(place, ""):
+            self._lacking[place] = lacking
+            if lacking:
+                self._context.log(
+                    logging.WARNING, "clients-lack-options", link=view.interface, network=view.network, options=lacking
+                )
+
+    # --- questions ------------------------------------------------------------------------------
+
+    def names_another(self, request: Message, terms: ClientPolicy) -> bool:
+        """Whether option 54 of a request, if there is one, names another server: none of the addresses of this node
+        (rule C3), nor the one by which its relay would have servers known (RFC 5107)."""
+        server_id = request.server_identifier
+        if server_id is None or server_id == terms.server_id:
+            return False
+        if request.giaddr and server_id == request.server_identifier_override:
+            return False
+        return not any(link.has(server_id) for link in self.links.values())
+
+    def accepts_relay(self, giaddr: int) -> bool:
+        """Whether a relay is configured (I27)."""
+        if giaddr in (self._context.pool.prefix, self._context.pool.broadcast):
+            return False
+        known = self._relays.get(giaddr)
+        if known is None:
+            networks = (*self._policy.relays, *(relay for subnet in self._policy.subnets for relay in subnet.relays))
+            known = any(giaddr in network for network in networks)
+            if known:  # only these are remembered: a sender may make up as many others as it likes
+                self._relays[giaddr] = known
+        return known
+
+    def of(self, request: Message, link: ClientLink) -> ClientPolicy | None:
+        """The terms of who sent ``request``; None if there is no subnet for it (I10)."""
+        if self._is_plain and not request.giaddr:
+            return self._plain[link.name]
+        networks = self.places.networks(request, link)
+        if not networks:
+            return None
+        if self._is_plain:
+            return self._plain[link.name]
+        host = reserved = None
+        if self._hosts is not None:
+            for network in networks:
+                host = self._hosts.of(request, network)
+                reserved = self._reserved(host, network)
+                if host is None or reserved is not None:
+                    break
+        memberships = self.places.classes.memberships(request, is_known=host is not None)
+        zone = self.places.zone(request, networks, memberships, reserved)
+        if zone is None:
+            return None
+        key = (link.name, zone, host, memberships)
+        terms = self._known.get(key)
+        if terms is None:
+            if len(self._known) >= MAX_TERMS:
+                self._known.clear()
+            reservation = self._policy.reservations[host] if host is not None else None
+            terms = self._known[key] = self._make(link, zone, reservation, self.places.classes.named(memberships))
+        return terms
+
+    def _reserved(self, host: int | None, network: int) -> int | None:
+        """The address that a host has in a network."""
+        address = self._policy.reservations[host].address if host is not None else None
+        return address if address is not None and self._plan.network_at(address) == network else None
+
+    def is_denied(self, request: Message) -> bool:
+        """Whether this hardware address is on the deny list."""
+        return bool(self._policy.denied) and request.chaddr[:_MAC_SIZE] in self._policy.denied
+
+    # --- making ---------------------------------------------------------------------------------
+
+    def options(self, link: ClientLink | None) -> dict[int, bytes]:
+        """What everyone on a link gets, with what follows from the network."""
+        networks = self.places.on_links[link.name] if link is not None else ()
+        zone = networks[0] if networks else 0
+        return _given(self._options(link, zone, self._network(link, zone)))
+
+    def networks(self) -> list[NetworkView]:
+        """The networks on the client links, with what everybody there gets."""
+        found = []
+        for link in self.links.values():
+            for zone in self.places.on_links[link.name]:
+                network = self._network(link, zone)
+                found.append(NetworkView(link.name, str(network), self._options(link, zone, network)))
+        return found
+
+    def _network(self, link: ClientLink | None, zone: int) -> Network:
+        """The network that clients of a zone are in: its subnet, else that of the link if the pool is a part of it."""
+        subnet, pool = self._plan.subnet(zone), self._context.pool
+        if subnet is not None:
+            return subnet.network
+        if link is not None and link.prefix_len <= pool.prefix_len:
+            on_link = Network(link.address & 0xFFFFFFFF << (32 - link.prefix_len) & 0xFFFFFFFF, link.prefix_len)
+            if pool.prefix in on_link:
+                return on_link
+        return Network(pool.prefix, pool.prefix_len)
+
+    def _options(self, link: ClientLink | None, zone: int, network: Network) -> dict[int, GivenOption]:
+        return network_options(network, link, self._plan.subnet(zone), self.node_options, is_only_one=self._is_only_one)
+
+    def _make(
+        self, link: ClientLink, zone: int, reservation: Reservation | None, classes: tuple[ClientClass, ...]
+    ) -> ClientPolicy:
+        subnet = self._plan.subnet(zone)
+        layers = [self._policy.everyone]
+        layers += [subnet.profile] if subnet is not None else []
+        layers += [each.profile for each in classes]
+        layers += [reservation.profile] if reservation is not None else []
+        network = self._network(link, zone)
+        options = {code: option.value for code, option in self._options(link, zone, network).items()}
+        forced: set[int] = set()
+        for layer in layers:
+            options.update(layer.options)
+            forced |= layer.forced
+        if reservation is not None and reservation.hostname:
+            options[c.OPT_HOSTNAME] = reservation.hostname
+            forced.add(c.OPT_HOSTNAME)
+        v6only_wait_s = _narrowest(layers, "v6only_wait_s", None)
+        if v6only_wait_s is not None:
+            options[c.OPT_IPV6_ONLY] = v6only_wait_s.to_bytes(4, "big")
+        options = {code: value for code, value in options.items() if value}  # an empty one was taken away
+        lease_s = min(_narrowest(layers, "lease_time_s", None) or self._context.lease_time_s, LONGEST_GRANT_S)
+        reserved = reservation.address if reservation is not None else None
+        source = own_address(link, network)
+        boot_file, server_name = _boot(layers, "boot_file"), _boot(layers, "server_name")
+        # Firmware that is told no server does not boot. An URL names its own.
+        is_server_named = server_name or b"://" in boot_file or not options.keys().isdisjoint(_BOOT_SERVERS)
+        return ClientPolicy(
+            link=link,
+            zone=zone,
+            network=network,
+            source=source,
+            server_id=int.from_bytes(options[c.OPT_SERVER_ID], "big"),
+            options=OptionSet(options, sorted(forced)),
+            options_with_nul=OptionSet(_with_nul(options), sorted(forced)),
+            lease_s=lease_s,
+            min_s=min(lease_s, _narrowest(layers, "min_lease_s", None) or DEFAULT_MIN_LEASE_S),
+            max_s=max(lease_s, min(_narrowest(layers, "max_lease_s", None) or 0, LONGEST_GRANT_S)),
+            next_server=_narrowest(layers, "next_server", source if boot_file and not is_server_named else 0) or 0,
+            boot_file=boot_file,
+            server_name=server_name,
+            broadcast=next((x.broadcast for x in reversed(layers) if x.broadcast is not None), Broadcast.AS_ASKED),
+            v6only=v6only_wait_s is not None,
+            domain=options.get(c.OPT_DOMAIN_NAME, b"").decode("ascii", "replace"),
+            reservation=reservation,
+            reserved=reserved if reserved is not None and self._plan.zone_at(reserved) == zone else None,
+            denied=_denial(reservation, classes),
+        )
+
+
+def _given(options: Mapping[int, GivenOption]) -> dict[int, bytes]:
+    """The options without those that an empty value takes away."""
+    return {code: option.value for code, option in options.items() if option.value}
+
+
+def _narrowest(layers: list[Profile], name: str, default: int | None) -> int | None:
+    """The value of the narrowest group that has one."""
+    for layer in reversed(layers):
+        value: int | None = getattr(layer, name)
+        if value is not None:
+            return value
+    return default
+
+
+def _boot(layers: list[Profile], name: str) -> bytes:
+    values: Iterable[bytes | None] = (getattr(layer, name) for layer in reversed(layers))
+    return next((value for value in values if value is not None), b"")
+
+
+def _denial(reservation: Reservation | None, classes: tuple[ClientClass, ...]) -> str:
+    if reservation is not None:
+        return "denied-host" if reservation.deny else ""  # a host of its own beats its class
+    return "denied-class" if any(each.deny for each in classes) else ""
+
+
+def _with_nul(options: Mapping[int, bytes]) -> dict[int, bytes]:
+    return {code: value + b"\0" if code in _STRINGS else value for code, value in options.items()}

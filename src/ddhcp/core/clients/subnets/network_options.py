@@ -1,0 +1,102 @@
+"""Options that follow from the network that a client is in: its mask, its router, its name servers. What is configured
+for everybody goes first, as far as it is right there; else a client gets what this machine is, or uses itself."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from ....dhcp import constants as c
+from ....dhcp import default_gateway, routes_through
+from ...events import ClientLink
+from ...policy import Network, Subnet
+from ...views import GivenOption
+
+DEFAULT = "default: "  # how the origin of what nobody configured begins
+_FROM_NETWORK = "follows from the network"
+_ROUTES = frozenset((c.OPT_CLASSLESS_ROUTES, c.OPT_MS_CLASSLESS_ROUTES))
+
+
+def network_options(
+    network: Network,
+    link: ClientLink | None,
+    subnet: Subnet | None,
+    configured: Mapping[int, bytes],
+    *,
+    is_only_one: bool,
+) -> dict[int, GivenOption]:
+    """What everybody in ``network`` gets, by code. ``subnet``: the one configured there, if any. ``configured``: for
+    everybody; an empty value leaves an option out. ``is_only_one``: there is no other network, so that what is
+    configured cannot be meant for another one."""
+    found = {
+        c.OPT_SUBNET_MASK: GivenOption(_bytes([0xFFFFFFFF << (32 - network.prefix_len) & 0xFFFFFFFF]), _FROM_NETWORK),
+        c.OPT_BROADCAST: GivenOption(_bytes([network.last]), _FROM_NETWORK),
+    }
+    given = {code: GivenOption(value) for code, value in configured.items() if code != c.OPT_ROUTER}
+    if not is_only_one:
+        for code in _ROUTES.intersection(given):
+            given[code] = GivenOption(routes_through(configured[code], network.__contains__))
+    found = found | given if subnet is None else given | found
+    if link is not None and c.OPT_SERVER_ID not in configured:
+        found[c.OPT_SERVER_ID] = GivenOption(_bytes([own_address(link, network)]), "the address of this node")
+    if subnet is not None:
+        own: Mapping[int, bytes] = subnet.profile.options
+        if subnet.routers:
+            own = {c.OPT_ROUTER: _bytes(subnet.routers), **own}
+        found.update((code, GivenOption(value, f"subnet {subnet.name}")) for code, value in own.items())
+    routers = found.pop(c.OPT_ROUTER, None)
+    if routers is None:
+        routes = found.get(c.OPT_CLASSLESS_ROUTES, GivenOption(b""))
+        routers = _routers(network, link, configured.get(c.OPT_ROUTER), routes.value, is_only_one=is_only_one)
+    if routers is not None:
+        found[c.OPT_ROUTER] = routers
+    if c.OPT_DNS not in found:
+        has_router = routers is not None and bool(routers.value)
+        if (servers := _name_servers(network, link, has_router=has_router)) is not None:
+            found[c.OPT_DNS] = servers
+    return found
+
+
+def own_address(link: ClientLink, network: Network) -> int:
+    """The address of this node by which clients of ``network`` reach it."""
+    return next((address for address, _ in link.addresses if address in network), link.address)
+
+
+def _routers(
+    network: Network, link: ClientLink | None, configured: bytes | None, routes: bytes, *, is_only_one: bool
+) -> GivenOption | None:
+    """``configured``: routers of everybody, of which only those in the network are of use there. ``routes``: the value
+    of option 121, which not all clients understand."""
+    if configured is not None:
+        here = configured if is_only_one else _bytes(router for router in addresses_in(configured) if router in network)
+        if here or not configured:
+            return GivenOption(here)
+    if link is None or link.surroundings is None:
+        return None
+    around = link.surroundings
+    if gateway := default_gateway(routes):
+        return GivenOption(_bytes([gateway]), f"{DEFAULT}the default route among the routes")
+    if around.gateway in network:
+        return GivenOption(_bytes([around.gateway]), f"{DEFAULT}the router that this node uses itself")
+    if around.forwards and (own := own_address(link, network)) in network:
+        return GivenOption(_bytes([own]), f"{DEFAULT}this node, which forwards packets")
+    return None
+
+
+def _name_servers(network: Network, link: ClientLink | None, *, has_router: bool) -> GivenOption | None:
+    if link is None or link.surroundings is None:
+        return None
+    around = link.surroundings
+    own = own_address(link, network)
+    if own in around.answers_at and (own in network or has_router):
+        return GivenOption(_bytes([own]), f"{DEFAULT}this node, which has a name server")
+    servers = [server for server in around.name_servers if server in network or has_router]
+    return GivenOption(_bytes(servers), f"{DEFAULT}the name servers that this node uses itself") if servers else None
+
+
+def addresses_in(value: bytes) -> list[int]:
+    """The addresses that an option holds."""
+    return [int.from_bytes(value[at : at + 4], "big") for at in range(0, len(value) - 3, 4)]
+
+
+def _bytes(addresses: Iterable[int]) -> bytes:
+    return b"".join(address.to_bytes(4, "big") for address in addresses)

@@ -1,0 +1,144 @@
+"""What only ddhcp nodes say to each other: which part of this node answers which message."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from ..swarm import (
+    Challenge,
+    Claim,
+    DecodeError,
+    Extension,
+    Found,
+    HandoverAck,
+    HandoverMessage,
+    Hearsay,
+    Hello,
+    Locate,
+    LookupMessage,
+    Memo,
+    Redirect,
+    Replicate,
+    ReplicateAck,
+    Surrender,
+    SurrenderAck,
+    read_extension,
+)
+from .effects import HeardMemo
+from .state.peers import Peer
+from .unauthenticated_peers import UnauthenticatedPeers
+from .wiring import Components
+
+
+class ExtensionDispatcher:
+    """Reads extension messages and hands them on."""
+
+    def __init__(self, components: Components, unauthenticated: UnauthenticatedPeers) -> None:
+        self._components = components
+        self._context = components.context
+        self._unauthenticated = unauthenticated
+        self._handlers: dict[type, Callable[..., object]] = {
+            HandoverMessage: self._on_earlier,
+            HandoverAck: self._on_earlier,
+            LookupMessage: components.lookup.on_lookup,
+            Found: components.lookup.on_found,
+            Replicate: components.replicas.on_replicate,
+            ReplicateAck: components.replication.on_ack,
+            Redirect: self._on_redirect,
+            Surrender: components.surrenders.on_surrender,
+            SurrenderAck: components.surrenders.on_ack,
+            Challenge: self._on_unsealed_challenge,
+            Hearsay: self._on_hearsay,
+            Memo: self._on_memo,
+        }
+        components.context.authenticator.on_trusted = self._on_trusted
+
+    def on_message(self, extension: Extension, peer: Peer, now: float, *, is_to_all: bool, is_stale: bool) -> None:
+        """An extension arrived, told to this node alone or to all. What this version cannot read is counted and
+        dropped, and what is ``is_stale``, but for what is worth something however late it is read."""
+        try:
+            message = self._unauthenticated.heed(read_extension(extension), peer)
+        except DecodeError as error:
+            self._context.count(f"swarm.drop.{error.reason}")
+            return
+        if message is None:
+            return
+        if is_stale and not isinstance(message, (Hello, Hearsay)):
+            self._context.count("swarm.drop.stale")
+            return
+        if isinstance(message, Hello):
+            # If it is stale it asked, or consented, too long ago.
+            self._on_hello(replace(message, blocks=()) if is_stale else message, peer, now, is_to_all=is_to_all)
+            return
+        if isinstance(message, Locate):
+            self._components.lookup.on_locate(message, peer, now, is_to_all=is_to_all)
+        else:
+            self._handlers[type(message)](message, peer, now)
+        if not peer.is_ours:
+            self._components.discovery.greet_again(peer, now)
+
+    def _on_hello(self, message: Hello, peer: Peer, now: float, *, is_to_all: bool) -> None:
+        """A peer tells who it is. It may ask for consent to its owning blocks, or give it."""
+        components, blocks = self._components, message.blocks
+        if blocks and message.wants_answer and not message.are_doubted:
+            blocks = components.handover.settled(peer, blocks, now)
+        consents = components.consents.on_hello(message, blocks, peer, now) if blocks else ()
+        is_new = components.discovery.on_hello(message, peer, now, consents, is_to_all=is_to_all)
+        if not peer.is_ours:
+            return
+        if message.owns_nothing:
+            components.foreign_claims.note_owns_nothing(peer, now)
+        components.load_balancer.heard(peer, message.served)
+        components.persisted_peers.heard(peer, now)
+        if peer.has_left:
+            components.replication.on_left(peer, now)
+            return
+        if is_new:
+            components.replicas.on_started_anew(peer.address)
+            components.directory.on_started_anew()
+        components.replication.on_ours(peer, is_new, now)
+        components.handover.on_alive(peer, now)
+
+    def _on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
+        """A peer tells whose blocks are. What it says of its own counts as if it had announced it."""
+        own = self._components.foreign_claims.told_own(message, peer)
+        if own:
+            self._components.foreign_claims.on_told_own(peer, own, now)
+            self.on_claims(own, peer, now)
+        self._components.foreign_claims.on_hearsay(message, peer, now)
+
+    def _on_earlier(self, message: object, peer: Peer, now: float) -> None:
+        """Only nodes of version 0.1 say this to each other."""
+        self._context.count("swarm.drop.earlier-version")
+
+    def _on_memo(self, message: Memo, peer: Peer, now: float) -> None:
+        is_trusted = not self._context.authenticator.is_outsider(peer.address)
+        self._context.effects.append(HeardMemo(message.data, peer.address, is_trusted))
+
+    def _on_unsealed_challenge(self, message: Challenge, peer: Peer, now: float) -> None:
+        self._context.count("swarm.drop.unsealed-challenge")
+
+    def _on_trusted(self, address: bytes, now: float) -> None:
+        """The node at ``address`` proved that it holds the key: what it said before was not heard."""
+        self._components.discovery.probe(address)
+
+    def _on_redirect(self, message: Redirect, peer: Peer, now: float) -> None:
+        """Whoever asked that question asks the owner of the address instead."""
+        components = self._components
+        for asker in (
+            components.forwarding.on_redirect,
+            components.lookup.on_redirect,
+            components.surrenders.on_redirect,
+        ):
+            if asker(message, peer, now):
+                return
+        self._context.count("swarm.drop.unasked-answer")
+
+    def on_claims(self, claims: tuple[Claim, ...], peer: Peer, now: float) -> None:
+        """A peer announced blocks; they have been entered."""
+        for claim in claims:
+            self._components.replicas.on_claimed(claim.index, peer.address, claim.timeout_s)
+            if claim.timeout_s:
+                self._components.handover.on_claimed(claim.index, peer, now)
+        self._components.discovery.greet(peer, now)

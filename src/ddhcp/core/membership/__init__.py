@@ -1,0 +1,1 @@
+"""Discover peers and persist what is known about them."""

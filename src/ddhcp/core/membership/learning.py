@@ -1,0 +1,65 @@
+"""The learning phase: a node that starts listens for a while before it claims a block."""
+
+from __future__ import annotations
+
+import logging
+import math
+from typing import Final
+
+from ..effects import RunHook
+from ..remedies import Remedy
+from ..state.component import Component, State
+
+LISTENED_S: Final = 3.0  # by then a newcomer has asked three times who owns what, and been answered
+QUIET_S: Final = 1.0  # and if something new was heard meanwhile, until so long nothing was
+
+
+class Learning(Component):
+    """``until``: when learning ends at the latest; None once it has ended, infinity before the link is up."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self.until: float | None = math.inf if self._context.config.learning_phase else None
+        self._look_at = math.inf
+        self._known = (-1, 0)
+
+    @property
+    def is_under_way(self) -> bool:
+        """Whether the node still only listens."""
+        return self.until is not None
+
+    def link_up(self, now: float) -> None:
+        """The server link works: from now on there is something to listen to."""
+        if self.until != math.inf:
+            return
+        self.until = now + self._context.config.block_timeout_s
+        self._context.log(logging.INFO, "learning", seconds=self._context.config.block_timeout_s)
+        if self._context.has(Remedy.SYNC):
+            self._look_at = now + LISTENED_S - QUIET_S
+
+    def left_s(self, now: float) -> float:
+        """How much longer it takes, unless something new is heard."""
+        if self.until is None:
+            return 0.0
+        is_settled = self._known == (len(self._peers), len(self._table.known))
+        soon = self._look_at + (0 if is_settled else QUIET_S) if self._peers.are_all_ours() else math.inf
+        return max(0.0, min(self.until, soon) - now)
+
+    def deadline(self) -> float:
+        """When :meth:`run` has something to do; infinity if never."""
+        return math.inf if self.until is None else min(self.until, self._look_at)
+
+    def run(self, now: float) -> None:
+        """End the learning phase if it is time. A classic node says nothing when it is asked: while there is one, that
+        takes T."""
+        if self.until is None:
+            return
+        if now >= self._look_at:
+            self._look_at = now + QUIET_S
+            before, self._known = self._known, (len(self._peers), len(self._table.known))
+            if self._known == before and self._peers.are_all_ours():
+                self.until = now
+        if now >= self.until:
+            self.until = None
+            self._context.effects.append(RunHook(("endlearning",)))
+            self._context.log(logging.INFO, "learning-ended", known_blocks=len(self._table.known))

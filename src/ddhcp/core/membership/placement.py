@@ -1,0 +1,96 @@
+"""Whose turn it is: which free blocks this node takes first, and which nodes come first for a block or a client. Each
+node works that out from a hash, and all come to the same result without asking.
+
+The pool is bent into the ring on which each node has some points (``hash_ring.py``). A block is the share of the
+node whose
+point is the last before it. One node more or less changes nothing between the others. Of two nodes that know each
+other, at most one takes a block for its own. That holds whoever else each of them knows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from ...swarm import CAN_REPLICATE
+from ..state.component import Component, State
+from ..state.hash_ring import RING, RING_BITS, HashRing
+from ..state.peers import Peers
+
+MAX_STAND_INS: Final = 4  # peers that are asked in a silent owner's place
+_SPREAD: Final = 0x9E3779B1  # odd, and near the golden section of the ring: multiples of it lie far from each other
+
+
+class Placement(Component):
+    """The ring, kept in step with who is there. A peer that is heard for the first time is counted in at once, and
+    now
+    and then who has long been silent is left out. ``version``: changes with the nodes that are counted."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self._shift = RING_BITS + 1 - self._context.pool.block_count.bit_length()
+        self._ring = HashRing()
+        self._ddhcp_nodes = HashRing()  # this node, and those of the others that may be of its kind
+        self._shared_by: bytes | None = None  # the own address for which that is the share
+        self.version = 0
+
+    def look(self, now: float) -> None:
+        """Find out which other nodes may claim blocks; to be called before anything else is asked."""
+        if self._peers.has_sharing_ended(now) or self._context.address != self._shared_by:
+            self._shared_by = self._context.address
+            sharing = [peer for peer in self._peers if peer.has_share]
+            ddhcp_nodes = (peer.address for peer in sharing if Peers.may_be_ours(peer, now))
+            self._ring = HashRing([self._shared_by, *(peer.address for peer in sharing)])
+            self._ddhcp_nodes = HashRing([self._shared_by, *ddhcp_nodes])
+            self.version += 1
+        for peer in (*self._peers.take_sharing(), *self._peers.take_turned_out_ours()):
+            if peer.has_share and peer.address not in self._ring:
+                self._ring.add(peer.address)
+                self.version += 1
+            if peer.has_share and Peers.may_be_ours(peer, now):
+                self._ddhcp_nodes.add(peer.address)
+
+    def first_before(self, place: int, count: int, may_count: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
+        """The first ``count`` ddhcp nodes at or before a place on the ring that ``may_count``, perhaps with this
+        one.
+        Among hundreds of classic nodes they are found as fast as among few."""
+        self.look(now)
+        return self._ddhcp_nodes.before(place, count, may_count)
+
+    def keepers(self, index: int, count: int, may_count: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
+        """The same for block ``index``."""
+        return self.first_before(index << self._shift, count, may_count, now)
+
+    def heirs(self, index: int, count: int, may_count: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
+        """The same of those that keep copies of the leases in block ``index``, and own it when its owner is gone.
+        Neighbouring blocks, of which a node often owns many, go to many nodes."""
+        return self.first_before(index * _SPREAD % RING, count, may_count, now)
+
+    def stand_ins(self, index: int, owner: bytes, now: float, count: int = MAX_STAND_INS) -> tuple[bytes, ...]:
+        """Who probably keeps copies of the leases in block ``index`` of ``owner``, b"" if that is not known; the
+        most
+        probable first."""
+
+        def may_keep(address: bytes) -> bool:
+            peer = self._peers.get(address)
+            return peer is not None and peer.can(CAN_REPLICATE) and address != owner
+
+        return self.heirs(index, count, may_keep, now)
+
+    def is_ours(self, index: int, now: float) -> bool:
+        """Whether block ``index`` is of this node's share."""
+        self.look(now)
+        return self._ring.before(index << self._shift, 1, lambda address: True) == (self._shared_by,)
+
+    def between(self, first: int, last: int) -> list[range]:
+        """This node's share of the blocks from ``first`` to ``last``."""
+        assert self._shared_by is not None
+        found: list[range] = []
+        block_count, inside = self._context.pool.block_count, (1 << self._shift) - 1
+        for start, end in self._ring.stretches(self._shared_by):
+            begin, behind = (start + inside) >> self._shift, (end + inside) >> self._shift
+            for around in (0, block_count):  # one stretch leads from the end of the pool to its beginning
+                blocks = range(max(first, begin - around), min(last + 1, behind - around))
+                if blocks:
+                    found.append(blocks)
+        return found

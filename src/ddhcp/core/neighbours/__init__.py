@@ -1,1 +1,0 @@
-"""Who else is there, and what is remembered of them."""

@@ -1,0 +1,94 @@
+"""What other nodes say: who may speak, what is heeded of it, and which part of this node answers."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ..swarm import Claim, DecodeError, Extension, Inquire, LeaseMessage, UpdateClaim
+from .events import STALE_AFTER_S, SwarmReceived
+from .extension_dispatch import ExtensionDispatcher
+from .pool_migration import PoolMigration
+from .state.component import Component
+from .unauthenticated_peers import UnauthenticatedPeers
+from .wiring import Components
+
+_BY_MULTICAST: Final = (UpdateClaim, Inquire)
+
+
+def _aged(claims: tuple[Claim, ...], waited_s: int) -> tuple[Claim, ...]:
+    """Claims that were heard so long ago, with what is left of their time."""
+    if not waited_s:
+        return claims
+    left = (Claim(claim.index, max(0, claim.timeout_s - waited_s)) for claim in claims)
+    return tuple(now for now, claim in zip(left, claims, strict=True) if now.timeout_s or not claim.timeout_s)
+
+
+class PeerDispatcher(Component):
+    """Reads the messages of the classic protocol, and leaves what only ddhcp nodes say to ``ExtensionDispatcher``."""
+
+    def __init__(self, components: Components) -> None:
+        super().__init__(components)
+        self._components = components
+        self._outsiders = UnauthenticatedPeers(components)
+        self._extensions = ExtensionDispatcher(components, self._outsiders)
+        self._other_pools = PoolMigration(components, self._outsiders)
+
+    def receive(self, event: SwarmReceived, now: float) -> None:
+        """A datagram arrived on the server link."""
+        context = self._context
+        if event.multicast:
+            context.tally.heard += 1
+            context.tally.heard_bytes += len(event.data)
+        else:
+            context.counters["direct.recv_pkg"] += 1
+            context.counters["direct.recv_byte"] += len(event.data)
+        if event.source == context.address:
+            context.count("swarm.drop.own")
+            return
+        if not self._outsiders.may_speak(event.data, event.source, now):
+            return
+        for data, is_multicast in context.authenticator.incoming(event.data, event.source, event.multicast, now):
+            self._on_message(data, event.source, is_multicast, event.waited_s, now)
+
+    def _on_message(self, data: bytes, source: bytes, is_multicast: bool, waited_s: float, now: float) -> None:
+        """A message that may be believed to come from the node at ``source``."""
+        context = self._context
+        try:
+            node_id, message = context.codec.decode(data)
+        except DecodeError as error:
+            context.count(f"swarm.drop.{error.reason}")
+            if error.reason == "foreign-swarm" and is_multicast:
+                self._other_pools.hear(data, source, now)
+            return
+        if is_multicast != isinstance(message, _BY_MULTICAST) and not isinstance(message, Extension):
+            context.count("swarm.drop.wrong-channel")
+            return
+        is_stale = waited_s > STALE_AFTER_S
+        if is_stale and isinstance(message, LeaseMessage):
+            context.count("swarm.drop.stale")
+            return
+        peer = self._peers.hear(source, node_id, now - waited_s)
+        if context.config.has_registry and source not in context.nodes:
+            context.nodes |= {source}  # it has just come
+        if not peer.is_up:
+            self._components.peer_log.heard(peer)
+        if not peer.is_candidate:
+            self._components.replication.on_heard(peer, now)
+        heeded = self._outsiders.heed(message, peer)
+        if heeded is None:
+            return
+        message = heeded
+        if isinstance(message, UpdateClaim):
+            context.tally.claims_heard += 1
+            peer.note_refresh(now - waited_s)
+            claims = _aged(message.claims, int(waited_s))
+            self._components.foreign_claims.on_update_claim(peer, claims, now)
+            self._extensions.on_claims(claims, peer, now)
+        elif isinstance(message, Inquire):
+            context.counters["mcast.recv_inquire"] += 1
+            self._components.foreign_claims.on_inquire(peer, message.indices, now)
+        elif isinstance(message, LeaseMessage):
+            self._components.renewals.on_message(message, peer, now)
+            self._components.discovery.greet(peer, now)  # who owns nothing announces nothing
+        else:
+            self._extensions.on_message(message, peer, now, is_to_all=is_multicast, is_stale=is_stale)

@@ -1,0 +1,137 @@
+"""Clients that are at another node and have an address of this one's: their renewals and releases (RENEWLEASE,
+RELEASE), which classic nodes pass on as well."""
+
+from __future__ import annotations
+
+from ...dhcp import hardware_identity
+from ...dhcp.constants import HTYPE_ETHERNET
+from ...swarm import LEASEACK, LEASENAK, RENEWLEASE, LeaseMessage, read_address
+from ..bindings.endings import Endings
+from ..bindings.granting import Granting
+from ..copies.replicas import Replicas
+from ..ownership.ownership import Ownership
+from ..ownership.relayed_claims import RelayedClaims
+from ..remedies import Remedy
+from ..state.blocks import BlockState
+from ..state.component import Component, State
+from ..state.lease import DECLINED, LEASED, TAKEN
+from ..state.peers import GREETINGS, Peer
+from .forwarding import ASKING_S, NAMES, Forwarding
+
+_ETHERNET_ADDRESS_SIZE = 6
+
+
+class RemoteRenewals(Component):
+    """Answers for own addresses, and for those of silent owners whose leases are known here."""
+
+    def __init__(
+        self,
+        state: State,
+        ownership: Ownership,
+        relayed: RelayedClaims,
+        replicas: Replicas,
+        granting: Granting,
+        endings: Endings,
+        forwarding: Forwarding,
+    ) -> None:
+        super().__init__(state)
+        self._ownership = ownership
+        self._relayed = relayed
+        self._replicas = replicas
+        self._granting = granting
+        self._endings = endings
+        self._forwarding = forwarding
+
+    def on_message(self, message: LeaseMessage, peer: Peer, now: float) -> None:
+        """A RENEWLEASE, LEASEACK, LEASENAK or RELEASE arrived."""
+        self._context.count(f"direct.recv_{NAMES[message.command]}")
+        if message.command in (LEASEACK, LEASENAK):
+            self._forwarding.on_answer(message, peer, now)
+            return
+        pool = self._context.pool
+        reading = read_address(message.address_field, pool.prefix, pool.prefix_len, peer.order)
+        if reading is None:
+            self._context.count("swarm.drop.outside-pool")
+            return
+        address, order, is_unambiguous = reading
+        if is_unambiguous:
+            peer.order = order
+        if message.command == RENEWLEASE:
+            self._on_renew(message, address, peer, now)
+        else:
+            self._on_release(message, address, now)
+
+    def _on_renew(self, message: LeaseMessage, address: int, peer: Peer, now: float) -> None:
+        """May this client keep the address? Unlike a classic owner this one acknowledges it to its holder alone, and
+        then it is bound."""
+        index = self._context.pool.index_of(address)
+        if self._ownership.is_serving(index, now):
+            self._renew_own(message, address, peer, now)
+            return
+        # A node that was restarted may have forgotten a block, and does not know yet who is of its kind.
+        may_be_ours = peer.is_ours or (now < self._context.past_until and peer.hello_count < GREETINGS)
+        has_no_owner = self._table.state(index) in (BlockState.FREE, BlockState.BLOCKED)
+        if has_no_owner and not may_be_ours and not self._ownership.is_asking:
+            self._refuse(message, address, "no-owner", peer, now)  # as classic nodes do
+            return
+        lease_s = 0
+        if peer.is_ours and message.lease_time_s:
+            wanted_s = message.lease_time_s
+            lease_s = self._replicas.prolong(address, b"", message.chaddr, wanted_s, now, under_way_s=ASKING_S)
+        if lease_s:
+            self._answer(LEASEACK, message, lease_s, peer)
+        else:  # whoever owns it can say; a NAK from us would cost the client a lease that may be good
+            self._context.count("swarm.drop.not-owner")
+            self._relayed.answer_for(address, message.xid, message.chaddr, peer, now)
+
+    def _renew_own(self, message: LeaseMessage, address: int, peer: Peer, now: float) -> None:
+        key, reason = self._may_have(address, message.chaddr, peer)
+        if reason:
+            self._refuse(message, address, reason, peer, now)
+            return
+        default_s = self._context.lease_time_s
+        # A peer of ours has the same policy, and may have a longer lease for this client than most get.
+        limit_s = max(default_s, self._context.longest_lease_s) if peer.is_ours else default_s
+        wanted_s = min(message.lease_time_s, limit_s) if message.lease_time_s else default_s
+        granted_s = self._granting.bind(address, key, message.chaddr, wanted_s, now, at=peer.address)
+        if granted_s > 0:
+            self._decisions.note(message.chaddr, now, "RENEWLEASE", "granted", "", address)
+            self._answer(LEASEACK, message, granted_s if message.lease_time_s else 0, peer, binding=address)
+        else:
+            self._decisions.note(message.chaddr, now, "RENEWLEASE", "ignored", "not-promised", address)
+
+    def _may_have(self, address: int, chaddr: bytes, peer: Peer) -> tuple[bytes, str]:
+        """The key of a client that may have an own address, or why it may not."""
+        lease = self._leases.at(address)
+        key = hardware_identity(HTYPE_ETHERNET, chaddr[:_ETHERNET_ADDRESS_SIZE])
+        if lease is not None and lease.state in TAKEN:
+            is_holder = lease.chaddr == chaddr or not self._context.has(Remedy.CORRECT_OWNER)
+            # Who declined an address and asks for it again got it from a peer that had not heard of that.
+            is_declined = lease.state is DECLINED and not (peer.is_ours and self._context.has_stand_ins)
+            is_its_hosts = peer.is_ours and self._leases.is_its_hosts(lease, chaddr)
+            if is_declined or not (is_holder or is_its_hosts):
+                return key, "in-use"
+            return lease.identity if is_holder else key, ""
+        is_open = self._leases.is_open_to(address, key, chaddr, is_vouched_for=peer.is_ours)
+        is_free = is_open and not self._leases.holds_another(address, key, chaddr)
+        is_refused = self._context.authenticator.is_outsider(peer.address)
+        return key, "" if (is_free or self._ownership.is_renewable(address)) and not is_refused else "not-available"
+
+    def _on_release(self, message: LeaseMessage, address: int, now: float) -> None:
+        """A classic node tells that its client gave the address back."""
+        lease = self._leases.at(address)
+        if lease is None or lease.state is not LEASED or lease.chaddr != message.chaddr:
+            self._context.count("swarm.drop.release-of-no-lease")
+            return
+        self._endings.release(address, now, is_hearsay=True)
+
+    def _refuse(self, message: LeaseMessage, address: int, reason: str, peer: Peer, now: float) -> None:
+        self._decisions.note(message.chaddr, now, "RENEWLEASE", "refused", reason, address)
+        self._answer(LEASENAK, message, 0, peer)
+
+    def _answer(
+        self, command: int, message: LeaseMessage, lease_s: int, peer: Peer, binding: int | None = None
+    ) -> None:
+        """Answer in the byte order of the question; once ``binding`` (an address) is on disk, if it is given."""
+        data = self._context.codec.lease_message(command, message.address_field, message.xid, lease_s, message.chaddr)
+        self._context.unicast(data, peer.address, NAMES[command], binding is not None, binding)

@@ -1,0 +1,103 @@
+"""Mixed mode: what is heeded of messages that came without a seal.
+
+Nodes without the key own blocks, lease from them and ask about addresses as in a swarm without a key. But what they say
+changes nothing that a node with the key owns: neither who owns a block, nor who has an address in it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final, TypeVar
+
+from ..swarm import (
+    CAN_INHERIT,
+    CAN_REPLICATE,
+    RELEASE,
+    Found,
+    Hearsay,
+    Hello,
+    LeaseMessage,
+    Locate,
+    Replicate,
+    Surrender,
+    UpdateClaim,
+    is_sealed,
+)
+from .state.blocks import BlockState
+from .state.component import Component
+from .state.peers import Peer
+from .wiring import Components
+
+SILENT_S: Final = 3600.0  # who sealed, owns nothing and was not heard for so long may have given the key up
+
+M = TypeVar("M")
+
+
+class UnauthenticatedPeers(Component):
+    """Judges messages without a seal."""
+
+    def __init__(self, components: Components) -> None:
+        super().__init__(components)
+        self._trust = components.context.authenticator
+        self._ownership = components.ownership
+
+    def may_speak(self, data: bytes, source: bytes, now: float) -> bool:
+        """Whether a datagram may come from the node at ``source``. One that has proved that it has the key seals, but
+        for one that gave the key up."""
+        if not self._trust.is_mixed or is_sealed(data) or not self._trust.is_trusted(source):
+            return True
+        peer = self._peers.get(source)
+        is_there = peer is not None and not peer.has_left and now < peer.heard_at + SILENT_S
+        if is_there or source in self._table.claims_of:
+            self._context.count("swarm.drop.unsealed-twin")
+            return False
+        self._trust.forget(source)
+        return True
+
+    def heed(self, message: M, peer: Peer) -> M | None:
+        """What of a peer's message is to be heeded; None if nothing is. All of it if the peer has the key."""
+        if not self._trust.is_outsider(peer.address):
+            return message
+        heeded = self._heed(message, peer)
+        if heeded is None:
+            self._context.count("swarm.drop.unsealed")
+        return heeded  # type: ignore[return-value]
+
+    def _heed(self, message: object, peer: Peer) -> object:
+        pool = self._context.pool
+        if isinstance(message, UpdateClaim):
+            claims = (x for x in message.claims if self._may_claim(x.index, x.timeout_s > 0))
+            return replace(message, claims=tuple(claims))
+        if isinstance(message, Hearsay):
+            told = (x for x in message.claims if self._may_claim(x.index, x.owner == peer.address))
+            return replace(message, claims=tuple(told))
+        if isinstance(message, Hello):
+            # It gets neither this node's blocks nor copies of its leases, and no address is kept from clients for it.
+            can = message.capabilities & ~(CAN_INHERIT | CAN_REPLICATE)
+            return replace(message, capabilities=can, served=())
+        is_about_protected = (
+            isinstance(message, (Found, Surrender))
+            and message.address in pool
+            and self._is_protected(pool.index_of(message.address))
+        )
+        is_refused = (
+            is_about_protected
+            or (isinstance(message, Replicate) and any(x.is_lost for x in message.sections))
+            or (isinstance(message, LeaseMessage) and message.command == RELEASE)
+            or (isinstance(message, Locate) and message.wants_any)
+        )
+        return None if is_refused else message
+
+    def _is_protected(self, index: int) -> bool:
+        """Whether a node with the key owns block ``index``."""
+        owner = self._ownership.owner_address(index)
+        is_anothers = owner is not None and self._trust.is_trusted(owner)
+        return is_anothers or self._table.state(index) is BlockState.OURS
+
+    def _may_claim(self, index: int, is_its_own: bool) -> bool:
+        """Whether to heed what is said of block ``index``. Who claims one of this node's as its own does not get it: it
+        is told whose it is."""
+        if not self._is_protected(index) or (is_its_own and self._table.state(index) is BlockState.OURS):
+            return True
+        self._context.count("swarm.drop.outweighed-claim")
+        return False

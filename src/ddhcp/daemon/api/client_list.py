@@ -1,0 +1,105 @@
+"""The clients of the whole swarm as rows: this node's as they are now, others' as their nodes told them last."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from typing import Final
+
+from ...core import Node, Pool, dotted
+from ...core.records import StoredLease
+from ...core.views import Sighting
+from ..cluster.dispatcher import ClusterDispatcher
+from ..cluster.lease_query import NodeResult
+from ..cluster.messages import UNKNOWN_S
+from ..runtime.deferred import Deferred
+from .lease_list import LeaseList
+from .rows import address_text, lease_row
+
+MAX_NAMED: Final = 200  # nodes that did not answer
+
+Row = dict[str, object]
+
+
+class ClientList:
+    """Pages of clients by address."""
+
+    def __init__(self, node: Node, pool: Pool, leases: LeaseList, exchange: ClusterDispatcher) -> None:
+        self._node = node
+        self._pool = pool
+        self._leases = leases
+        self._exchange = exchange
+        self._survey = exchange.survey
+
+    def first_page(self, limit: int, now: float, *, is_count: bool) -> Row | Deferred[Row]:
+        """The first ``limit`` clients, as soon as the other nodes have answered, or some have not for long."""
+        asked = self._exchange.ask_all(now)
+        if asked is None:
+            return self.page(0, limit, now, is_count=is_count)
+        return asked.made(lambda at: self.page(0, limit, at, is_count=is_count))
+
+    def page(self, first: int, limit: int, now: float, *, is_count: bool) -> Row:
+        """Up to ``limit`` clients from address ``first`` on, and where to go on; which nodes are missing. ``is_count``:
+        only how many they are, which takes a tenth of the time."""
+        leases, following = self._node.inspect.leases(first, limit)
+        found = self._survey.found
+        others = found.clients if found is not None else ()
+        at = bisect_left(others, first, key=lambda told: told.client.address)
+        chosen: dict[int, StoredLease | NodeResult] = {told.client.address: told for told in others[at : at + limit]}
+        for lease in leases:
+            told = chosen.get(lease.address)
+            if lease.state == "leased" or not isinstance(told, NodeResult) or told.client.state != "leased":
+                chosen[lease.address] = lease
+        copies, following_copy = self._copies(first, limit, now)
+        for lease in copies:
+            chosen.setdefault(lease.address, lease)
+        # Each list may go on: what is beyond the end of any has to wait.
+        ends = [each for each in (following, following_copy) if each is not None]
+        ends += [told.client.address for told in others[at + limit : at + limit + 1]]
+        addresses = sorted(address for address in chosen if not ends or address < min(ends))
+        ends += addresses[limit : limit + 1]
+        shown = addresses[:limit]
+        return {
+            **({"count": len(shown)} if is_count else {}),
+            "leases": [] if is_count else [self._row(chosen[address], now) for address in shown],
+            "next": dotted(min(ends)) if ends else None,
+            "nodes": self._nodes(),
+        }
+
+    def _copies(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
+        """The leases of nodes that do not answer, as far as this one keeps copies, and where to go on."""
+        lost, inspect = self._exchange.lost(now), self._node.inspect
+        if not lost:
+            return [], None
+        return inspect.leases(
+            first, limit, lambda x: x.expires_at > now and inspect.copied_from(x.address) in lost, copies=True
+        )
+
+    def _row(self, client: StoredLease | NodeResult, now: float) -> Row:
+        if isinstance(client, StoredLease):
+            return self._leases.row(client, is_copy=self._node.inspect.lease(client.address) is None)
+        x, told_at = client.client, client.at
+        identity = b"\0" + x.client_id if x.client_id else b"\1"
+        lease = StoredLease(x.address, identity, x.mac.ljust(16, b"\0"), x.state, told_at + x.left_s)
+        seen = Sighting(x.at or client.source, _instant(told_at, x.since_s), _instant(told_at, x.heard_s))
+        return lease_row(
+            lease, self._pool, now, name=x.name, seen=seen, owner=client.source, inspect=self._node.inspect
+        )
+
+    def _nodes(self) -> Row:
+        """How many other nodes were asked, how many are yet to answer, and which ones did not."""
+        found, name_of = self._survey.found, self._node.inspect.name_of
+        missing = found.missing if found is not None else {}
+        return {
+            "asked": self._survey.nodes,
+            "waiting": self._survey.waiting,
+            "missing": [
+                {"address": address_text(address), "name": name_of(address) or None, "why": why}
+                for address, why in list(missing.items())[:MAX_NAMED]
+            ],
+            "missing_left_out": max(0, len(missing) - MAX_NAMED),
+            "too_many_clients": found is not None and found.is_cut,
+        }
+
+
+def _instant(told_at: float, ago_s: int) -> float | None:
+    return None if ago_s == UNKNOWN_S else told_at - ago_s

@@ -1,0 +1,136 @@
+"""Who had which address when, if the operator wants that to be remembered."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable, Mapping
+from ipaddress import AddressValueError, IPv4Address
+from operator import itemgetter
+from pathlib import Path
+from typing import Any, Final
+
+from ...clock import boot_time
+from ...core import Node, dotted
+from ...core.effects import SavePast
+from ...core.records import StoredPast
+from ...store.history import MAX_ROWS, HistoryRow, read_past
+from ..cluster.dispatcher import ClusterDispatcher
+from ..runtime.background_task import BackgroundTasks
+from ..runtime.deferred import Deferred, both
+from .arguments import MAX_NUMBER, MAX_SEARCH, Answer, RequestError, number, text
+from .rows import ETHERNET_SIZE, address_text, mac_text, parse_mac
+
+WRITTEN_EVERY_S: Final = 600.0  # while a client renews: not every renewal costs a write
+FORGET_EVERY_S: Final = 3600.0
+MAX_KNOWN: Final = 65536  # clients whose last row is known; of others a renewal more is written
+
+
+class History:
+    """``save(effect)``: has the store remember something. ``path``: the store's file, None if there is none.
+    ``exchange``: asks other nodes. ``kept_s``: for how long, 0 if nothing is remembered."""
+
+    def __init__(
+        self,
+        node: Node,
+        save: Callable[[SavePast], None],
+        path: Path | None,
+        tasks: BackgroundTasks,
+        exchange: ClusterDispatcher,
+    ) -> None:
+        self._exchange = exchange
+        exchange.read_past = self.read
+        self._node = node
+        self._save = save
+        self._path = path
+        self._tasks = tasks
+        self.kept_s = 0
+        self._written: dict[str, tuple[str, float]] = {}  # by address: the device, and when that was written
+        self._forget_at = math.inf
+
+    def keep(self, kept_s: int, now: float, *, has_past: bool = True) -> None:
+        """Remember for so long from now on. ``has_past``: something may be remembered that is to be forgotten."""
+        self.kept_s = kept_s
+        self._forget_at = now + FORGET_EVERY_S if kept_s else math.inf
+        if has_past:
+            self._forget_old()
+
+    def _forget_old(self) -> None:
+        self._save(SavePast(None, time.time() - self.kept_s if self.kept_s else math.inf))
+
+    def note(self, arguments: tuple[str, ...]) -> None:
+        """A client was acknowledged an address, or has it no more; the arguments are those of hooks."""
+        if not self.kept_s or arguments[0] not in ("lease", "release"):
+            return
+        kind, address, mac = arguments
+        at = time.time()
+        if kind == "release":
+            self._written.pop(address, None)
+        else:
+            device, written_at = self._written.get(address, ("", 0.0))
+            if device == mac and 0 <= at - written_at < WRITTEN_EVERY_S:
+                return
+            self._written[address] = (mac, at)
+            if len(self._written) > MAX_KNOWN:
+                del self._written[next(iter(self._written))]
+        number = int(IPv4Address(address))
+        until = at if kind == "release" else self._until(number, at)
+        past = StoredPast(number, bytes.fromhex(mac.replace(":", "")), at, until)
+        self._save(SavePast(past, at - self.kept_s))
+
+    def _until(self, address: int, at: float) -> float | None:
+        """Up to when a client has an address for sure or nearly so. The end of a lease is heard of at its own node."""
+        is_own = self._node.inspect.lease(address) is not None
+        return None if is_own else at + self._node.lease_time_s + WRITTEN_EVERY_S
+
+    def deadline(self) -> float:
+        """When :meth:`run` wants to be called next; infinity if never."""
+        return self._forget_at
+
+    def run(self, now: float) -> None:
+        """Forget what is too old."""
+        if now >= self._forget_at:
+            self._forget_at = now + FORGET_EVERY_S
+            self._forget_old()
+
+    def read(self, subject: int | bytes, at: float | None) -> Deferred[list[HistoryRow]]:
+        """What this node's store says of an address, or of a device (6 bytes)."""
+        path = self._path
+        return self._tasks.run(lambda: read_past(path, subject, at) if path is not None and self.kept_s else [])
+
+    def answer(self, arguments: Mapping[str, object]) -> Deferred[Answer]:
+        """Who had an address, or which ones a device had, as far as this node and others remember it. Raises
+        :class:`RequestError`."""
+        subject = text(arguments, "subject", MAX_SEARCH)
+        at = None if arguments.get("at") is None else number(arguments, "at", None, MAX_NUMBER)
+        chaddr = parse_mac(subject)
+        try:
+            wanted = chaddr[:ETHERNET_SIZE] if chaddr is not None else int(IPv4Address(subject))
+        except AddressValueError:
+            raise RequestError(f"{subject!r} is neither an IPv4 address nor a hardware address") from None
+        if not self.kept_s and not self._exchange.tells_past:
+            raise RequestError(
+                "this node does not remember who had an address; set store.history to a time such as 30d", "conflict"
+            )
+        others = self._exchange.ask_past(wanted, at or 0, boot_time())
+        return both(self.read(wanted, at), others).made(lambda found: self._told(*found))
+
+    def _told(self, own: list[HistoryRow], others: tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]) -> Answer:
+        answers, silent = others
+        rows = [self._row(past, self._node.inspect.address) for past in own]
+        rows += [self._row(past, node) for node, told in answers.items() for past in told]
+        rows.sort(key=itemgetter("began_at"), reverse=True)
+        return {"history": rows[:MAX_ROWS], "kept_s": self.kept_s, "silent": [self._name(node) for node in silent]}
+
+    def _name(self, node: bytes) -> str | None:
+        return self._node.inspect.name_of(node) or address_text(node)
+
+    def _row(self, past: HistoryRow, node: bytes) -> dict[str, Any]:
+        return {
+            "address": dotted(past.address),
+            "mac": mac_text(past.mac),
+            "began_at": round(past.began_at),
+            "heard_at": round(past.heard_at),
+            "ended_at": None if past.ended_at is None or past.ended_at > time.time() else round(past.ended_at),
+            "node": self._name(node),
+        }

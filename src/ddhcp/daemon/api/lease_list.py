@@ -1,0 +1,87 @@
+"""Leases as rows: by page, by state, and by what a person looks for. Asks the node, changes nothing."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+
+from ...core import Node, Pool, dotted
+from ...core.records import StoredLease
+from ..host_names import HostNames
+from .rows import ETHERNET_SIZE, hostname_text, lease_row
+
+Test = Callable[[StoredLease], bool]
+
+
+class LeaseList:
+    """The leases of ``node``. ``clock``: the node's."""
+
+    def __init__(self, node: Node, pool: Pool, clock: Callable[[], float]) -> None:
+        self._node = node
+        self._pool = pool
+        self._clock = clock
+        self._reservations: object = None
+        self._host_names = HostNames(())
+
+    def names(self) -> HostNames:
+        """What hosts are called, by the configuration in force."""
+        reservations = self._node.reservations()
+        if reservations is not self._reservations:
+            self._reservations, self._host_names = reservations, HostNames(reservations)
+        return self._host_names
+
+    def row(self, lease: StoredLease, *, is_copy: bool = False) -> dict[str, object]:
+        """One lease. ``is_copy``: it is another node's."""
+        return self._rows([lease], is_copy=is_copy)[0]
+
+    def _rows(self, leases: list[StoredLease], *, is_copy: bool) -> list[dict[str, object]]:
+        inspect, pool, names, now = self._node.inspect, self._pool, self.names(), self._clock()
+        rows = []
+        for lease in leases:
+            block = inspect.block(pool.index_of(lease.address), now) if is_copy else None
+            owner = block.owner_address if block is not None else b""
+            seen = inspect.sighting(lease.address) if not is_copy else None
+            rows.append(lease_row(lease, pool, now, name=names.of(lease), seen=seen, owner=owner, inspect=inspect))
+        return rows
+
+    def page(
+        self, first: int, limit: int, *, search: str, state: str, copies: bool
+    ) -> tuple[list[dict[str, object]], int | None]:
+        """Up to ``limit`` rows from address ``first`` on, and where to go on (None: that was all)."""
+        wanted = _wanted(search.strip().lower(), state, self.names())
+        found, following = self._node.inspect.leases(first, limit, wanted, copies=copies)
+        return self._rows(found, is_copy=copies), following
+
+
+def _wanted(text: str, state: str, names: HostNames) -> Test | None:
+    """Whether a lease is in that state, and its address, hardware address or name contains the text; None for all.
+
+    A search looks at every lease there is: each is only asked what the text can be part of.
+    """
+    tests: list[Test] = []
+    if text and not text.strip("0123456789."):
+        tests.append(lambda lease: text in dotted(lease.address))
+    digits = re.sub(r"[:\-]", "", text)
+    if len(digits) >= 2 and not digits.strip("0123456789abcdef"):
+        tests.append(lambda lease: digits in lease.chaddr[:ETHERNET_SIZE].hex())
+    if text:
+        tests.append(_name_test(text, names))
+
+    def wanted(lease: StoredLease) -> bool:
+        if state and lease.state != state:
+            return False
+        return not tests or any(test(lease) for test in tests)
+
+    return tests[0] if len(tests) == 1 and not state else wanted if tests or state else None
+
+
+def _name_test(text: str, names: HostNames) -> Test:
+    if text.isascii() and "\\" not in text and not names.has_any:
+        needle = text.encode()
+        return lambda lease: needle in lease.hostname.lower()
+
+    def has_name(lease: StoredLease) -> bool:
+        name = hostname_text(names.of(lease))
+        return name is not None and text in name.lower()
+
+    return has_name

@@ -1,0 +1,1 @@
+"""Management traffic between daemons. The core transports it without interpreting it."""

@@ -1,0 +1,159 @@
+"""What ``--check-config`` finds beyond the file itself: what the start would refuse on this machine, and what would be
+other than it is written. It looks, and makes nothing."""
+
+from __future__ import annotations
+
+import os
+import random
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from ..core import Node
+from ..core.clients.subnets.client_policy import EXPECTED
+from ..core.events import ClientLinkUp
+from ..core.views import NetworkView
+from ..dhcp import option_name
+from ..errors import SettingsError, StartError
+from ..settings import Settings, blaming, dhcp, schema, tell
+from ..settings.advice import advice
+from ..settings.listen_address import parse_listen
+from ..settings.setting import Problem
+from .assemble import hook_command, key_source, misfits, node_config, pool_network
+from .http.access import HOW_TO_READ, is_private, read_token
+from .http.service import require_libraries
+from .links.client_link import client_link
+from .links.host_network import look_around
+from .links.interfaces import Interface, look
+from .process.privileges import find_identity
+
+
+def check(settings: Settings) -> list[str]:
+    """A line for each thing that would be other than it is written. Raises :class:`~.errors.SettingsError` with all
+    that the start would refuse."""
+    clients, remarks = _look_at_interfaces(settings)
+    wrong: list[str] = []
+    for make in _parts(settings, clients):
+        try:
+            make()
+        except StartError as error:
+            wrong += str(error).splitlines()
+    if wrong:
+        raise SettingsError(wrong)
+    remarks += _misfits(settings, clients)
+    return tell(settings, [*advice(settings), *remarks, *_lacking(settings), *_unread(settings), *_places(settings)])
+
+
+def client_networks(settings: Settings) -> list[NetworkView]:
+    """The networks of the client interfaces that are here, with what everybody there gets."""
+    found = [found for name in settings[schema.CLIENT_INTERFACES] if (found := _look(name)) is not None and found.ipv4]
+    if not found:
+        return []
+    node = Node(node_config(settings, pool_network(settings, found)), random.Random(0))
+    for interface in found:
+        around = look_around(interface) if settings.file else None
+        node.handle(ClientLinkUp(replace(client_link(interface), surroundings=around)), 0.0)
+    return node.client_networks()
+
+
+def _parts(settings: Settings, clients: list[Interface] | None) -> Iterable[Callable[[], object]]:
+    """What a start makes of the settings, each in a call that raises StartError if it cannot be had."""
+    yield lambda: hook_command(settings)
+    if (keys := key_source(settings)) is not None:
+        yield keys
+    if clients is not None or settings[schema.NETWORK_SETTING] is not None:
+        yield lambda: node_config(settings, pool_network(settings, clients or ()), clients)
+    user, group = settings[schema.USER], settings[schema.GROUP]
+    to_blame = schema.GROUP if user is None else schema.USER
+    yield lambda: blaming(settings, to_blame, lambda: find_identity(user, group))
+    for setting in (schema.HTTP_TOKEN_FILE, schema.HTTP_READ_TOKEN_FILE):
+        if (token := settings[setting]) is not None:
+            yield partial(blaming, settings, setting, partial(read_token, token))
+    if settings[schema.HTTP_LISTEN] is not None:
+        yield lambda: blaming(settings, schema.HTTP_LISTEN, require_libraries)
+    if settings[schema.REGISTRY_ENDPOINTS]:
+        yield lambda: _etcd(settings)
+    if (log := settings[schema.LOG_FILE]) is not None:
+        yield lambda: blaming(settings, schema.LOG_FILE, lambda: _require_directory(Path(log)))
+
+
+def _etcd(settings: Settings) -> object:
+    from .registry.factory import etcd  # it needs a library that few have
+
+    return etcd(settings)
+
+
+def _require_directory(path: Path) -> None:
+    """Raise StartError unless a file can be at ``path``, as far as others than its user can tell."""
+    if path.is_dir():
+        raise StartError(f"{path} is a directory; name a file in it")
+    if not path.parent.is_dir():
+        raise StartError(f"the directory {path.parent} does not exist; make it with: mkdir -p {path.parent}")
+
+
+# --- remarks ----------------------------------------------------------------------------------------
+
+
+def _places(settings: Settings) -> Iterable[Problem]:
+    """Files that cannot be written by who asks; the daemon may be somebody else."""
+    for setting in (schema.LOG_FILE, schema.NAMES_FILE, schema.PID_FILE, schema.STORE_PATH, schema.CONTROL_SOCKET):
+        name = settings[setting]
+        if name is None or name == "memory":
+            continue
+        path = Path(name)
+        if setting is schema.NAMES_FILE and not path.parent.is_dir():
+            yield Problem(
+                f"the directory {path.parent} does not exist; until it does there is no such file", setting.place
+            )
+            continue
+        nearest = next(each for each in (path, *path.parents) if each.exists())
+        if not os.access(nearest, os.W_OK):
+            yield Problem(f"you may not write to {nearest}; the daemon has to", setting.place)
+
+
+def _look_at_interfaces(settings: Settings) -> tuple[list[Interface] | None, list[Problem]]:
+    """The client interfaces, None unless all of them are here, and what to say of the others."""
+    found, remarks = [], []
+    for name in settings[schema.CLIENT_INTERFACES]:
+        interface = _look(name)
+        if interface is not None and interface.ipv4 is not None:
+            found.append(interface)
+            continue
+        lack = "is not on this machine" if interface is None else "has no IPv4 address"
+        remarks.append(Problem(f"{name} {lack}; without that ddhcp does not start", schema.CLIENT_INTERFACES.place))
+    if remarks and settings[schema.NETWORK_SETTING] is None:
+        reason = "is that of a client interface which is not here, so no address was compared with it"
+        remarks.append(Problem(reason, schema.NETWORK_SETTING.place))
+    return None if remarks else found, remarks
+
+
+def _misfits(settings: Settings, clients: Sequence[Interface] | None) -> Iterable[Problem]:
+    """Client interfaces whose clients get no address of their network."""
+    if clients:
+        config = node_config(settings, pool_network(settings, clients))
+        yield from (Problem(misfit.text, schema.NETWORK_SETTING.place) for misfit in misfits(config, clients))
+
+
+def _lacking(settings: Settings) -> Iterable[Problem]:
+    """Networks whose clients get no router or no name server, although nobody said that they are to do without."""
+    for view in client_networks(settings) if settings.file else ():
+        lacking = [option_name(code) for code in EXPECTED if code not in view.options]
+        if lacking:
+            reason = f"clients on {view.interface}, in {view.network}, get no {' and no '.join(lacking)}"
+            yield Problem(f'{reason}; set them, or set them to "" if that is meant', dhcp.OPTIONS_OF_ALL.place)
+
+
+def _unread(settings: Settings) -> Iterable[Problem]:
+    """An HTTP interface that others than this machine's users reach, and that answers nobody."""
+    listen = settings[schema.HTTP_LISTEN]
+    readers = (schema.HTTP_OPEN, schema.HTTP_TOKEN_FILE, schema.HTTP_READ_TOKEN_FILE)
+    if listen is not None and not any(settings[each] for each in readers) and not is_private(parse_listen(listen)):
+        yield Problem(f"nobody may read there; {HOW_TO_READ}", schema.HTTP_LISTEN.place)
+
+
+def _look(name: str) -> Interface | None:
+    try:
+        return look(name)
+    except OSError:  # where netlink is not to be had nothing is known of interfaces
+        return None

@@ -1,0 +1,146 @@
+"""What people ask of a running daemon: the control socket's commands and their answers."""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Callable, MutableMapping
+from typing import TYPE_CHECKING
+
+from ...clock import boot_time
+from ...control_protocol.protocol import Command, Request
+from ...core import Node
+from ...core import events as e
+from ...core.effects import StoreEffect
+from ..api.arguments import Answer, Arguments
+from ..api.commands import Api, check_option
+from ..api.health import Facts
+from ..effect_runner import EffectRunner
+from ..hooks import Hooks
+from ..links.links import Links
+from ..logs.event_log import EventLog
+from ..runtime.deferred import Deferred
+from . import classic_output
+
+if TYPE_CHECKING:
+    from ..names import NamesFile
+
+
+class ControlHandler:
+    """Answers control requests.
+
+    ``performer`` gives the node what the operator wants changed. ``statistics()``: all counters by name; ``counters``:
+    those that belong to the daemon, set to zero on request. ``stop(reason, now)`` has the daemon stop in good order;
+    ``history(arguments)`` answers who had an address. ``reload()`` has it read its configuration anew; it raises
+    ValueError, or ends in it, if that cannot be used. ``api``: the same questions, and more, as plain data."""
+
+    def __init__(
+        self,
+        node: Node,
+        log: EventLog,
+        links: Links,
+        *,
+        effect_runner: EffectRunner,
+        is_durable: bool,
+        hooks: Hooks | None,
+        counters: MutableMapping[str, int],
+        statistics: Callable[[], dict[str, int]],
+        stop: Callable[[str, float], None],
+        reload: Callable[[], Deferred[dict[str, object]]],
+        history: Callable[[Arguments], Deferred[Answer]],
+    ) -> None:
+        self._node = node
+        self._log = log
+        self._links = links
+        self._is_durable = is_durable
+        self._hooks = hooks
+        self._counters = counters
+        self._statistics = statistics
+        self._effect_runner = effect_runner
+        self._stop = stop
+        self._reload = reload
+        self.history = history
+        self.names: NamesFile | None = None
+        self._began_at = boot_time()
+        self.api = Api(node, self, log.recent)
+
+    def answer(self, request: Request) -> str | Deferred[str]:
+        """The text that answers a control request. Raises ValueError to refuse it."""
+        node, now = self._node, boot_time()
+        match request.command:
+            case Command.SHOW_BLOCKS:
+                return classic_output.blocks_text(node.view(), node.block_views(now))
+            case Command.SHOW_OPTIONS:
+                return self._options_text()
+            case Command.SET_OPTION:
+                check_option(request.code, request.payload)
+                self._effect_runner.feed(e.SetOption(request.code, request.payload), now)
+                return self._options_text()
+            case Command.REMOVE_OPTION:
+                self._effect_runner.feed(e.RemoveOption(request.code), now)
+                return self._options_text()
+            case Command.SET_LOG_LEVEL:
+                self._log.level = log_level(request.level)
+                self._log.write(logging.INFO, "log-level", {"level": logging.getLevelName(self._log.level).lower()})
+                return ""
+            case Command.STATISTICS:
+                return classic_output.statistics_text(self._statistics())
+            case Command.STATISTICS_RESET:
+                text = classic_output.statistics_text(self._statistics())
+                self._effect_runner.feed(e.ResetStatistics(), now)
+                self._counters.update(dict.fromkeys(self._counters, 0))
+                return text
+            case _:
+                answer = self.api.answer(request.arguments)
+                return answer.made(_as_line) if isinstance(answer, Deferred) else _as_line(answer)
+
+    # --- what the API asks of the daemon --------------------------------------------------------
+
+    def feed_event(self, event: e.Event) -> None:
+        """Have the node handle an event of the operator's."""
+        self._effect_runner.feed(event, boot_time())
+
+    def remember(self, effect: StoreEffect) -> None:
+        """Have the store remember something of the daemon's own."""
+        self._effect_runner.store(effect)
+
+    def statistics(self) -> dict[str, int]:
+        """All counters and gauges."""
+        return self._statistics()
+
+    def facts(self) -> Facts:
+        """Links and store, for those who ask how the daemon is."""
+        up = self._links.clients_up()
+        return Facts(
+            server_interface=self._links.server_name,
+            server_link_up=self._links.server_is_up,
+            server_lack=self._links.server_lack,
+            client_interfaces=tuple(up),
+            clients_missing=tuple(name for name in self._links.client_names if name not in up),
+            store="sqlite" if self._is_durable else "memory",
+            store_error=self._effect_runner.store_error,
+            uptime_s=boot_time() - self._began_at,
+            hooks_dropped=self._hooks.dropped_recently() if self._hooks is not None else 0,
+            hook_error=self._hooks.error if self._hooks is not None else None,
+            names_error=self.names.error if self.names is not None else None,
+        )
+
+    def drain(self) -> None:
+        """Hand all blocks over, then stop."""
+        self._stop("drain", boot_time())
+
+    def reload(self) -> Deferred[dict[str, object]]:
+        """Read the configuration anew, and say what of it is in force then."""
+        return self._reload()
+
+    def _options_text(self) -> str:
+        return classic_output.options_text(self._node.options(), self._node.lease_time_s, not self._links.client_names)
+
+
+def _as_line(answer: Answer) -> str:
+    return json.dumps(answer) + "\n"
+
+
+def log_level(verbosity: int) -> int:
+    """The log level for a number of ``-v`` (or the classic level byte): 0 warnings, 1 events, 2 and more everything."""
+    return (logging.WARNING, logging.INFO)[verbosity] if verbosity < 2 else logging.DEBUG

@@ -1,0 +1,205 @@
+"""The control socket: one request, one answer, and the loop never waits for either."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import selectors
+import socket
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from ...control_protocol.protocol import ERROR_PREFIX, MAX_REQUEST, Request, parse_request, request_is_complete
+from ...errors import StartError
+from ..runtime.deferred import Deferred
+
+MAX_CONNECTIONS = 32  # at once; clients that ask nothing make room for more
+MAX_CONNECTION_S = 5.0  # from accept to the last byte of the answer
+MAX_LATER_S = 120.0  # for an answer that takes a while, say to read a large configuration
+ACCEPT_PAUSE_S = 1.0  # after an accept that failed, say for want of file descriptors: the listener stays readable
+_CONNECT_TIMEOUT_S = 1.0
+
+
+class _Connection:
+    """One client: what it sent so far, then what it still has to be sent."""
+
+    def __init__(self, until: float) -> None:
+        self.until = until
+        self.received = b""
+        self.answer: memoryview | None = None
+
+
+class ControlSocket:
+    """Listens on a UNIX socket. ``answer`` turns a request into text; it raises ValueError to refuse one.
+
+    Raises :class:`StartError` when the socket cannot be had, above all when another daemon answers on it.
+    """
+
+    def __init__(
+        self, path: Path, selector: selectors.BaseSelector, answer: Callable[[Request], str | Deferred[str]]
+    ) -> None:
+        self.path = path
+        self._selector = selector
+        self._answer = answer
+        self._connections: dict[socket.socket, _Connection] = {}
+        self._accept_again_at: float | None = None
+        try:
+            path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            self._remove_stale()
+            self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+            before = os.umask(0o177)
+            try:
+                self._listener.bind(str(path))
+            finally:
+                os.umask(before)
+            self._listener.listen(MAX_CONNECTIONS)
+        except OSError as error:
+            raise StartError(f"control socket {path}: {error.strerror or error}; name another with -C PATH") from None
+        self._inode = os.stat(path).st_ino
+        selector.register(self._listener, selectors.EVENT_READ, self._accept)
+
+    def _remove_stale(self) -> None:
+        if not self.path.is_socket():
+            if self.path.exists():
+                raise StartError(
+                    f"control socket {self.path}: there is a file of that name that is no socket; use -C PATH"
+                )
+            return
+        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
+            probe.settimeout(_CONNECT_TIMEOUT_S)
+            try:
+                probe.connect(str(self.path))
+            except (ConnectionRefusedError, FileNotFoundError):
+                self.path.unlink(missing_ok=True)
+                return
+            except OSError as error:
+                raise StartError(
+                    f"control socket {self.path}: {error.strerror or error}; name another with -C"
+                ) from None
+        raise StartError(
+            f"another ddhcp answers on control socket {self.path}; stop it, or use -C PATH for a second one"
+        )
+
+    def _accept(self, now: float) -> None:
+        if len(self._connections) >= MAX_CONNECTIONS and not self._make_room():
+            self._selector.unregister(self._listener)  # accept again when a connection ends
+            return
+        while len(self._connections) < MAX_CONNECTIONS:
+            try:
+                sock, _ = self._listener.accept()
+            except (BlockingIOError, ConnectionAbortedError):
+                return
+            except OSError:
+                self._selector.unregister(self._listener)
+                self._accept_again_at = now + ACCEPT_PAUSE_S
+                return
+            sock.setblocking(False)
+            self._connections[sock] = _Connection(now + MAX_CONNECTION_S)
+            self._selector.register(sock, selectors.EVENT_READ, partial(self._progress, sock))
+
+    def _make_room(self) -> bool:
+        """End the oldest connection whose client has asked nothing; whether there was one."""
+        idle = next((sock for sock in self._connections if self._is_idle(sock)), None)
+        if idle is not None:
+            self._end(idle)
+        return idle is not None
+
+    def _is_idle(self, sock: socket.socket) -> bool:
+        """Whether the client is to say more, and does not."""
+        watched = self._selector.get_map().get(sock)
+        if watched is None or watched.events != selectors.EVENT_READ:
+            return False  # it waits for its answer, or takes it
+        try:
+            sock.recv(1, socket.MSG_PEEK)
+        except BlockingIOError:
+            return True
+        except OSError:
+            pass
+        return False  # this comes next
+
+    def _progress(self, sock: socket.socket, now: float) -> None:
+        connection = self._connections[sock]
+        try:
+            if connection.answer is None:
+                data = sock.recv(MAX_REQUEST + 1)
+                connection.received += data
+                if data and not request_is_complete(connection.received):
+                    return
+                answer = self._respond(connection.received)
+                if isinstance(answer, Deferred):
+                    connection.until = now + MAX_LATER_S
+                    self._selector.unregister(sock)  # it would be ready all the time: the client has said everything
+                    answer.then(partial(self._on_answer, sock))
+                    return
+                connection.answer = memoryview(answer)
+                self._selector.modify(sock, selectors.EVENT_WRITE, partial(self._progress, sock))
+            while connection.answer:
+                connection.answer = connection.answer[sock.send(connection.answer) :]
+        except BlockingIOError:
+            return
+        except OSError:
+            pass
+        except BaseException:
+            self._end(sock)  # else it would be ready, and fail, over and over
+            raise
+        self._end(sock)
+
+    def _on_answer(self, sock: socket.socket, answer: str | Exception) -> None:
+        """What took a while is here."""
+        connection = self._connections.get(sock)
+        if connection is not None:
+            connection.answer = memoryview(_refusal(answer) if isinstance(answer, Exception) else answer.encode())
+            self._selector.register(sock, selectors.EVENT_WRITE, partial(self._progress, sock))
+
+    def _respond(self, data: bytes) -> bytes | Deferred[str]:
+        if not data:
+            return b""
+        try:
+            answer = self._answer(parse_request(data))
+        except ValueError as error:
+            return _refusal(error)
+        return answer if isinstance(answer, Deferred) else answer.encode()
+
+    def _end(self, sock: socket.socket) -> None:
+        del self._connections[sock]
+        with contextlib.suppress(KeyError):  # it waits for its answer
+            self._selector.unregister(sock)
+        sock.close()
+        if self._accept_again_at is None:
+            self._listen()
+
+    def _listen(self) -> None:
+        with contextlib.suppress(KeyError):
+            self._selector.register(self._listener, selectors.EVENT_READ, self._accept)
+
+    def deadline(self) -> float | None:
+        """When :meth:`end_overdue` has something to do."""
+        instants = [connection.until for connection in self._connections.values()]
+        if self._accept_again_at is not None:
+            instants.append(self._accept_again_at)
+        return min(instants, default=None)
+
+    def end_overdue(self, now: float) -> None:
+        """Close connections that took too long; accept again after a pause."""
+        for sock, connection in list(self._connections.items()):
+            if connection.until <= now:
+                self._end(sock)
+        if self._accept_again_at is not None and self._accept_again_at <= now:
+            self._accept_again_at = None
+            self._listen()
+
+    def close(self) -> None:
+        """Answer no more and remove the socket, if it is still ours."""
+        for sock in list(self._connections):
+            self._end(sock)
+        with contextlib.suppress(KeyError):
+            self._selector.unregister(self._listener)
+        self._listener.close()
+        with contextlib.suppress(FileNotFoundError):
+            if os.stat(self.path).st_ino == self._inode:
+                self.path.unlink()
+
+
+def _refusal(error: Exception) -> bytes:
+    return ERROR_PREFIX + str(error).encode("utf-8", "backslashreplace") + b"\n"

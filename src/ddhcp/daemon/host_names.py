@@ -1,0 +1,43 @@
+"""What hosts are called: as the configuration names them, else as they call themselves. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ..core.clients.classification.reservations import ReservationIndex
+from ..core.policy import Reservation
+from ..core.records import StoredLease
+from ..dhcp import Message
+from ..dhcp import constants as c
+
+
+class HostNames:
+    """Names by lease. A host is recognised as the server recognises it."""
+
+    def __init__(self, reservations: Sequence[Reservation]) -> None:
+        self._reservations = reservations
+        gives_names = any(each.hostname for each in reservations)
+        self._hosts = ReservationIndex(reservations) if gives_names else None
+        self._by_address = {each.address: each for each in reservations if each.address is not None}
+
+    @property
+    def has_any(self) -> bool:
+        """Whether the configuration names any host."""
+        return self._hosts is not None
+
+    def configured(self, lease: StoredLease) -> bytes:
+        """The name that the configuration gives to a lease's holder, b"" if it gives none."""
+        if self._hosts is None:
+            return b""
+        host = self._by_address.get(lease.address)
+        if host is not None and host.recognises(lease.identity, lease.chaddr):
+            return host.hostname
+        options = {c.OPT_HOSTNAME: lease.hostname}
+        if lease.identity[:1] == b"\0":
+            options[c.OPT_CLIENT_ID] = lease.identity[1:]
+        number = self._hosts.of(Message(chaddr=lease.chaddr, options=options))
+        return self._reservations[number].hostname if number is not None else b""
+
+    def of(self, lease: StoredLease) -> bytes:
+        """The name of a lease's holder, b"" if it has none."""
+        return self.configured(lease) or lease.hostname

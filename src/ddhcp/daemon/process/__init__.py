@@ -1,0 +1,1 @@
+"""Process setup: daemonizing, privileges, service notification and secrets."""

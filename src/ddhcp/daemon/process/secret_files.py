@@ -1,0 +1,53 @@
+"""Files that hold keys and tokens: reads them if others cannot, and says how to make one that the daemon can read."""
+
+from __future__ import annotations
+
+import grp
+import os
+import stat
+from pathlib import Path
+
+from ...errors import StartError
+
+
+def read_secret(path: Path, what: str, make: str, most: int) -> tuple[bytes, os.stat_result]:
+    """What a secret file holds, up to ``most`` bytes and one more, and whose it is. ``what``: the kind of file, for
+    people; ``make``: the command that prints a new secret. Raises :class:`StartError`."""
+    try:
+        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
+    except FileNotFoundError:
+        raise StartError(f"{what} {path} does not exist; {how_to_make(make, str(path))}") from None
+    except PermissionError as error:
+        raise StartError(f"{what} {path}: {error.strerror}; {_how_to_share(str(path))}") from None
+    except OSError as error:
+        raise StartError(f"{what} {path}: {error.strerror}") from None
+    with os.fdopen(descriptor, "rb") as file:
+        status = os.fstat(descriptor)
+        if not stat.S_ISREG(status.st_mode):
+            raise StartError(f"{what} {path} is not a regular file")
+        if status.st_mode & stat.S_IRWXO:
+            mode = stat.filemode(status.st_mode)
+            raise StartError(f"{what} {path} is open to others (mode {mode}); chmod {_closed_mode(status)} {path}")
+        return file.read(most + 1), status
+
+
+def how_to_make(command: str, path: str = "FILE") -> str:
+    """How to make a secret file."""
+    share = f"; chgrp {_group()} {path}" if os.getegid() != 0 else ""
+    return f"make one with: (umask 027; {command} > {path}){share}"
+
+
+def _how_to_share(path: str) -> str:
+    return f"let the daemon's group read it: chgrp {_group()} {path}; chmod 640 {path}"
+
+
+def _closed_mode(status: os.stat_result) -> str:
+    """The mode with which the daemon can read the file, and others cannot."""
+    return "600" if status.st_uid == os.geteuid() else "640"
+
+
+def _group() -> str:
+    try:
+        return grp.getgrgid(os.getegid()).gr_name
+    except KeyError:
+        return str(os.getegid())

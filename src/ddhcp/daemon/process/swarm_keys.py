@@ -1,0 +1,60 @@
+"""The swarm's keys: a file, or a directory of files while keys are changed."""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Callable
+from pathlib import Path
+
+from ...errors import StartError
+from ...swarm import MIN_KEY_BYTES, Key, KeyRing
+from .secret_files import how_to_make, read_secret
+
+MAX_KEYS = 16  # a rotation needs two; each message is tried with one only, whatever their number
+MAX_KEY_FILE_BYTES = 4096  # far more than a key; a larger file is something else
+_MAKE = "head -c 32 /dev/urandom | base64"
+
+KeySource = Callable[[], KeyRing]
+
+
+def load_keys(path: Path, *, is_mixed: bool) -> KeyRing:
+    """The keys in a file, or in a directory: there the file whose name sorts last signs, and all are accepted. Names
+    that begin with a dot or end with a tilde are left alone. Raises :class:`StartError`."""
+    names = _names(path)
+    keys = {name: _read(name) for name in names}
+    try:
+        return KeyRing(keys[names[-1]], tuple(keys.values()), is_mixed)
+    except ValueError as error:
+        raise StartError(f"keys in {path}: {error}; remove one of them") from None
+
+
+def _names(path: Path) -> list[Path]:
+    if not path.is_dir():
+        return [path]
+    try:
+        names = sorted(entry for entry in path.iterdir() if not (entry.name[0] == "." or entry.name[-1] == "~"))
+    except OSError as error:
+        raise StartError(f"key directory {path}: {error.strerror}; check its owner and permissions") from None
+    if not names:
+        raise StartError(f"key directory {path} holds no key; {how_to_make(_MAKE, str(path / '1'))}")
+    if len(names) > MAX_KEYS:
+        raise StartError(f"key directory {path} holds {len(names)} files, more than {MAX_KEYS}; remove old keys")
+    return names
+
+
+def _read(path: Path) -> Key:
+    content, status = read_secret(path, "key file", _MAKE, MAX_KEY_FILE_BYTES)
+    if status.st_mode & stat.S_IWGRP:
+        mode = stat.filemode(status.st_mode)
+        raise StartError(f"key file {path} can be written by others (mode {mode}); chmod 600 {path}")
+    if status.st_uid not in (0, os.geteuid()):  # who owns it can write it
+        raise StartError(f"key file {path} belongs to another user (id {status.st_uid}); chown it to root")
+    material = content.strip()
+    if len(material) > MAX_KEY_FILE_BYTES:
+        raise StartError(f"key file {path} has more than {MAX_KEY_FILE_BYTES} bytes; is it a key? {how_to_make(_MAKE)}")
+    if len(material) < MIN_KEY_BYTES:
+        raise StartError(
+            f"key file {path} holds {len(material)} bytes, a key has {MIN_KEY_BYTES} or more; {how_to_make(_MAKE)}"
+        )
+    return Key.derive(material)

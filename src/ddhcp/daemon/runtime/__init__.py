@@ -1,0 +1,1 @@
+"""Event loop primitives: timer, deferred results, background tasks and exception handling."""

@@ -1,0 +1,71 @@
+"""A timer on the boot clock, so that a machine that was suspended notices at once what fell due meanwhile."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import struct
+import sys
+
+from ... import libc
+
+_CLOCK_BOOTTIME = 7
+_NS_PER_S = 1_000_000_000
+_NEVER_S = 1e9  # 30 years after boot
+
+if sys.version_info >= (3, 13):
+
+    def _create() -> int:
+        return os.timerfd_create(_CLOCK_BOOTTIME, flags=os.TFD_NONBLOCK | os.TFD_CLOEXEC)
+
+    def _set(descriptor: int, ns: int) -> None:
+        os.timerfd_settime_ns(descriptor, flags=os.TFD_TIMER_ABSTIME, initial=ns)
+
+else:
+    _TFD_TIMER_ABSTIME = 1
+    # struct itimerspec: interval and instant, each in seconds and nanoseconds. On 32 bits glibc and musl keep two
+    # functions. The one for programs with a 64-bit time_t has another name; this one takes longs, as it always did.
+    _ITIMERSPEC = struct.Struct("@4l")
+    _timerfd_create = libc.function("timerfd_create", ctypes.c_int, ctypes.c_int)
+    _timerfd_settime = libc.function(
+        "timerfd_settime", ctypes.c_int, ctypes.c_int, ctypes.c_char_p, ctypes.c_void_p
+    )  # fmt: skip
+
+    def _create() -> int:
+        return libc.checked(_timerfd_create(_CLOCK_BOOTTIME, os.O_NONBLOCK | os.O_CLOEXEC))
+
+    def _set(descriptor: int, ns: int) -> None:
+        value = _ITIMERSPEC.pack(0, 0, *divmod(ns, _NS_PER_S))
+        libc.checked(_timerfd_settime(descriptor, _TFD_TIMER_ABSTIME, value, None))
+
+
+class BootTimer:
+    """A descriptor that becomes readable at an instant of the boot clock. Raises OSError where the system has none."""
+
+    def __init__(self) -> None:
+        self._descriptor = _create()
+        self._at: float | None = None
+
+    def fileno(self) -> int:
+        """The descriptor to poll."""
+        return self._descriptor
+
+    def arm(self, at: float | None) -> None:
+        """Become readable at ``at`` (seconds of the boot clock; the past means now), or not at all."""
+        if at == self._at:
+            return
+        self._at = at
+        # A value of zero would disarm: an instant that has passed is set to the first nanosecond after boot.
+        _set(self._descriptor, 0 if at is None else max(1, int(min(at, _NEVER_S) * _NS_PER_S)))
+
+    def clear(self) -> None:
+        """Take note that it fired."""
+        self._at = None
+        try:
+            os.read(self._descriptor, 8)
+        except BlockingIOError:
+            return
+
+    def close(self) -> None:
+        """Give the descriptor back."""
+        os.close(self._descriptor)

@@ -1,0 +1,211 @@
+"""Addresses, networks, ranges and bytes as people write them, with what other programs print."""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from dataclasses import dataclass
+
+from ..durations import whole_number
+from .kinds import MAX_SHOWN, BadValue, shown
+
+MAX_OCTETS = 255  # as one option has
+_MAC_SIZE = 6
+_SEPARATORS = re.compile(r"[:. -]")
+_IPV4 = re.compile(r"\s*([0-9]{1,3})\.([0-9]{1,3})\.([0-9]{1,3})\.([0-9]{1,3})\s*", re.ASCII)
+_NETMASK = re.compile(r"\s*/\s*|\s+netmask\s+|\s+", re.ASCII)  # between an address and its length or mask
+_RANGE = re.compile(r"\s*([0-9.]{7,15})\s*(?:-|–|—|,|\.\.|\bto\b|\s)\s*([0-9.]{1,15})\s*", re.ASCII)
+# Bytes in hexadecimal: one by one, in groups of two as Cisco prints them, or without anything between.
+_HEX = re.compile(
+    r"[0-9a-f]{1,2}(?:[: -][0-9a-f]{1,2})+|[0-9a-f]{4}(?:\.[0-9a-f]{4})*(?:\.[0-9a-f]{2})?|(?:[0-9a-f]{2})+",
+    re.ASCII | re.IGNORECASE,
+)
+_WILDCARDS = re.compile(r"(?:[:-]\*)+$")
+
+
+def read_ipv4(text: str) -> ipaddress.IPv4Address | None:
+    """The address that ``text`` is, None if it is none. Zeros in front of a number mean nothing."""
+    found = _IPV4.fullmatch(text)
+    numbers = [int(number) for number in found.groups()] if found else []
+    return ipaddress.IPv4Address(bytes(numbers)) if found and max(numbers) <= 255 else None
+
+
+def read_mac(text: str) -> bytes | None:
+    """The six bytes of a hardware address in any of its usual forms, None if ``text`` is none."""
+    groups = _SEPARATORS.split(text.strip())
+    digits = "".join(group.zfill(2) for group in groups) if len(groups) == _MAC_SIZE else "".join(groups)
+    is_mac = len(digits) == 2 * _MAC_SIZE and re.fullmatch("[0-9a-fA-F]+", digits)
+    return bytes.fromhex(digits) if is_mac else None
+
+
+class _Address:
+    metavar = "ADDRESS"
+
+    def read(self, value: object) -> ipaddress.IPv4Address:
+        if not isinstance(value, str):
+            raise BadValue(f"{shown(value)} is not an IPv4 address; write it as 10.0.0.1")
+        return self.parse(value)
+
+    def parse(self, text: str) -> ipaddress.IPv4Address:
+        address = read_ipv4(text)
+        if address is None:
+            alone = read_ipv4(text.partition("/")[0])
+            example = f"write {alone} alone" if alone is not None else "write it as 10.0.0.1"
+            raise BadValue(f"{shown(text)} is not an IPv4 address; {example}")
+        return address
+
+    def describe(self) -> str:
+        return 'an IPv4 address, as "10.0.0.1"'
+
+
+class _Network:
+    metavar = "PREFIX/LEN"
+
+    def read(self, value: object) -> ipaddress.IPv4Network:
+        if not isinstance(value, str):
+            raise BadValue(f"{shown(value)} is not a network; write it as 10.0.0.0/16")
+        return self.parse(value)
+
+    def parse(self, text: str) -> ipaddress.IPv4Network:
+        parts = _NETMASK.split(text.strip(), maxsplit=1) if len(text) <= MAX_SHOWN else []
+        address = read_ipv4(parts[0]) if parts else None
+        if address is None:
+            raise BadValue(f"{shown(text)} is not a network; write it as 10.0.0.0/16")
+        if len(parts) == 1:
+            raise BadValue(f"{address} is an address; write a network with its length, as {_guess(address)}")
+        length = _length(parts[1])
+        if length is None:
+            raise BadValue(f"{shown(text)} is not a network: its length is a number up to 32, as in {_guess(address)}")
+        network = ipaddress.IPv4Network((int(address), length), strict=False)
+        if network.network_address != address:
+            raise BadValue(f"{address}/{length} has host bits set; write {network}")
+        return network
+
+    def describe(self) -> str:
+        return 'an IPv4 network, as "10.0.0.0/16"'
+
+
+def _length(text: str) -> int | None:
+    """The prefix length that a length or a netmask says, None if it says none."""
+    mask = read_ipv4(text)
+    if mask is None:
+        length = whole_number(text)
+        return length if length is not None and length <= 32 else None
+    host_bits = int(mask) ^ 0xFFFFFFFF
+    return None if host_bits & host_bits + 1 else 32 - host_bits.bit_length()
+
+
+def _guess(address: ipaddress.IPv4Address) -> ipaddress.IPv4Network:
+    """The network that somebody may mean who left out its length: the shortest that ends at a dot."""
+    length = next((length for length in (8, 16) if not int(address) & 0xFFFFFFFF >> length), 24)
+    return ipaddress.IPv4Network((int(address), length), strict=False)
+
+
+class _Source(_Network):
+    """A network, or the address of a single host."""
+
+    def parse(self, text: str) -> ipaddress.IPv4Network:
+        address = read_ipv4(text)
+        return ipaddress.IPv4Network(address) if address is not None else super().parse(text)
+
+    def describe(self) -> str:
+        return 'an IPv4 network or address, as "10.0.0.0/24" or "10.0.0.1"'
+
+
+class _Mac:
+    metavar = "MAC"
+
+    def read(self, value: object) -> bytes:
+        if not isinstance(value, str):
+            raise BadValue(f"{shown(value)} is not a hardware address; write it as 02:00:5e:10:00:01, in quotes")
+        return self.parse(value)
+
+    def parse(self, text: str) -> bytes:
+        mac = read_mac(text)
+        if mac is None:
+            raise BadValue(f"{shown(text)} is not a hardware address; write it as 02:00:5e:10:00:01")
+        return mac
+
+    def describe(self) -> str:
+        return 'a hardware address, as "02:00:5e:10:00:01"'
+
+
+class _Octets:
+    metavar = "BYTES"
+
+    def read(self, value: object) -> bytes:
+        if not isinstance(value, str):
+            raise BadValue(f"{shown(value)} is not text; put it in quotes")
+        return self.parse(value)
+
+    def parse(self, text: str) -> bytes:
+        if text.startswith("text:"):
+            data = text.removeprefix("text:").encode()
+        else:
+            digits = text.strip().removeprefix("hex:").removeprefix("0x")
+            if not _HEX.fullmatch(digits):
+                raise BadValue(f"{shown(text)} is neither hexadecimal bytes, as 01:02:0a, nor text after text:")
+            groups = _SEPARATORS.split(digits)
+            data = bytes.fromhex("".join(group.zfill(2) for group in groups))
+        if not 1 <= len(data) <= MAX_OCTETS:
+            raise BadValue(f"has {len(data)} bytes; give 1 to {MAX_OCTETS}")
+        return data
+
+    def describe(self) -> str:
+        return f'1 to {MAX_OCTETS} bytes in hexadecimal, as "01:02:0a", or "text:" and text'
+
+
+class _MacPrefix(_Octets):
+    """What hardware addresses begin with; others write stars for the rest."""
+
+    def parse(self, text: str) -> bytes:
+        data = super().parse(_WILDCARDS.sub("", text.strip()))
+        if len(data) > _MAC_SIZE:
+            raise BadValue(f"has {len(data)} bytes; a hardware address has {_MAC_SIZE}")
+        return data
+
+    def describe(self) -> str:
+        return f'1 to {_MAC_SIZE} bytes in hexadecimal, as "00:15:65"'
+
+
+@dataclass(frozen=True, slots=True)
+class Span:
+    """Addresses from ``first`` to ``last``, both included."""
+
+    first: ipaddress.IPv4Address
+    last: ipaddress.IPv4Address
+
+    def __str__(self) -> str:
+        return f"{self.first}-{self.last}"
+
+
+class _Range:
+    metavar = "FIRST-LAST"
+
+    def read(self, value: object) -> Span:
+        if not isinstance(value, str):
+            raise BadValue(f"{shown(value)} is not a range; write it as 10.0.0.10-10.0.0.99")
+        return self.parse(value)
+
+    def parse(self, text: str) -> Span:
+        if "/" in text:
+            network = NETWORK.parse(text)
+            return Span(network[0], network[-1])
+        found = _RANGE.fullmatch(text)
+        if found is None:
+            raise BadValue(f"{shown(text)} is not a range; write it as 10.0.0.10-10.0.0.99")
+        first = ADDRESS.parse(found[1])
+        last = found[2] if "." in found[2] else f"{str(first).rpartition('.')[0]}.{found[2]}"
+        return Span(first, ADDRESS.parse(last))
+
+    def describe(self) -> str:
+        return 'a range of addresses, as "10.0.0.10-10.0.0.99"'
+
+
+ADDRESS = _Address()
+NETWORK = _Network()
+SOURCE = _Source()
+MAC = _Mac()
+MAC_BEGINNING = _MacPrefix()
+OCTETS = _Octets()
+RANGE = _Range()

@@ -1,0 +1,56 @@
+"""Settings that are valid and do not mean what they say."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from ..core.policy import LONGEST_GRANT_S
+from . import dhcp
+from .setting import Problem, Setting, Settings
+
+MIN_V6ONLY_WAIT_S = 300  # RFC 8925 3.4: clients wait for that long at least
+
+OPT_IEN116_NAME_SERVERS = 5
+_NO_DNS = (
+    "name-servers (5) are those of 1979 (IEN 116), which no client asks for; the servers of DNS are dns-servers (6)"
+)
+_LEASE_TIMES = (dhcp.LEASE_TIME.name, dhcp.MIN_LEASE_TIME.name, dhcp.MAX_LEASE_TIME.name)
+
+
+def advice(settings: Settings) -> list[Problem]:
+    """What will be other than it is written, each at its key."""
+    found = [Problem(_NO_DNS, place) for place, options in _options(settings) if OPT_IEN116_NAME_SERVERS in options]
+    return found + [
+        Problem(told, place)
+        for setting, place, value in _numbers(settings)
+        if (told := _capped(setting.name, value)) is not None
+    ]
+
+
+def _capped(name: str, value: int) -> str | None:
+    if name in _LEASE_TIMES and value > LONGEST_GRANT_S:
+        return f"no lease can run for {value} s; clients get {LONGEST_GRANT_S} s at most"
+    if name == dhcp.V6ONLY_WAIT.name and value < MIN_V6ONLY_WAIT_S:
+        return f"clients wait for {MIN_V6ONLY_WAIT_S} s at least, whatever they are told"
+    return None
+
+
+def _options(settings: Settings) -> Iterator[tuple[tuple[str | int, ...], Mapping[int, bytes]]]:
+    """The options of everybody and of each group, with where they stand."""
+    yield dhcp.OPTIONS_OF_ALL.place, settings[dhcp.OPTIONS_OF_ALL]
+    for entries in dhcp.ENTRIES:
+        for entry in settings.all_of(entries):
+            yield (*entry.place, dhcp.OWN_OPTIONS.name), entry.get(dhcp.OWN_OPTIONS)
+
+
+def _numbers(settings: Settings) -> Iterator[tuple[Setting[object], tuple[str | int, ...], int]]:
+    """The numbers that a profile has, with where they stand."""
+    for setting in dhcp.SETTINGS:
+        value = settings[setting]
+        if setting.table == "dhcp" and type(value) is int and settings.is_given(setting):
+            yield setting, setting.place, value
+    for entries in dhcp.ENTRIES:
+        for entry in settings.all_of(entries):
+            for setting in entries.profile:
+                if type(value := entry.get(setting)) is int and entry.has(setting):
+                    yield setting, (*entry.place, setting.name), value

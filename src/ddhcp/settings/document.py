@@ -1,0 +1,227 @@
+"""The documents that follow from the settings' definitions: the commented example, the reference, what is in force."""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from collections.abc import Iterable, Iterator, Mapping
+
+from ..core.clients.subnets.network_options import DEFAULT
+from ..core.policy import OWN_OPTIONS
+from ..core.views import NetworkView
+from ..dhcp import OPTIONS, option_aliases, option_name, option_text
+from . import dhcp
+from .kinds import toml, toml_key
+from .schema import ENTRIES, NEVER_GIVEN_BY_DEFAULT, SETTINGS, TABLES
+from .setting import Entries, Setting, Settings
+
+_WIDTH = 100
+_NONE = "none"  # the default in words, which a table leaves out
+_HEAD = """\
+Configuration of ddhcp, with every setting that there is, each as a comment: take the # away in front of those that \
+you need. Three are enough for a working node: server-interface, client-interfaces and network.
+
+Try the file with: ddhcp --check-config PATH
+Use it with: ddhcp -F PATH. Flags on the command line go before what the file says.
+Settings marked "reload" are applied by SIGHUP or ddhcpctl reload; the others need a restart.
+Times are seconds, or text such as "90s", "5m", "12h" or "1d"."""
+
+
+def example() -> str:
+    """The commented example of a configuration file. Uncommented it is a valid file with every setting in it."""
+    parts = [_comment(_HEAD)]
+    for table in TABLES:
+        own = [setting for setting in SETTINGS if setting.table == table]
+        if table and table not in {setting.key for setting in SETTINGS}:
+            parts.append(f"{_comment(TABLES[table])}\n[{table}]")
+        parts += [_example_of(setting) for setting in own if setting.key not in TABLES]
+        parts += [_example_table(setting) for setting in SETTINGS if setting.key == table]
+    parts += [_example_entries(entries) for entries in ENTRIES]
+    return "\n\n".join(part for part in parts if part) + "\n"
+
+
+def _comment(text: str) -> str:
+    lines: list[str] = []
+    for paragraph in text.split("\n"):
+        lines += textwrap.wrap(paragraph, _WIDTH - 2, break_on_hyphens=False) or [""]
+    return "\n".join(f"# {line}".rstrip() for line in lines)
+
+
+def _about(setting: Setting[object]) -> str:
+    """A setting's text: what it is, what may be written, the default, whether it is reloaded."""
+    text = f"{setting.help}. Value: {setting.kind.describe()}. Default: {default_of(setting)}."
+    return f"{text} (reload)" if setting.reloadable else text
+
+
+def default_of(setting: Setting[object]) -> str:
+    """The default in words."""
+    if setting.default_text:
+        return setting.default_text
+    return _NONE if setting.default in (None, (), {}) else toml(setting.default)
+
+
+def example_value(setting: Setting[object]) -> object:
+    """What the example shows for a setting, as TOML reads it."""
+    return setting.example if setting.example is not None else setting.default
+
+
+def _example_of(setting: Setting[object]) -> str:
+    return f"{_comment(_about(setting))}\n#{setting.name} = {toml(example_value(setting))}"
+
+
+def _example_table(setting: Setting[object]) -> str:
+    """A setting that is a table of its own."""
+    value = example_value(setting)
+    assert isinstance(value, Mapping)
+    rows = "\n".join(f"#{toml_key(name)} = {toml(item)}" for name, item in value.items())
+    return f"{_comment(_about(setting))}\n[{setting.key}]\n{rows}"
+
+
+def _example_entries(entries: Entries) -> str:
+    text = f"{entries.help} (reload)" if entries.reloadable else entries.help
+    rows = [f"{_comment(text)}\n#[[{entries.name}]]"]
+    for setting in entries.settings:
+        value = entries.example.get(setting.name, setting.example)
+        about = f"{setting.help}. Value: {setting.kind.describe()}. Default: {default_of(setting)}."
+        given = f"\n#{setting.name} = {toml(value)}" if value is not None else ""
+        rows.append(f"{_comment(about if given else f'{setting.name}: {about}')}{given}")
+    if entries.profile:
+        rows.append(_comment(f"Also, for these alone, of [dhcp]: {_names(entries.profile)}."))
+    return "\n".join(rows)
+
+
+def _names(settings: Iterable[Setting[object]]) -> str:
+    return ", ".join(setting.name for setting in settings)
+
+
+# --- reference --------------------------------------------------------------------------------------
+
+
+def reference() -> str:
+    """The tables of settings for docs/configuration.md."""
+    parts: list[str] = []
+    for table, about in TABLES.items():
+        own = [setting for setting in SETTINGS if setting.table == table and setting.key not in TABLES]
+        own += [setting for setting in SETTINGS if setting.key == table]
+        if own:
+            parts.append(f"### `[{table}]`\n\n{about}" if table else "### At the top of the file")
+            parts.append(_reference_table(own))
+    for entries in ENTRIES:
+        parts.append(f"### `[[{entries.name}]]`\n\n{entries.help}")
+        parts.append(_reference_table(entries.settings))
+    return "\n\n".join(parts) + "\n"
+
+
+def option_table() -> str:
+    """All names that options have, for docs/options.md."""
+    rows = ["| code | names | value |", "| --- | --- | --- |"]
+    for code, info in OPTIONS.items():
+        if code not in OWN_OPTIONS:
+            names = ", ".join(f"`{name}`" for name in (info.name, *option_aliases(code)))
+            rows.append(f"| {code} | {names} | {_short(info.kind.value)} |")
+    return "\n".join(rows) + "\n"
+
+
+def _reference_table(settings: Iterable[Setting[object]]) -> str:
+    rows = ["| key | meaning | value | default |", "| --- | --- | --- | --- |"]
+    for setting in settings:
+        needs_restart = setting in SETTINGS and not setting.reloadable
+        names = [f"`{setting.name}`{' †' if needs_restart else ''}", *(f"`{flag}`" for flag in setting.flags)]
+        default = default_of(setting)
+        cells = (", ".join(names), setting.help, _short(setting.kind.describe()), "" if default == _NONE else default)
+        rows.append("| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |")
+    return "\n".join(rows)
+
+
+# How a kind of value is told in a table, after the page has said how values are written.
+_SHORTER = (
+    (r"^[0-9]+ to [0-9]+ seconds.*", "time"),
+    (r"^a list of numbers from ", "list: "),
+    (r"^a list of |number from |IPv4 (?=address)|^bytes in ", ""),
+    (r', as "[^"]*"( or "[^"]*")?', ""),
+    (r"^a list, each ", "list: "),
+    (r", or a list of these$", ""),
+    (r' in hexadecimal, or "text:" and text$', ""),
+    (r"\b(an?|the) (?=[^ ])", ""),
+)
+
+
+def _short(text: str) -> str:
+    for pattern, shorter in _SHORTER:
+        text = re.sub(pattern, shorter, text)
+    return text
+
+
+# --- what is in force -------------------------------------------------------------------------------
+
+
+def effective(settings: Settings, networks: Iterable[NetworkView] = ()) -> str:
+    """The settings in force as a configuration file, each with a comment that says where it comes from. ``networks``:
+    of this machine's clients; what they get by default is told as well."""
+    return "\n".join(_effective_lines(settings, networks)) + "\n"
+
+
+def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Iterator[str]:
+    for table in TABLES:
+        own = [setting for setting in SETTINGS if setting.table == table and setting.key not in TABLES]
+        whole = next((setting for setting in SETTINGS if setting.key == table), None)
+        if table:
+            yield ""
+            yield f"[{table}]"
+        for setting in own:
+            value = settings[setting]
+            if value is None or (setting in NEVER_GIVEN_BY_DEFAULT and not settings.is_given(setting)):
+                yield f"#{setting.name} =  # {default_of(setting)}"
+            else:
+                yield f"{setting.name} = {toml(plain(value))}  # {_one_line(settings.source(setting))}"
+        if whole is not None:
+            for code, value in settings[dhcp.OPTIONS_OF_ALL].items():
+                source = _one_line(settings.option_source(code))
+                yield f"{_option_key(code)} = {toml(_option_value(code, value))}  # {source}"
+            yield from _defaults(networks)
+    for entries in ENTRIES:
+        for entry in settings.all_of(entries):
+            yield ""
+            yield f"[[{entries.name}]]"
+            yield from (f"{name} = {toml(plain(value))}" for name, value in entry.values.items())
+
+
+def _defaults(networks: Iterable[NetworkView]) -> Iterator[str]:
+    """What clients get although nobody configured it, network by network."""
+    for each in networks:
+        for code, option in each.options.items():
+            if option.because.startswith(DEFAULT):
+                value = toml(_option_value(code, option.value))
+                because = option.because.removeprefix(DEFAULT)
+                yield f"#{_option_key(code)} = {value}  # default on {_one_line(each.interface)}: {because}"
+
+
+def _one_line(source: str) -> str:
+    """Where a value comes from, as a comment has it whatever a file is called."""
+    return "".join(char if char.isprintable() else "?" for char in source)
+
+
+def plain(value: object) -> object:
+    """A value as TOML can write it."""
+    match value:
+        case bool() | int() | str() | float():
+            return value
+        case tuple() | list() | frozenset():
+            return [plain(item) for item in value]
+        case dict():
+            return _options(value) if all(isinstance(key, int) for key in value) else value
+        case bytes():
+            return value.hex(":")
+    return str(value)
+
+
+def _options(options: Mapping[int, bytes]) -> dict[str, object]:
+    return {_option_key(code): _option_value(code, value) for code, value in options.items()}
+
+
+def _option_key(code: int) -> str:
+    return option_name(code) if code in OPTIONS else str(code)
+
+
+def _option_value(code: int, value: bytes) -> str:
+    return option_text(code, value) if value else ""

@@ -1,0 +1,43 @@
+"""The kind of a setting that is a time."""
+
+from __future__ import annotations
+
+from ..durations import read_seconds
+from .kinds import BadValue, shown
+
+_FOR_EVER = ("infinite", "infinity", "forever", "never", "unlimited")
+
+
+class Seconds:
+    """A time in whole seconds, as a number or as text with units."""
+
+    metavar = "SECONDS"
+
+    def __init__(self, low: int, high: int) -> None:
+        self.low, self.high = low, high
+
+    def read(self, value: object) -> int:
+        """See :class:`~.kinds.Kind`."""
+        if isinstance(value, str):
+            return self.parse(value)
+        if isinstance(value, bool) or not isinstance(value, int | float) or value != value // 1:
+            raise BadValue(f'{shown(value)} is not a time; give a whole number of seconds, or text such as "5m"')
+        return self._checked(int(value))
+
+    def parse(self, text: str) -> int:
+        """See :class:`~.kinds.Kind`."""
+        if text.strip().lower() in _FOR_EVER:
+            raise BadValue(f"{shown(text)} is not possible; the longest time is {self.high} seconds")
+        seconds = read_seconds(text)
+        if seconds is None:
+            raise BadValue(f'{shown(text)} is not a time; give a whole number of seconds, or text such as "5m"')
+        return self._checked(seconds)
+
+    def _checked(self, value: int) -> int:
+        if not self.low <= value <= self.high:
+            raise BadValue(f"{shown(value)} s is out of range; give {self.low} to {self.high} seconds")
+        return value
+
+    def describe(self) -> str:
+        """See :class:`~.kinds.Kind`."""
+        return f'{self.low} to {self.high} seconds, or text such as "5m"'

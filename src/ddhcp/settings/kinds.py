@@ -1,0 +1,312 @@
+"""What a setting's value may be: how it is read from the file and from a flag, described, and written again."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections.abc import Callable, Sequence
+from typing import Generic, Protocol, TypeVar
+
+from ..durations import whole_number
+
+T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
+
+MAX_TEXT = 4096  # characters; longer than any path, and nothing else comes near
+MAX_SHOWN = 40  # characters of a bad value that a message repeats
+_INTERFACE = re.compile(r"[!-+\--~]{1,15}", re.ASCII)  # the kernel's IFNAMSIZ, less its final zero
+_NUMBER = re.compile(r"[0-9]{1,10}(?:\.[0-9]{1,10})?", re.ASCII)
+_SWITCHES = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
+
+
+class BadValue(ValueError):
+    """A value that cannot be used. The text says why, in one line, without naming the setting.
+
+    ``path``: where in the value it is wrong (keys and positions), () for the value as a whole. ``others``: more that is
+    wrong in the same value.
+    """
+
+    def __init__(self, reason: str, path: tuple[str | int, ...] = (), others: Sequence[BadValue] = ()) -> None:
+        super().__init__(reason)
+        self.path = path
+        self.others = tuple(others)
+
+
+class Kind(Protocol[T_co]):
+    """The type of a setting. ``metavar`` stands for the value in a usage text."""
+
+    metavar: str
+
+    def read(self, value: object) -> T_co:
+        """The value as the program uses it, from what TOML gave. Raises :class:`BadValue`."""
+
+    def parse(self, text: str) -> T_co:
+        """The same from the text of a flag. Raises :class:`BadValue`."""
+
+    def describe(self) -> str:
+        """What may be written, for people."""
+
+
+def shown(value: object) -> str:
+    """A value that somebody wrote, short and without control characters, for a message."""
+    text = toml(value) if isinstance(value, str | int | float | bool | list | dict) else str(value)
+    text = "".join(char if char.isprintable() else "?" for char in text)
+    return text if len(text) <= MAX_SHOWN else text[: MAX_SHOWN - 3] + "..."
+
+
+def near(name: str, known: Sequence[str]) -> str:
+    """A hint for a name that is not known, "" if nothing comes near."""
+    from difflib import get_close_matches  # only now: most people make no mistake
+
+    close = get_close_matches(name.replace("_", "-").lower()[:MAX_TEXT], known, n=1, cutoff=0.6)
+    return f"; did you mean {close[0]}?" if close else ""
+
+
+def toml(value: object) -> str:
+    """A value as TOML writes it: text, numbers, booleans, lists and inline tables of these."""
+    match value:
+        case bool():
+            return "true" if value else "false"
+        case int() | float():
+            return str(value)
+        case list() | tuple():
+            return "[" + ", ".join(toml(item) for item in value) + "]"
+        case dict():
+            return "{ " + ", ".join(f"{toml_key(key)} = {toml(item)}" for key, item in value.items()) + " }"
+        case bytes():
+            return toml(value.hex(":"))
+    quoted = json.dumps(str(value), ensure_ascii=False)
+    return "".join(char if char.isprintable() else f"\\U{ord(char):08x}" for char in quoted)
+
+
+def toml_key(key: object) -> str:
+    """A key as TOML writes it."""
+    text = str(key)
+    return text if re.fullmatch(r"[A-Za-z0-9_-]+", text) else toml(text)
+
+
+class _Switch:
+    metavar = "true|false"
+
+    def read(self, value: object) -> bool:
+        if isinstance(value, str):
+            return self.parse(value)
+        if value not in (True, False):  # as are 1 and 0
+            raise BadValue(f"{shown(value)} is neither true nor false")
+        return bool(value)
+
+    def parse(self, text: str) -> bool:
+        value = _SWITCHES.get(text.strip().lower())
+        if value is None:
+            raise BadValue(f"{shown(text)} is neither true nor false")
+        return value
+
+    def describe(self) -> str:
+        return "true or false"
+
+
+class Whole:
+    """A whole number from ``low`` to ``high``, both included."""
+
+    metavar = "COUNT"
+
+    def __init__(self, low: int, high: int, metavar: str = "COUNT") -> None:
+        self.low, self.high, self.metavar = low, high, metavar
+
+    def read(self, value: object) -> int:
+        """See :class:`Kind`."""
+        if isinstance(value, str):
+            return self.parse(value)
+        if isinstance(value, bool) or not isinstance(value, int | float) or value != value // 1:
+            raise BadValue(f"{shown(value)} is not a whole number; {self._range()}")
+        return self._checked(int(value))
+
+    def parse(self, text: str) -> int:
+        """See :class:`Kind`."""
+        number = whole_number(text)
+        if number is None:
+            raise BadValue(f"{shown(text)} is not a whole number; {self._range()}")
+        return self._checked(number)
+
+    def _checked(self, value: int) -> int:
+        if not self.low <= value <= self.high:
+            raise BadValue(f"{shown(value)} is out of range; {self._range()}")
+        return value
+
+    def _range(self) -> str:
+        return f"give {self.low} to {self.high}"
+
+    def describe(self) -> str:
+        """See :class:`Kind`."""
+        return f"{self.low} to {self.high}"
+
+
+def _plain(number: float) -> str:
+    return str(int(number)) if number == int(number) else str(number)
+
+
+class Number:
+    """A number, with a fraction if need be, from ``low`` to ``high``."""
+
+    metavar = "NUMBER"
+
+    def __init__(self, low: float, high: float) -> None:
+        self.low, self.high = low, high
+
+    def read(self, value: object) -> float:
+        """See :class:`Kind`."""
+        if isinstance(value, str):
+            return self.parse(value)
+        if isinstance(value, bool) or not isinstance(value, int | float):
+            raise BadValue(f"{shown(value)} is not a number; give {_plain(self.low)} to {_plain(self.high)}")
+        if not self.low <= value <= self.high:  # neither is NaN
+            raise BadValue(f"{shown(value)} is out of range; give {_plain(self.low)} to {_plain(self.high)}")
+        return float(value)
+
+    def parse(self, text: str) -> float:
+        """See :class:`Kind`."""
+        if not _NUMBER.fullmatch(text.strip()):
+            raise BadValue(f"{shown(text)} is not a number; give {_plain(self.low)} to {_plain(self.high)}")
+        return self.read(float(text))
+
+    def describe(self) -> str:
+        """See :class:`Kind`."""
+        return f"{_plain(self.low)} to {_plain(self.high)}"
+
+
+class Text:
+    """Any text that ``check`` (raises :class:`BadValue`) has nothing against."""
+
+    def __init__(
+        self, what: str = "text", metavar: str = "TEXT", check: Callable[[str], None] | None = None, empty: bool = False
+    ) -> None:
+        self._what, self.metavar, self._check, self._empty = what, metavar, check, empty
+
+    def read(self, value: object) -> str:
+        """See :class:`Kind`."""
+        if isinstance(value, int) and not isinstance(value, bool):
+            value = str(value)  # a port, or a name of digits
+        if not isinstance(value, str):
+            raise BadValue(f"{shown(value)} is not text; put it in quotes")
+        return self.parse(value)
+
+    def parse(self, text: str) -> str:
+        """See :class:`Kind`."""
+        if not text and not self._empty:
+            raise BadValue("is empty; leave it out instead")
+        if len(text) > MAX_TEXT or "\0" in text:
+            raise BadValue(f"{shown(text)} is no usable text: longer than {MAX_TEXT} characters or with a zero byte")
+        if self._check is not None:
+            self._check(text)
+        return text
+
+    def describe(self) -> str:
+        """See :class:`Kind`."""
+        return self._what
+
+
+class Choice:
+    """One of a few words."""
+
+    def __init__(self, *words: str) -> None:
+        self.words = words
+        self.metavar = "|".join(words)
+
+    def read(self, value: object) -> str:
+        """See :class:`Kind`."""
+        if not isinstance(value, str):
+            raise BadValue(f"{shown(value)} is none of {', '.join(self.words)}")
+        return self.parse(value)
+
+    def parse(self, text: str) -> str:
+        """See :class:`Kind`."""
+        word = text.strip().lower().replace("_", "-")
+        if word not in self.words:
+            raise BadValue(f"{shown(text)} is none of {', '.join(self.words)}{near(text, self.words)}")
+        return word
+
+    def describe(self) -> str:
+        """See :class:`Kind`."""
+        return ", ".join(self.words[:-1]) + f" or {self.words[-1]}"
+
+
+class ListOf(Generic[T]):
+    """A list of values of one kind, in order, each once. One value needs no brackets; several may stand in one text,
+    with commas or spaces between them."""
+
+    def __init__(self, item: Kind[T], most: int) -> None:
+        self.item, self.most = item, most
+        self.metavar = item.metavar
+
+    def read(self, value: object) -> tuple[T, ...]:
+        """See :class:`Kind`."""
+        if not isinstance(value, list):
+            return self._read_text(value) if isinstance(value, str) else (self.item.read(value),)
+        if len(value) > self.most:
+            raise BadValue(f"has {len(value)} entries; at most {self.most} are possible")
+        found: dict[T, None] = {}
+        wrong: list[BadValue] = []
+        for position, item in enumerate(value):
+            try:
+                found[self.item.read(item)] = None
+            except BadValue as error:
+                wrong.append(BadValue(str(error), (position, *error.path)))
+        if wrong:
+            raise BadValue(str(wrong[0]), wrong[0].path, wrong[1:])
+        return tuple(found)
+
+    def _read_text(self, text: str) -> tuple[T, ...]:
+        """One value, or several in one text; what a single value may look like is never taken apart."""
+        try:
+            return (self.item.read(text),)
+        except BadValue:
+            parts = [part.strip() for part in text.split(",")] if "," in text else text.split()
+            if not 1 < len(parts) <= self.most:
+                raise
+        return tuple(dict.fromkeys(self.item.read(part) for part in parts))
+
+    def parse(self, text: str) -> tuple[T, ...]:
+        """One entry: a flag is given once for each."""
+        return (self.item.parse(text),)
+
+    def describe(self) -> str:
+        """See :class:`Kind`."""
+        return f"a list, each {self.item.describe()}"
+
+
+class OneOrMore(ListOf[T]):
+    """The same, where one value is what is usual."""
+
+    def describe(self) -> str:
+        """See :class:`Kind`."""
+        return f"{self.item.describe()}, or a list of these"
+
+
+def _check_interface(text: str) -> None:
+    if not _INTERFACE.fullmatch(text) or "/" in text or text in (".", ".."):
+        raise BadValue(f"{shown(text)} is no name of an interface: 1 to 15 characters without spaces, / and commas")
+
+
+class _PathText(Text):
+    """A path that stays right when the daemon changes its directory."""
+
+    def __init__(self, words: tuple[str, ...] = ()) -> None:
+        super().__init__("a path" + "".join(f', or "{word}"' for word in words), "PATH")
+        self._words = words
+
+    def read(self, value: object) -> str:
+        text = super().read(value)
+        if text != value:  # the file's meaning must not depend on where the daemon was started
+            raise BadValue(f"{shown(value)} is not a full path; begin it with /")
+        return text
+
+    def parse(self, text: str) -> str:
+        text = super().parse(text)
+        return text if text in self._words else os.path.abspath(text)
+
+
+SWITCH = _Switch()
+INTERFACE = Text("the name of an interface", "IFACE", _check_interface)
+PATH = _PathText()
+STORE = _PathText(("memory",))

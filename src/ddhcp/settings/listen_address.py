@@ -1,0 +1,50 @@
+"""Where HTTP is to be served, as people write it."""
+
+from __future__ import annotations
+
+import ipaddress
+import os
+from dataclasses import dataclass
+
+UNIX_PREFIX = "unix:"
+LOOPBACK = "127.0.0.1"
+
+
+@dataclass(frozen=True, slots=True)
+class ListenAddress:
+    """An address and port, or the path of a UNIX socket."""
+
+    host: str | None
+    port: int
+    path: str | None
+
+    def __str__(self) -> str:
+        if self.path is not None:
+            return UNIX_PREFIX + self.path
+        return (
+            f"[{self.host}]:{self.port}" if self.host is not None and ":" in self.host else f"{self.host}:{self.port}"
+        )
+
+
+def parse_listen(text: str) -> ListenAddress:
+    """Read ``PORT`` (on the loopback address), ``ADDRESS:PORT``, ``[ADDRESS]:PORT`` or ``unix:PATH``. Raises
+    ValueError with a one-line reason."""
+    if text.startswith(UNIX_PREFIX):
+        path = text.removeprefix(UNIX_PREFIX)
+        if not path:
+            raise ValueError("unix: has to be followed by the path of a socket, for example unix:/run/ddhcp/http.sock")
+        return ListenAddress(None, 0, os.path.abspath(path))
+    host, colon, port = text.rpartition(":")
+    host = host if colon else LOOPBACK
+    if host.startswith("[") and host.endswith("]"):
+        host = host[1:-1]
+    try:
+        address = ipaddress.ip_address(host)
+    except ValueError:
+        raise ValueError(
+            f"{text[:60]!r} is not ADDRESS:PORT (127.0.0.1:8067, [::1]:8067), PORT alone, or unix:PATH"
+        ) from None
+    if not (port.isascii() and port.isdigit() and len(port) <= 5 and 0 <= int(port) <= 65535):
+        hint = "" if colon else "; write ADDRESS:PORT, for example 127.0.0.1:8067"
+        raise ValueError(f"port {port[:20]!r} is not a number up to 65535{hint}")
+    return ListenAddress(str(address), int(port), None)

@@ -1,0 +1,67 @@
+"""Routers that clients cannot reach: a router has to be in the network that its clients are in (RFC 1122 3.3.1.1), and
+so do the gateways of routes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from ipaddress import IPv4Address, IPv4Network
+
+from ..core.clients.subnets.network_options import addresses_in
+from ..dhcp import option_name, route_gateways
+from ..dhcp.constants import OPT_CLASSLESS_ROUTES, OPT_MS_CLASSLESS_ROUTES, OPT_ROUTER
+from . import dhcp
+from .options import code_of, is_option
+from .setting import Entries, Problem, Settings
+
+Place = tuple[str | int, ...]
+_GATEWAYS: Mapping[int, Callable[[bytes], list[int]]] = {
+    OPT_ROUTER: addresses_in, OPT_CLASSLESS_ROUTES: route_gateways, OPT_MS_CLASSLESS_ROUTES: route_gateways,
+}  # fmt: skip
+
+
+def router_problems(settings: Settings, networks: Sequence[IPv4Network]) -> list[Problem]:
+    """The routers of the file that are in none of their clients' networks. ``networks``: all that clients are in."""
+    of_all = settings[dhcp.OPTIONS_OF_ALL]
+    # A flag means what it means to the classic daemon.
+    in_file = {code: value for code, value in of_all.items() if not settings.option_source(code).startswith("-")}
+    problems = list(_outside(settings, in_file, networks, dhcp.OPTIONS_OF_ALL.place))
+    for entries in dhcp.ENTRIES:
+        for entry in settings.all_of(entries):
+            options = entry.get(dhcp.OWN_OPTIONS)
+            if options:
+                subnet, address = entry.get(dhcp.SUBNET_NETWORK), entry.get(dhcp.HOST_ADDRESS)
+                at_home = _networks_of(entries, subnet, address, networks)
+                problems += _outside(settings, options, at_home, (*entry.place, dhcp.OWN_OPTIONS.name))
+    return problems
+
+
+def _networks_of(
+    entries: Entries, subnet: IPv4Network | None, address: IPv4Address | None, networks: Sequence[IPv4Network]
+) -> Sequence[IPv4Network]:
+    """Where the clients of an entry may be."""
+    if entries is dhcp.SUBNET and subnet is not None:
+        return [subnet]
+    if entries is dhcp.RESERVATION and address is not None:
+        around = [network for network in networks if address in network]
+        return [max(around, key=lambda network: network.prefixlen)] if around else networks
+    return networks
+
+
+def _outside(
+    settings: Settings, options: Mapping[int, bytes], networks: Sequence[IPv4Network], table: Place
+) -> Iterator[Problem]:
+    for code, read in _GATEWAYS.items():
+        for router in map(IPv4Address, read(options.get(code, b""))):
+            if not any(router in network for network in networks):
+                where = " or ".join(map(str, networks[:3]))
+                reason = f"router {router} is not in {where}, so clients there cannot reach it"
+                yield Problem(reason, _place_of(settings, table, code))
+
+
+def _place_of(settings: Settings, table: Place, code: int) -> Place:
+    """The place of an option in a table, by the name that it has there."""
+    for place in settings.lines:
+        name = place[-1]
+        if place[:-1] == table and isinstance(name, str) and is_option(name) and code_of(name) == code:
+            return place
+    return (*table, option_name(code))

@@ -1,0 +1,112 @@
+"""Where a key belongs that stands in the wrong place, and what somebody may mean by one that there is not."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from ..dhcp import option_code, option_name
+from .kinds import near
+from .schema import ENTRIES, SETTINGS, TABLES
+
+# What other DHCP servers call it.
+_ELSEWHERE_CALLED = {
+    "broadcast-flag": "broadcast",
+    "dhcp-range": "ranges",
+    "filename": "boot-file",
+    "client-class": "class",
+    "client-classes": "class",
+    "hardware": "mac",
+    "hardware-address": "mac",
+    "host": "reservation",
+    "hosts": "reservation",
+    "hw-address": "mac",
+    "hwaddr": "mac",
+    "interface": "client-interfaces",
+    "interfaces": "client-interfaces",
+    "ip": "address",
+    "ip-address": "address",
+    "mac-address": "mac",
+    "pool": "ranges",
+    "pools": "ranges",
+    "range": "ranges",
+    "subnet": "network",
+    "subnet4": "subnet",
+    "valid-lifetime": "lease-time",
+}
+
+
+def unknown(name: str, table: str) -> str:
+    """What is wrong with a key that ``table`` does not know ("" for the top of the file, "reservation" and the like for
+    tables that may stand several times), and what to do about it."""
+    siblings = _keys_of(table)
+    spelled = name.strip().lower().replace("_", "-")
+    other = _ELSEWHERE_CALLED.get(spelled, "")
+    option = _option(spelled)
+    if table == "subnet" and option == "routers":
+        other = "routers"
+    for meant in (spelled, other):
+        if meant in siblings:
+            return f"unknown key; did you mean {meant}?"
+        if any(entries.name == meant for entries in ENTRIES):
+            return f"{meant} is a table of its own; write it [[{meant}]]"
+    for meant in (spelled, other):
+        if places := _places_of(meant):
+            return f"{meant} belongs {places}"
+    if option:
+        return f"{option} is an option; write it {_options_of(table)}"
+    return "unknown key" + (near(name, siblings) or _near_elsewhere(name))
+
+
+def elsewhere(name: str) -> str:
+    """What to say of a key that stands among the options and is a setting, "" if it is none."""
+    spelled = name.strip().lower().replace("_", "-")
+    places = _places_of(spelled)
+    return f"{spelled} is no option; it belongs {places}" if places else ""
+
+
+def _keys_of(table: str) -> list[str]:
+    for entries in ENTRIES:
+        if entries.name == table:
+            return [setting.name for setting in (*entries.settings, *entries.profile)]
+    keys = [setting.name for setting in SETTINGS if setting.table == table]
+    return keys if table else [*keys, *(name for name in TABLES if name), *(entries.name for entries in ENTRIES)]
+
+
+def _places_of(name: str) -> str:
+    """Where a setting of that name may stand, "" if there is none."""
+    tables = [setting.table for setting in SETTINGS if setting.name == name and setting.key not in TABLES]
+    if tables:
+        return _joined(
+            f"in [{table}]" if table else "at the top of the file, before the first [table]" for table in tables
+        )
+    return _joined(
+        f"in a [[{entries.name}]]" for entries in ENTRIES if any(setting.name == name for setting in entries.settings)
+    )
+
+
+def _joined(places: Iterable[str]) -> str:
+    return " or ".join(places)
+
+
+def _option(name: str) -> str:
+    """The name of the option that ``name`` is, "" if it is none."""
+    try:
+        return option_name(option_code(name)) if not name.isdecimal() else ""
+    except ValueError:
+        return ""
+
+
+def _options_of(table: str) -> str:
+    if any(entries.name == table for entries in ENTRIES):
+        return "as options = { NAME = VALUE } there"
+    return "in [options]"
+
+
+def _near_elsewhere(name: str) -> str:
+    """A hint for a name that comes near one of another table."""
+    by_name = {setting.name: setting.key for setting in SETTINGS if setting.key not in TABLES}
+    hint = near(name, list(by_name))
+    for known in by_name:
+        if hint == f"; did you mean {known}?":
+            return f"; did you mean {by_name[known]}?"
+    return ""

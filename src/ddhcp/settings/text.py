@@ -1,0 +1,82 @@
+"""The text of a file as editors save it and people paste it: marks, encodings, line ends and odd spaces. Also what to
+do about text that is not TOML."""
+
+from __future__ import annotations
+
+import codecs
+import re
+import unicodedata
+from collections.abc import Callable, Collection
+
+from .line_numbers import TOKEN
+
+# By the mark at their beginning. That of UTF-16 begins the one of UTF-32, which goes first therefore.
+_ENCODINGS = (
+    (codecs.BOM_UTF8, "utf-8-sig"),
+    (codecs.BOM_UTF32_LE, "utf-32"),
+    (codecs.BOM_UTF32_BE, "utf-32"),
+    (codecs.BOM_UTF16_LE, "utf-16"),
+    (codecs.BOM_UTF16_BE, "utf-16"),
+)
+_ODD_SPACES = dict.fromkeys("\u00a0\u2002\u2003\u2009\u202f\u3000", " ")
+_ODD_SPACES |= dict.fromkeys("\u200b\u200c\u200d\u2060\ufeff", "")  # which have no width
+_ODD_SPACE = re.compile(f"[{''.join(_ODD_SPACES)}]")
+_STATEMENT = re.compile(r"\s*([\w.\-]+)\s*=\s*(.*?)\s*(?:#.*)?")
+
+
+def decode(data: bytes) -> str:
+    """The text of a configuration file. Raises UnicodeDecodeError unless it is Unicode."""
+    encoding = next((name for mark, name in _ENCODINGS if data.startswith(mark)), None)
+    if encoding is None:  # the first character is plain ASCII, which leaves half of UTF-16 empty
+        encoding = {b"\0": "utf-16-be"}.get(data[:1]) or {b"\0": "utf-16-le"}.get(data[1:2], "utf-8")
+    text = unicodedata.normalize("NFC", data.decode(encoding)).replace("\r\n", "\n").replace("\r", "\n")
+    return TOKEN.sub(_plain_space, text) if _ODD_SPACE.search(text) else text
+
+
+def _plain_space(found: re.Match[str]) -> str:
+    """A token, with the odd spaces between keys and values replaced: web pages have them, and nobody sees them."""
+    return _ODD_SPACES.get(found.group(), found.group()) if found.lastgroup == "sign" else found.group()
+
+
+def _quotes(line: str) -> str:
+    if '"' in line or "'" in line:
+        return "a quote is missing, or there is one too many"
+    key, value = _STATEMENT.fullmatch(line).groups()  # type: ignore[union-attr]
+    return f'put text in quotes: {key} = "{value}"'
+
+
+# What is often meant by a line that is not TOML: the first pattern that fits tells the cure.
+_CURES: tuple[tuple[str, str | Callable[[str], str]], ...] = (
+    (r".*[“”„‘’«»]", 'use plain quotes: "..."'),
+    (r"\s*(;|//|--)", "a comment begins with #"),
+    (r"\s*(```|~~~)", "delete this line"),
+    (r"\s*[{<]", "write KEY = VALUE lines"),
+    (r"\s*\[", "a table begins with [NAME], alone on its line"),
+    (r"\s*[\w.\-]+\s*:", "write KEY = VALUE"),
+    (r"[^=]*=\s*(#.*)?$", "the value is missing"),
+    (r"[^=]*=\s*(?i:true|yes|on|false|no|off)\b", "write true or false, in lower case"),
+    (r"[^=]*=\s*0[0-9]+\s*(#.*)?$", "a number has no zeros in front"),
+    (r"[^=]*=.*[\]}\"'0-9]\s*[;,]\s*(#.*)?$", "nothing may follow the value"),
+    (r"\s*[\w.\-]+\s*=\s*[^\s\[{].*", _quotes),
+    (r"[^=]*$", "write KEY = VALUE"),
+)
+
+
+def cure(reason: str, line: str, repeatable: Collection[str]) -> str:
+    """What to do about a line that TOML refuses for ``reason``, "" if that is not clear. ``repeatable``: the names of
+    tables that may stand several times."""
+    if reason.startswith(("Cannot declare", "Cannot overwrite")):
+        name = line.strip(" []\t")
+        if name in repeatable:
+            return f"write [[{name}]] before each of them"
+        return "this stands in the file already; give it once"
+    if reason.startswith("Unclosed array"):
+        return "a comma or ] is missing, here or in the line before"
+    if reason.startswith("Unescaped"):
+        return "write text with a backslash in single quotes"
+    if reason.startswith("Found invalid character"):
+        return ""
+    for pattern, text in _CURES:
+        if re.match(pattern, line):
+            return text if isinstance(text, str) else text(line)
+    return ""
