@@ -1,4 +1,4 @@
-"""The import rules: what is pure stays pure, and the simulator and the daemon do not know each other."""
+"""Import rules: pure packages do no I/O, and each layer imports only the layers below it."""
 
 from __future__ import annotations
 
@@ -22,8 +22,20 @@ PURE = {
     "ddhcp.core": ("ddhcp.pickling", "ddhcp.digests", "ddhcp.dhcp", "ddhcp.swarm"),
 }
 
-# The rooms of the core, the lowest first.
-ROOMS = ("state", "membership", "ownership", "copies", "bindings", "roaming", "clients")
+# The layers of each package, lowest first. Every subpackage must be listed; unlisted modules are above all layers.
+LAYERS = {
+    "ddhcp.core.clients": (
+        "classification subnets renewal_cache exchange replies admission conflicts allocation handlers"
+    ),
+    "ddhcp.daemon": (
+        "logs process runtime hooks links registry host_names effect_runner cluster api names http control_socket"
+    ),
+}
+# The same, for packages whose unlisted modules include shared definitions that any layer may import.
+SUBPACKAGE_LAYERS = {
+    "ddhcp": "dhcp swarm core control_protocol settings store ctl daemon migrate plan sim testbed",
+    "ddhcp.core": "state membership ownership copies bindings roaming clients",
+}
 
 # What pure code may use of the standard library: nothing that reads a clock, draws randomness on its own, does I/O,
 # starts threads or keeps global state. `random` is allowed for the type random.Random, whose instance is handed in;
@@ -117,11 +129,29 @@ def test_pure_packages_stay_pure(package: str) -> None:
     assert not found
 
 
-@pytest.mark.parametrize("room", ROOMS)
-def test_a_room_of_the_core_imports_only_those_below_it(room: str) -> None:
-    above = {f"ddhcp.core.{each}" for each in ROOMS[ROOMS.index(room) + 1 :]}
-    for path in modules(f"ddhcp.core.{room}"):
-        assert not {module for module, _ in imports(path) if any(within(module, each) for each in above)}, path.name
+def upward_imports(package: str, layers: list[str], top: set[str]) -> list[str]:
+    """Return the imports by which a layer reaches a higher layer or a module in ``top``."""
+    return [
+        f"{module_name(path)} imports {module}.{name}"
+        for index, layer in enumerate(layers)
+        for path in modules(f"{package}.{layer}")
+        for module, name in imports(path)
+        if any(within(f"{module}.{name}", f"{package}.{above}") for above in (*layers[index + 1 :], *top))
+    ]
+
+
+@pytest.mark.parametrize("package", [*LAYERS, *SUBPACKAGE_LAYERS])
+def test_a_layer_imports_only_lower_layers(package: str) -> None:
+    layers = (LAYERS | SUBPACKAGE_LAYERS)[package].split()
+    directory = SOURCE / package.replace(".", "/")
+    assert {path.parent.name for path in directory.glob("*/__init__.py")} <= set(layers), "list the new subpackage"
+    top = {path.stem for path in directory.glob("*.py")} - set(layers) if package in LAYERS else set()
+    assert upward_imports(package, layers, top) == []
+
+
+def test_upward_imports_are_found() -> None:
+    assert upward_imports("ddhcp.daemon", ["api", "logs"], set())
+    assert upward_imports("ddhcp.daemon", ["api"], {"logs"})
 
 
 def circles(package: str) -> list[str]:
