@@ -1,6 +1,6 @@
 """ddhcp: a distributed DHCP daemon for networks that nobody runs centrally."""
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 
 
 def build() -> str:
