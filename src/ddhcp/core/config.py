@@ -22,6 +22,9 @@ DEFAULT_LEASE_TIME_S = 300
 DEFAULT_REPLICAS = 2
 DEFAULT_MAX_NEW_BLOCKS_PER_MIN = 1200  # 4,800 addresses even in the smallest useful blocks: a burst, not a flood
 MAX_REPLICAS = 16  # each lease change costs a message to each of them
+DEFAULT_LEAD_TIME_S = 600
+DEFAULT_HEARTBEAT_S = 5.0
+NEVER = 0xFFFFFFFF  # as ``peer_down_after_s``: only the operator declares a peer down
 DEFAULT_RENEWAL_SLACK_S = 3600
 MIN_TENTATIVE_TIMEOUT_S = 2
 MAX_BLOCK_TIMEOUT_S = 65535  # a claim carries its timeout in two bytes
@@ -46,6 +49,9 @@ class NodeConfig:
     and at once. ``software``: name and version, ``name``: what the node is called; peers show both to their operators.
     ``keys``: what messages are sealed with, None for a swarm that classic nodes are part of. ``has_registry``: blocks
     are claimed in a registry, and not by multicast. ``without``: remedies switched off, for the simulator.
+    ``lead_time_s``: the longest lease that is granted before a replica has stored it (MCLT, RFC 8156 4.4).
+    ``peer_down_after_s``: after how long a silent peer is declared down; None for two lease times of the subnet and
+    100 s, or :data:`NEVER`. ``heartbeat_s``: the interval at which idle failover partners probe each other.
     """
 
     pool: Pool
@@ -68,6 +74,9 @@ class NodeConfig:
     without: frozenset[Remedy] = frozenset()
     name: str = ""
     has_registry: bool = False
+    lead_time_s: int = DEFAULT_LEAD_TIME_S
+    peer_down_after_s: int | None = None
+    heartbeat_s: float = DEFAULT_HEARTBEAT_S
 
     def __post_init__(self) -> None:
         if self.tentative_timeout_s < MIN_TENTATIVE_TIMEOUT_S:
@@ -86,6 +95,8 @@ class NodeConfig:
             raise ConfigError(f"needless timeout {self.needless_timeout_s} s is negative; use 0 or more")
         if self.max_new_blocks_per_min < 1:
             raise ConfigError(f"{self.max_new_blocks_per_min} new blocks a minute: use at least 1")
+        if self.lead_time_s < 1 or self.heartbeat_s <= 0:
+            raise ConfigError("the lead time and the heartbeat interval must be positive")
         if self.lease_time_s < 1:
             raise ConfigError(f"lease time {self.lease_time_s} s is not positive (option 51)")
         self.policy.check_against(self.pool)

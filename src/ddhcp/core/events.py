@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from .config import NodeConfig
-from .records import StoredBlock, StoredClaim, StoredLease, StoredPeer
+from .records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer, StoredReplicaSet
 
 # A question, an answer or news for one node that waited for longer than this, because the process was stopped, is
 # dropped: who sent it has sent it again, or has given up. So is what a client gave back.
@@ -19,13 +19,15 @@ STALE_AFTER_S: Final = 2.0
 
 @dataclass(slots=True, frozen=True)
 class Start:
-    """The node starts. ``blocks``, ``leases``, ``claims`` and ``peers`` are what the store remembers, with instants
+    """The node starts. The fields are what the store remembers, with instants
     already translated to the monotonic clock; all empty for a new node."""
 
     blocks: tuple[StoredBlock, ...] = ()
     leases: tuple[StoredLease, ...] = ()
     claims: tuple[StoredClaim, ...] = ()
     peers: tuple[StoredPeer, ...] = ()
+    replica_sets: tuple[StoredReplicaSet, ...] = ()
+    node: StoredNode | None = None
 
 
 @dataclass(slots=True, frozen=True)
@@ -243,6 +245,20 @@ class SendFailed:
     left: int = 0
 
 
+@dataclass(slots=True, frozen=True)
+class DeclarePeerDown:
+    """The operator confirms that the node at ``address`` (16 bytes) is not running."""
+
+    address: bytes
+
+
+@dataclass(slots=True, frozen=True)
+class StoreHealth:
+    """Commits have begun to fail, or succeed again."""
+
+    is_writable: bool
+
+
 Event = (
     Start
     | Stop
@@ -264,4 +280,6 @@ Event = (
     | ClockStoodStill
     | RegistryAnswered
     | SendFailed
+    | DeclarePeerDown
+    | StoreHealth
 )

@@ -34,23 +34,73 @@ class StoredClaim:
 class StoredPeer:
     """Another node of this kind. ``address``: on the server link. ``known_until``: up to when it may be at work if it
     is not heard again; later than a node that goes on running would take it to be, so that not every word of it has to
-    be written."""
+    be written. ``partner_address``: its IPv4 address if it is a failover partner, else 0. ``is_down``: it was declared
+    down."""
 
     address: bytes
     node_id: bytes
     known_until: float
+    name: str = ""
+    partner_address: int = 0
+    is_down: bool = False
+
+
+@dataclass(slots=True, frozen=True)
+class StoredNode:
+    """This node's identity on the server link, which it needs to serve when it starts without carrier there.
+
+    ``sequence`` grows with the commits; a peer that has seen a higher one reveals a lost or rolled-back disk.
+    ``has_partner``: the node has had a failover partner.
+    """
+
+    address: bytes
+    node_id: bytes
+    sequence: int
+    has_partner: bool = False
+
+
+@dataclass(slots=True, frozen=True)
+class StoredMember:
+    """A member of a replica set.
+
+    ``node``: its server link address (16 bytes), b"" for this node. ``rank``: the order of joining, below 2^32.
+    ``state``: 0 joining, 1 active, 2 down. ``lost_at``: when it was declared down or lost its disk, so that what it
+    granted earlier may be unknown; None if neither happened.
+    """
+
+    node: bytes
+    rank: int
+    state: int
+    lost_at: float | None = None
+
+
+@dataclass(slots=True, frozen=True)
+class StoredReplicaSet:
+    """The nodes that store the leases of block ``index``.
+
+    ``founder``: the node that claimed the block (16 bytes, b"" for this node); it allocates the addresses that have no
+    record. ``epoch``: a random number below 2^32 that tells separate claims of one block apart.
+    """
+
+    index: int
+    epoch: int
+    founder: bytes
+    members: tuple[StoredMember, ...]
 
 
 @dataclass(slots=True, init=False)
 class StoredLease:
-    """A binding as it must survive a crash.
+    """The durable record of one address.
 
     ``address``: IPv4. ``identity``: the client's key (see :func:`ddhcp.dhcp.identity`). ``chaddr``: the 16 bytes
-    of the BOOTP field. ``state``: ``"leased"``, ``"released"``, ``"expired"`` (kept so that a returning client
-    gets its old address), ``"kept"`` (for a client whose lease a peer may have prolonged) or ``"declined"``.
-    ``expires_at``: end of the lease, of the keeping, or of a declined address's probation. ``hostname``: as the client
-    sent it, b"" if it did not. ``kept_s``: for how long its owner keeps the address for the client after that; not
-    stored, since it follows from the configuration.
+    of the BOOTP field. ``state``: ``"leased"``; ``"kept"`` (over here, but not yet at all replicas); ``"declined"``;
+    ``"released"`` or ``"expired"`` (free, with its last client); ``"free"`` (without one: the identity is a zero byte).
+    ``expires_at``: end of the lease, or of a declined address's probation. ``hostname``: as the client sent it, b"" if
+    it did not. ``relay_info``: option 82. ``fqdn_flags``: the flags of option 81, -1 without it. ``kept_s``: always 0.
+
+    ``generation`` grows when the holder changes. ``allocator``: the node that may allocate the address while it is free
+    (16 bytes, b"" for this node). ``term_s``: the client's full lease time. ``is_pending``: no replica has stored the
+    binding yet. ``has_agreed``: this node has agreed to end the binding, and does not renew it.
 
     Not every renewal is written: a row says for how long the binding may be prolonged without another write. Such
     renewals are of at most ``granted_s`` seconds each and end at ``held_until`` at the latest. So after a crash at an
@@ -66,6 +116,13 @@ class StoredLease:
     granted_s: int
     held_until: float
     kept_s: int
+    generation: int
+    allocator: bytes
+    term_s: int
+    is_pending: bool
+    has_agreed: bool
+    relay_info: bytes
+    fqdn_flags: int
 
     def latest_end(self, now: float) -> float:
         """The latest instant at which a lease that this row covers can end if none was given after ``now``."""
@@ -83,6 +140,13 @@ class StoredLease:
         granted_s: int = 0,
         held_until: float = 0.0,
         kept_s: int = 0,
+        generation: int = 0,
+        allocator: bytes = b"",
+        term_s: int = 0,
+        is_pending: bool = False,
+        has_agreed: bool = False,
+        relay_info: bytes = b"",
+        fqdn_flags: int = -1,
     ) -> None:
         self.address = address
         self.identity = identity
@@ -93,6 +157,13 @@ class StoredLease:
         self.granted_s = granted_s
         self.held_until = held_until
         self.kept_s = kept_s
+        self.generation = generation
+        self.allocator = allocator
+        self.term_s = term_s
+        self.is_pending = is_pending
+        self.has_agreed = has_agreed
+        self.relay_info = relay_info
+        self.fqdn_flags = fqdn_flags
 
 
 @dataclass(slots=True, frozen=True)

@@ -97,6 +97,38 @@ class PeerView:
 
 
 @dataclass(frozen=True, slots=True)
+class ReplicaPeerView:
+    """A failover partner, or a node that shares a replica set with this one.
+
+    ``state``: "up", "unreachable" or "down". ``silent_s``: seconds since it was last heard, or since this node started.
+    ``is_on_client_link``: it is unreachable on the server link, but still heard on a client link.
+    """
+
+    address: bytes
+    name: str
+    state: str
+    silent_s: float
+    is_partner: bool
+    is_on_client_link: bool
+
+
+@dataclass(frozen=True, slots=True)
+class RedundancyView:
+    """How well the leases that this node stores are replicated.
+
+    ``unreplicated``: how many of the ``leases`` are on fewer reachable nodes than intended. ``recovering_s``: for how
+    much longer the node does not allocate because it lost data or was declared down. ``lease_cap_s``: the longest lease
+    in the prefix that classic or older nodes share; None without such nodes.
+    """
+
+    leases: int
+    unreplicated: int
+    peers: tuple[ReplicaPeerView, ...]
+    recovering_s: float
+    lease_cap_s: int | None
+
+
+@dataclass(frozen=True, slots=True)
 class Sighting:
     """Where the client of a lease is. ``node``: in whose realm (16 bytes), b"" for this node's. ``since``: when it came
     there, ``heard_at``: when it last renewed; None if that was before this node's start."""
