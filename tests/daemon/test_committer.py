@@ -27,9 +27,9 @@ import select, sys
 from pathlib import Path
 from ddhcp.core.effects import SaveBlock, SaveLease, SendMulticast
 from ddhcp.core.records import StoredBlock, StoredLease
-from ddhcp.daemon.store.committer import Committer
-from ddhcp.daemon.store import writer
-from ddhcp.daemon.store.database import SqliteStore
+from ddhcp.store.committer import Committer
+from ddhcp.store import writer
+from ddhcp.store.database import SqliteStore
 
 made = getattr(writer, sys.argv[2])()
 committer = Committer(SqliteStore(Path(sys.argv[1])), made)

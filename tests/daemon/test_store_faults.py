@@ -460,7 +460,7 @@ import sys
 from pathlib import Path
 from ddhcp.core.effects import SaveLease
 from ddhcp.core.records import StoredLease
-from ddhcp.daemon.store.database import SqliteStore
+from ddhcp.store.database import SqliteStore
 store = SqliteStore(Path(sys.argv[1]))
 for address in range(1, 1 << 20):
     store.commit([SaveLease(StoredLease(address, b"i", bytes(16), "leased", 1e6, b""))])
