@@ -25,8 +25,8 @@ from ddhcp.core import events as e
 from ddhcp.daemon.api.bridge import MAX_WAITING, Bridge, Busy
 from ddhcp.daemon.api.commands import Api
 from ddhcp.daemon.http.access import Access, read_token
-from ddhcp.daemon.http.app import MAX_STREAMS
 from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS
+from ddhcp.daemon.http.event_stream import MAX_STREAMS
 from ddhcp.daemon.http.listeners import BACKLOG
 from ddhcp.daemon.http.metrics import Counters
 from ddhcp.daemon.http.middleware import MAX_BODY, host_is_known
@@ -132,6 +132,8 @@ def test_explanations(server: HttpServer) -> None:
         ("/api/v1/leases?unknown=1", 400),
         ("/api/v1/leases?state=odd", 400),
         ("/api/v1/leases?after=x", 400),
+        ("/api/v1/clients?subnet=hall", 400),
+        ("/api/v1/clients?descending=yes", 400),
         ("/api/v1/map?first=128", 400),
         ("/api/v1/blocks?after=9999", 400),
         ("/api/v1/nothing", 404),
@@ -273,7 +275,7 @@ def test_what_is_no_request_ends_the_connection(server: HttpServer, data: bytes)
 
 
 def test_who_never_finishes_a_request_is_cut_off(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ddhcp.daemon.http.connection.HEADERS_WITHIN_S", 0.3)
+    monkeypatch.setattr("ddhcp.daemon.http.connection.HEADER_TIMEOUT_S", 0.3)
     monkeypatch.setattr("ddhcp.daemon.http.connection.CHECK_EVERY_S", 0.1)
     server = serve()
     assert exchange(server, b"GET / HTTP/1.1\r\nHost: local") == b""
@@ -281,7 +283,7 @@ def test_who_never_finishes_a_request_is_cut_off(serve: Serve, monkeypatch: pyte
 
 
 def test_who_takes_nothing_of_the_answers_is_cut_off(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ddhcp.daemon.http.connection.READ_WITHIN_S", 0.3)
+    monkeypatch.setattr("ddhcp.daemon.http.connection.SEND_TIMEOUT_S", 0.3)
     monkeypatch.setattr("ddhcp.daemon.http.connection.CHECK_EVERY_S", 0.1)
     server = serve()
     with socket.socket() as deaf:
@@ -342,6 +344,7 @@ def basic(password: str) -> str:
         (Access(TOKEN, is_open=False), "", 401),
         (Access(TOKEN, is_open=False), "Bearer wrong", 401),
         (Access(TOKEN, is_open=False), "Basic ?", 401),
+        (Access(TOKEN, is_open=False), "Basic é", 401),
         (Access(TOKEN, is_open=False), basic("wrong"), 401),
         (Access(TOKEN, is_open=False), f"Bearer {TOKEN}", 200),
         (Access(TOKEN, READER, is_open=False), f"Bearer {READER}", 200),
@@ -432,7 +435,7 @@ def test_streams_are_few_and_end_with_the_daemon(server: HttpServer) -> None:
             stream.response.readline()
         assert ask(server, "/api/v1/events/stream")[0] == 503
         server.close()
-        assert all(b"retry" in stream.response.read() or True for stream in streams)
+        assert all(b": connected" in stream.response.read() for stream in streams)
 
 
 # -- metrics -------------------------------------------------------------------------------------------------

@@ -169,7 +169,7 @@ def test_a_lease_is_explained_and_ended(site: Site, page: Page) -> None:
     expect(dialog).to_contain_text("this node decides here")
     dialog.get_by_label("Token").fill("wrong")
     dialog.get_by_role("button", name="End the lease").click()
-    expect(dialog).to_contain_text("needs the token")
+    expect(dialog).to_contain_text("wrong API token")
     dialog.get_by_label("Token").fill(TOKEN)
     dialog.get_by_role("button", name="End the lease").click()
     expect(dialog).to_contain_text("was given back")

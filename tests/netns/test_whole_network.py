@@ -133,7 +133,7 @@ def reserve_with_one_click(village: Village, page: Page, address: str) -> None:
     """A lease is reserved in the dashboard of one node, and the others keep it for that client."""
     page.get_by_role("button", name=f"Reserve {address} on all nodes").click()
     dialog = page.get_by_role("dialog")
-    expect(dialog).to_contain_text("needs the token")
+    expect(dialog).to_contain_text("wrong API token")
     dialog.get_by_label("Token").fill(TOKEN)
     dialog.get_by_role("button", name="Reserve it on all nodes").click()
     expect(dialog).to_contain_text("This swarm reserves it for")

@@ -1,6 +1,6 @@
-"""HTTP for operators: metrics, the JSON API and the dashboard. Off unless asked for; needs the extra ``ddhcp[http]``.
+"""Optional HTTP server for metrics, the JSON API and the dashboard. Requires the extra ``ddhcp[http]``.
 
-It runs in a thread of its own and never touches the node: it asks the loop through the bridge, and what many ask is
-asked once (``snapshots``). For the rest of the daemon are ``listen`` and ``access``, which say where and for whom, and
-:class:`~.service.HttpServer`. The latter is imported when HTTP is switched on: asyncio takes a good part of a start.
+It runs in its own thread and reaches the node only through the bridge (see ``queries``). To add an endpoint, list it in
+``routes`` and describe its response in ``responses``. The daemon imports this package only when HTTP is enabled,
+because importing asyncio slows the start.
 """

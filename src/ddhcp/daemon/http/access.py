@@ -1,9 +1,8 @@
-"""Who may read over HTTP, and who may change something: the tokens, and what a request has to bear."""
+"""Authorise HTTP requests with tokens."""
 
 from __future__ import annotations
 
 import base64
-import binascii
 import hmac
 import ipaddress
 from dataclasses import dataclass
@@ -13,15 +12,18 @@ from ...errors import StartError
 from ...settings.listen_address import ListenAddress
 from ..process.secret_files import read_secret
 
-MIN_TOKEN = 16  # characters: too many to guess
+MIN_TOKEN = 16  # characters
 MAX_TOKEN = 512
 HOW_TO_READ = "give a token with --http-read-token-file, or let everybody read with --http-open"
 
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """``token``: what a request has to bear that changes something; None: nothing may be changed. ``read_token``: what
-    one has to bear that reads, if it does not have the other. ``is_open``: whoever reaches the address may read."""
+    """Access rules of the HTTP server.
+
+    ``token`` permits changes and reading; without one the API is read-only. ``read_token`` permits only reading.
+    With ``is_open``, reading needs no token.
+    """
 
     token: str | None = None
     read_token: str | None = None
@@ -29,17 +31,19 @@ class Access:
 
     @property
     def has_readers(self) -> bool:
-        """Whether anybody may read."""
+        """Whether reading is possible at all."""
         return self.is_open or self.token is not None or self.read_token is not None
 
     def may_read(self, authorization: str) -> bool:
-        """Whether that Authorization header allows to read. As a password (RFC 7617) a browser sends the token by
-        itself once its user has typed it, whichever page asks: so such a request may only read."""
+        """Return whether an Authorization header permits reading."""
         given = _credentials(authorization)
         return self.is_open or any(_is_same(given, token) for token in (self.token, self.read_token))
 
     def may_change(self, authorization: str) -> bool:
-        """Whether that Authorization header allows to change something."""
+        """Return whether an Authorization header permits changes.
+
+        Basic credentials (RFC 7617) never do: browsers also attach them to cross-site requests.
+        """
         scheme, _, given = authorization.partition(" ")
         return scheme == "Bearer" and _is_same(given, self.token)
 
@@ -49,7 +53,7 @@ def _is_same(given: str, token: str | None) -> bool:
 
 
 def _credentials(authorization: str) -> str:
-    """The token in an Authorization header: behind Bearer, or as the password of Basic, with whatever name."""
+    """Extract the Bearer token or the Basic password from an Authorization header."""
     scheme, _, given = authorization.partition(" ")
     match scheme.lower():
         case "bearer":
@@ -57,24 +61,24 @@ def _credentials(authorization: str) -> str:
         case "basic":
             try:
                 return base64.b64decode(given, validate=True).decode().partition(":")[2]
-            except (binascii.Error, UnicodeDecodeError):
+            except ValueError:
                 return ""
         case _:
             return ""
 
 
 def is_private(listen: ListenAddress) -> bool:
-    """Whether only users of this machine reach that place."""
+    """Return whether only local users can reach the address."""
     return listen.host is None or ipaddress.ip_address(listen.host).is_loopback
 
 
 def read_token(path: str) -> str:
-    """The token in a file that others cannot read. Raises :class:`StartError`."""
+    """Read a token from a file that is not world-readable. Raises :class:`StartError`."""
     content, _ = read_secret(Path(path), "token file", "openssl rand -hex 24", MAX_TOKEN + 1)
     try:
         token = content.decode("ascii").strip()
     except UnicodeDecodeError:
-        raise StartError(f"token file {path} holds something that is not plain text") from None
+        raise StartError(f"token file {path} is not plain text") from None
     if not MIN_TOKEN <= len(token) <= MAX_TOKEN or not token.isprintable() or " " in token:
-        raise StartError(f"token file {path} has to hold one word of {MIN_TOKEN} to {MAX_TOKEN} characters")
+        raise StartError(f"token file {path} must contain one word of {MIN_TOKEN} to {MAX_TOKEN} characters")
     return token

@@ -1,4 +1,4 @@
-"""The sockets on which HTTP listens, and the interfaces that they are tied to."""
+"""Listening sockets of the HTTP server."""
 
 from __future__ import annotations
 
@@ -20,21 +20,26 @@ class Listener:
 
     socket: socket.socket
 
+    @property
+    def is_open(self) -> bool:
+        """Whether the socket has a file descriptor."""
+        return self.socket.fileno() >= 0
+
     def open(self) -> None:
-        """Listen, for the first time or again. Raises OSError."""
+        """Create the socket and bind it. Raises OSError."""
         raise NotImplementedError
 
-    def is_outdated(self) -> bool:
-        """Whether it has to be opened again. Raises OSError if that would be of no use yet."""
+    def needs_rebind(self) -> bool:
+        """Return whether the socket must be reopened. Raises OSError while its interface is missing."""
         return False
 
     def close(self) -> None:
-        """Listen no more."""
+        """Close the socket."""
         self.socket.close()
 
 
 class TcpListener(Listener):
-    """``device``: the interface by which connections may come, None for any."""
+    """A TCP socket bound to the interface ``device``, or to all interfaces if that is None."""
 
     def __init__(self, host: str, port: int, device: str | None) -> None:
         self._address = ipaddress.ip_address(host)
@@ -45,30 +50,29 @@ class TcpListener(Listener):
 
     def open(self) -> None:
         scope = getattr(self._address, "scope_id", None)
-        place = (str(self._address), self._port) + ((0, socket.if_nametoindex(scope)) if scope else ())
+        sockaddr = (str(self._address), self._port) + ((0, socket.if_nametoindex(scope)) if scope else ())
         self.socket = socket.socket(socket.AF_INET6 if self._address.version == 6 else socket.AF_INET)
         try:
             self.socket.setblocking(False)
             self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             if self._device is not None:
                 self._index = socket.if_nametoindex(self._device)
-                with contextlib.suppress(PermissionError):  # before Linux 5.7 only privileged users may
+                with contextlib.suppress(PermissionError):  # needs CAP_NET_RAW before Linux 5.7
                     self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._device.encode())
-            self.socket.bind(place)
+            self.socket.bind(sockaddr)
             self.socket.listen(BACKLOG)
         except OSError:
             self.socket.close()
             raise
         self._port = self.socket.getsockname()[1]
 
-    def is_outdated(self) -> bool:
-        """An interface that is made anew has another number, and the socket is tied to that."""
-        is_open = self.socket.fileno() >= 0
-        return self._device is not None and not (is_open and socket.if_nametoindex(self._device) == self._index)
+    def needs_rebind(self) -> bool:
+        """Detect a recreated interface: SO_BINDTODEVICE binds to the index, not the name."""
+        return self._device is not None and not (self.is_open and socket.if_nametoindex(self._device) == self._index)
 
 
 class UnixListener(Listener):
-    """``path``: a socket that only the daemon's user can open."""
+    """A UNIX socket that only the daemon's user can open."""
 
     def __init__(self, path: str) -> None:
         self._path = Path(path)
@@ -95,22 +99,23 @@ class UnixListener(Listener):
             try:
                 probe.connect(str(self._path))
             except ConnectionRefusedError:
-                self._path.unlink(missing_ok=True)  # left by one that is no more
+                self._path.unlink(missing_ok=True)  # left behind by a dead process
             else:
-                raise StartError(f"somebody serves HTTP on {self._path} already; choose another with --http")
+                raise StartError(f"{self._path} is already in use; choose another with --http")
 
     def close(self) -> None:
-        """Listen no more, and remove the socket's file."""
+        """Close the socket and remove its file."""
         super().close()
         with contextlib.suppress(OSError):
             self._path.unlink()
 
 
 def devices(host: str) -> tuple[str | None, ...]:
-    """The interfaces by which connections to an address may come; None: any. Linux takes them by all, whichever has the
-    address (the weak host model, RFC 1122 3.3.4.2): clients would read what is meant for another network.
+    """Return the interfaces on which to accept connections to an address; None stands for all.
 
-    What a machine sends to itself goes by the loopback interface. Addresses of that interface are for all others.
+    Linux accepts a local address on every interface (weak host model, RFC 1122 3.3.4.2), which would expose a
+    management address to DHCP clients. Local connections arrive on loopback. A routable address assigned to the
+    loopback interface is meant to be reachable from everywhere.
     """
     address = ipaddress.ip_address(host)
     scope = getattr(address, "scope_id", None)

@@ -1,4 +1,4 @@
-"""What every request has to pass before anything is done for it."""
+"""Check the host name, authorisation and size of each request, and add security headers to each response."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from .access import Access
 
-MAX_HEAD = 16384  # bytes of a request's line and headers
-MAX_BODY = 16384  # bytes; the longest that anything wants is an option's value
-BODY_WITHIN_S = 5.0
+MAX_HEAD = 16384  # bytes of request line and headers
+MAX_BODY = 16384  # bytes
+BODY_TIMEOUT_S = 5.0
 SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
-PROBES = frozenset({"/healthz", "/readyz"})  # for whoever watches the daemon; they tell of no client
+PROBES = frozenset({"/healthz", "/readyz"})  # need no token: they reveal no client data
 HEADERS = (
     (
         b"content-security-policy",
@@ -31,15 +31,13 @@ HEADERS = (
 )
 
 
-def refusal(status: int, kind: str, text: str, headers: dict[str, str] | None = None) -> JSONResponse:
-    """An answer that says why not, in the one shape that all errors have."""
+def error_response(status: int, kind: str, text: str, headers: dict[str, str] | None = None) -> JSONResponse:
+    """Build a response in the API's error format."""
     return JSONResponse({"error": {"kind": kind, "text": text}}, status, headers)
 
 
 def host_is_known(host: str, names: Collection[str]) -> bool:
-    """Whether a Host header names this server in a way that no foreign web page can make a browser use: an address in
-    numbers, localhost, or one of ``names``. A page that has its own name resolved to our address (DNS rebinding) sends
-    its own name."""
+    """Return whether a Host header is an IP address, localhost or one of ``names``. Prevents DNS rebinding."""
     name = host.strip().lower()
     if name.startswith("["):
         name = name[1:].partition("]")[0]
@@ -55,14 +53,13 @@ def host_is_known(host: str, names: Collection[str]) -> bool:
 
 
 class TooLarge(Exception):
-    """The body is longer than :data:`MAX_BODY`. Raised where it is read, as is TimeoutError if it takes too long."""
+    """Raised while reading a request body that exceeds :data:`MAX_BODY`."""
 
 
 class RequestGuard:
-    """ASGI middleware: the Host header, who may do what, the body's size and time, and the headers of every answer.
+    """ASGI middleware that rejects unauthorised, oversized and slow requests.
 
-    ``names``: host names that are ours besides addresses. ``check_host``: not on a UNIX socket, which no web page
-    reaches.
+    ``names`` are the accepted host names. ``check_host`` is off on a UNIX socket, which browsers cannot reach.
     """
 
     def __init__(self, app: ASGIApp, *, names: Collection[str], check_host: bool, access: Access) -> None:
@@ -81,65 +78,72 @@ class RequestGuard:
                 message["headers"] = [*message["headers"], *HEADERS]
             await send(message)
 
-        why_not = _refuse_head(scope) or self._refuse(scope["method"], scope["path"], headers)
-        if why_not is not None:
-            await why_not(scope, receive, send_with_headers)
+        rejection = _check_header_size(scope) or self._check(scope["method"], scope["path"], headers)
+        if rejection is not None:
+            await rejection(scope, receive, send_with_headers)
             return
-        taken = 0
+        received = 0
         has_body = False
-        until = asyncio.get_running_loop().time() + BODY_WITHIN_S
+        until = asyncio.get_running_loop().time() + BODY_TIMEOUT_S
 
         async def receive_bounded() -> Message:
-            nonlocal taken, has_body
-            if has_body:  # then only the connection's end is still to come, however long that takes
+            nonlocal received, has_body
+            if has_body:  # only the disconnect can follow, and it has no timeout
                 return await receive()
             async with asyncio.timeout_at(until):
                 message = await receive()
             has_body = not message.get("more_body", False)
-            taken += len(message.get("body", b""))
-            if taken > MAX_BODY:
+            received += len(message.get("body", b""))
+            if received > MAX_BODY:
                 raise TooLarge
             return message
 
         await self._app(scope, receive_bounded, send_with_headers)
 
-    def _refuse(self, method: str, path: str, headers: Headers) -> JSONResponse | None:
+    def _check(self, method: str, path: str, headers: Headers) -> JSONResponse | None:
         if self._check_host and not host_is_known(headers.get("host", ""), self._names):
-            return refusal(
-                421, "unknown-host", "this host name is not known here; use the address, or name it with --http-name"
+            return error_response(
+                421, "unknown-host", "unknown host name; use the IP address, or allow the name with --http-name"
             )
-        if not _length_is_fine(headers):
-            return refusal(413, "too-large", f"a body has at most {MAX_BODY} bytes")
+        if not _is_length_allowed(headers):
+            return error_response(413, "too-large", f"the request body is limited to {MAX_BODY} bytes")
         given = headers.get("authorization", "")
         if method in SAFE_METHODS:
-            return None if path in PROBES or self._access.may_read(given) else self._refuse_reading()
+            return None if path in PROBES or self._access.may_read(given) else self._reject_reading()
         if self._access.token is None:
-            return refusal(403, "read-only", "nothing can be changed here: the daemon was started without a token file")
+            return error_response(
+                403, "read-only", "the API is read-only; start the daemon with --http-token-file FILE"
+            )
         if not self._access.may_change(given):
-            return refusal(401, "unauthorized", "this needs the token", {"www-authenticate": 'Bearer realm="ddhcp"'})
+            return error_response(
+                401, "unauthorized", "missing or wrong API token", {"www-authenticate": 'Bearer realm="ddhcp"'}
+            )
         return None
 
-    def _refuse_reading(self) -> JSONResponse:
+    def _reject_reading(self) -> JSONResponse:
         if not self._access.has_readers:
-            return refusal(
+            return error_response(
                 403, "closed",
-                "nothing can be read here: start the daemon with --http-read-token-file FILE, or with --http-open to "
-                "let everybody read who reaches this address",
+                "reading is disabled; start the daemon with --http-read-token-file FILE, or with --http-open to "
+                "allow reading without a token",
             )  # fmt: skip
         challenges = 'Basic realm="ddhcp", charset="UTF-8", Bearer realm="ddhcp"'
-        text = "reading needs a token here: as Authorization: Bearer TOKEN, or as the password, with any user name"
-        return refusal(401, "unauthorized", text, {"www-authenticate": challenges})
+        text = "reading needs a token; send it as Authorization: Bearer TOKEN, or as the password, with any user name"
+        return error_response(401, "unauthorized", text, {"www-authenticate": challenges})
 
 
-def _refuse_head(scope: Scope) -> JSONResponse | None:
-    """h11 bounds a head only until it is complete: what comes in one piece has to be measured. Blanks around a value,
-    which h11 takes away, do not count."""
+def _check_header_size(scope: Scope) -> JSONResponse | None:
+    """Reject oversized headers. h11 limits only incomplete headers, not those that arrive in a single read."""
     size = len(f"{scope['method']}  HTTP/{scope['http_version']}\r\n\r\n")
     size += len(scope["raw_path"]) + len(scope["query_string"])
     size += sum(len(name) + len(value) + len(": \r\n") for name, value in scope["headers"])
-    return refusal(431, "too-large", f"a request's head has at most {MAX_HEAD} bytes") if size > MAX_HEAD else None
+    return (
+        error_response(431, "too-large", f"request headers are limited to {MAX_HEAD} bytes")
+        if size > MAX_HEAD
+        else None
+    )
 
 
-def _length_is_fine(headers: Headers) -> bool:
+def _is_length_allowed(headers: Headers) -> bool:
     text = headers.get("content-length", "0")
     return text.isascii() and text.isdigit() and len(text) <= 9 and int(text) <= MAX_BODY

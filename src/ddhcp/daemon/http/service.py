@@ -1,4 +1,4 @@
-"""HTTP as a part of the daemon: a thread that starts, serves within its limits, and stops."""
+"""Start and stop the HTTP thread."""
 
 from __future__ import annotations
 
@@ -16,23 +16,22 @@ from ...threads import shorten_switch_interval
 from ..api.bridge import Bridge
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import MAX_REPORTED
+from .acceptor import Acceptor
 from .access import HOW_TO_READ, Access
-from .connection_limits import ConnectionLimiter
 
-STOP_WITHIN_S = 2.0
+STOP_TIMEOUT_S = 2.0
 _PACKAGES = ("starlette", "uvicorn", "prometheus-client")
 
 
 def require_libraries() -> None:
-    """Raise :class:`StartError` unless everything is there that HTTP needs besides Python."""
+    """Raise :class:`StartError` if a package that HTTP needs is missing."""
     missing = " ".join(name for name in _PACKAGES if find_spec(name.replace("-", "_")) is None)
     if missing:
         raise StartError(f"HTTP needs Python packages that are missing; get them with `pip install {missing}`")
 
 
 class HttpServer:
-    """Serves once :meth:`start` is called. ``names``: host names that are ours besides addresses. Raises
-    :class:`StartError` if the address cannot be had or the libraries are missing."""
+    """The HTTP server. Binds on construction, or raises :class:`StartError`. ``names``: accepted host names."""
 
     def __init__(
         self,
@@ -51,18 +50,18 @@ class HttpServer:
         self._histograms = histograms
         self._names = names
         self._access = access
-        self._doors = ConnectionLimiter(listen)
+        self._acceptor = Acceptor(listen)
         self._server: Any = None
-        self._reported: set[str] = set()  # what failed, and where
+        self._reported: set[str] = set()
         self._thread = threading.Thread(target=self._run, name="ddhcp-http", daemon=True)
 
     @property
     def address(self) -> tuple[str, int]:
-        """Where it listens, if that is no UNIX socket."""
-        return self._doors.address
+        """The bound TCP address and port."""
+        return self._acceptor.address
 
     def start(self) -> None:
-        """Begin to serve."""
+        """Start serving."""
         fields = {
             "address": str(self._listen),
             "reading": "open" if self._access.is_open else "token" if self._access.has_readers else "nobody",
@@ -75,28 +74,28 @@ class HttpServer:
         self._thread.start()
 
     def close(self) -> None:
-        """End the connections and the thread."""
+        """Close all connections and stop the thread."""
         server = self._server
         if server is not None:
             server.stop()
         if self._thread.ident is not None:
-            self._thread.join(STOP_WITHIN_S)
-        self._doors.close()
+            self._thread.join(STOP_TIMEOUT_S)
+        self._acceptor.close()
 
     def _run(self) -> None:
         from .uvicorn_runner import UvicornRunner
 
         try:
             self._server = UvicornRunner(
-                self._bridge, self._log.recent, self._histograms, names=self._names, access=self._access,
-                check_host=self._listen.path is None, report=self._report,
+                self._acceptor, self._bridge, self._log.recent, self._histograms, names=self._names,
+                access=self._access, check_host=self._listen.path is None, report=self._report,
             )  # fmt: skip
-            asyncio.run(self._server.serve(self._doors))
+            asyncio.run(self._server.serve())
         except Exception as error:
             self._report(error)
 
     def _report(self, error: Exception) -> None:
-        """Log what failed, once for each kind, in the loop's thread, to which the log belongs."""
+        """Log an exception once per type and location. The log belongs to the main loop's thread."""
         trace = error.__traceback__
         while trace is not None and trace.tb_next is not None:
             trace = trace.tb_next

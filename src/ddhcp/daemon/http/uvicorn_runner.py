@@ -1,4 +1,4 @@
-"""uvicorn, set up to be strict: small heads, and connections from our own doors. Everything of the HTTP thread."""
+"""Configure and run uvicorn in the HTTP thread."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import logging
 import socket
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 import uvicorn
@@ -14,50 +15,56 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from ...histogram import Histogram
 from ..api.bridge import Bridge
 from ..logs.recent import RecentEvents
+from .acceptor import Acceptor
 from .access import Access
-from .app import Web, make_app
+from .app import make_app
 from .connection import Connection
-from .connection_limits import ConnectionLimiter, LimitedConnection
+from .connection_limits import Evictable
+from .event_stream import EventStreams
+from .metrics import Labelled, exposition
 from .middleware import MAX_HEAD, RequestGuard
-from .snapshots import Snapshots
+from .queries import Queries
 
 KEEP_ALIVE_S = 5
 
 
 class _Server(uvicorn.Server):
-    """Serves whom ``doors`` let in. ``report``: told of what fails."""
+    """A uvicorn server that gets its connections from an :class:`Acceptor`."""
 
     def __init__(
-        self, config: uvicorn.Config, count_malformed: Callable[[], None], report: Callable[[Exception], None]
+        self,
+        config: uvicorn.Config,
+        acceptor: Acceptor,
+        count_malformed: Callable[[], None],
+        report: Callable[[Exception], None],
     ) -> None:
         super().__init__(config)
         self._count_malformed = count_malformed
         self._report = report
-        self.doors: ConnectionLimiter | None = None
+        self._acceptor = acceptor
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        """In place of uvicorn's own way to listen, which takes connections without a limit."""
-        assert self.doors is not None
+        """Start the acceptor instead of uvicorn's listeners, which have no connection limit."""
         await self.lifespan.startup()
         self.servers = []
-        self.doors.open(self._connect, self._report)
+        self._acceptor.start(self._connect, self._report)
         self.started = True
 
-    def _connect(self, left: Callable[[LimitedConnection], None]) -> LimitedConnection:
-        return Connection(self.config, self.server_state, self._count_malformed, left)
+    def _connect(self, on_close: Callable[[Evictable], None]) -> Evictable:
+        return Connection(self.config, self.server_state, self._count_malformed, on_close)
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
-        """End the connections."""
-        assert self.doors is not None
-        self.doors.close()
+        """Stop accepting and close all connections."""
+        self._acceptor.close()
         await super().shutdown(sockets)
 
 
 class UvicornRunner:
-    """``report``: told of bugs, and of what else fails."""
+    """Owns the ASGI application and its server. ``report`` logs internal errors."""
 
     def __init__(
         self,
+        acceptor: Acceptor,
         bridge: Bridge,
         recent: RecentEvents,
         histograms: Mapping[str, Histogram],
@@ -69,23 +76,30 @@ class UvicornRunner:
     ) -> None:
         self._recent = recent
         self._report = report
-        self._snapshots = Snapshots(bridge)
-        self._web = Web(self._snapshots, recent, histograms)
-        app = RequestGuard(make_app(self._web, report), names=names, check_host=check_host, access=access)
+        self._queries = Queries(bridge, recent)
+        self._streams = EventStreams(recent)
+        self._requests: Labelled = {}
+        render_metrics = partial(exposition, histograms=histograms, requests=self._requests)
+        app = RequestGuard(
+            make_app(self._queries, self._streams, render_metrics, report),
+            names=names,
+            check_host=check_host,
+            access=access,
+        )
         self._server = _Server(
             uvicorn.Config(
                 self._counting(app), http="h11", ws="none", lifespan="off", loop="asyncio", server_header=False,
                 proxy_headers=False,
-                # What it has to say anybody who connects can make it say; malformed requests are counted.
+                # Any client could flood uvicorn's log; malformed requests are counted instead.
                 log_config=None, log_level=logging.CRITICAL, access_log=False,
                 timeout_keep_alive=KEEP_ALIVE_S, h11_max_incomplete_event_size=MAX_HEAD, timeout_graceful_shutdown=1,
-            ), self._count_malformed, report,
+            ), acceptor, self._count_malformed, report,
         )  # fmt: skip
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._has_news = False
+        self._is_wake_pending = False
 
     def _counting(self, app: ASGIApp) -> ASGIApp:
-        requests = self._web.requests
+        requests = self._requests
 
         async def counted(scope: Scope, receive: Receive, send: Send) -> None:
             async def send_counted(message: Message) -> None:
@@ -99,18 +113,17 @@ class UvicornRunner:
         return counted
 
     def _count_malformed(self) -> None:
-        requests = self._web.requests
+        requests = self._requests
         requests["400",] = requests.get(("400",), 0) + 1
 
-    async def serve(self, doors: ConnectionLimiter) -> None:
-        """Serve until :meth:`stop`."""
+    async def serve(self) -> None:
+        """Serve until :meth:`stop` is called."""
         self._loop = asyncio.get_running_loop()
-        # By itself asyncio writes to standard error, and what fails for each connection fails for as many as come.
+        # asyncio's default handler would write to standard error once per failing connection.
         self._loop.set_exception_handler(self._on_failure)
         logging.getLogger("asyncio").addHandler(logging.NullHandler())
-        self._server.doors = doors
         self._recent.listen(self._on_event)
-        sampling = asyncio.create_task(self._snapshots.sample())
+        sampling = asyncio.create_task(self._queries.collect_samples())
         try:
             await self._server.serve()
         finally:
@@ -122,17 +135,17 @@ class UvicornRunner:
         self._report(error if isinstance(error, Exception) else RuntimeError(str(context.get("message"))))
 
     def _on_event(self) -> None:
-        """From the loop's thread, for every event: wake the streams, once for as many as come together."""
-        if not self._has_news and self._loop is not None and not self._loop.is_closed():
-            self._has_news = True
-            self._loop.call_soon_threadsafe(self._tell)
+        """Wake the event streams, once per burst of events. Called from the main loop."""
+        if not self._is_wake_pending and self._loop is not None and not self._loop.is_closed():
+            self._is_wake_pending = True
+            self._loop.call_soon_threadsafe(self._wake_streams)
 
-    def _tell(self) -> None:
-        self._has_news = False
-        self._web.note_change()
+    def _wake_streams(self) -> None:
+        self._is_wake_pending = False
+        self._streams.wake()
 
     def stop(self) -> None:
-        """From any thread: end the streams of events, then everything else."""
+        """End the event streams and stop the server. Thread-safe."""
         self._server.should_exit = True
         if self._loop is not None and not self._loop.is_closed():
-            self._loop.call_soon_threadsafe(self._web.stop)
+            self._loop.call_soon_threadsafe(self._streams.stop)

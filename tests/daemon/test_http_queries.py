@@ -1,14 +1,16 @@
-"""What the HTTP thread asks of the loop so that it can show long lists."""
+"""Paging, filtering and caching of long client lists."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from ipaddress import IPv4Address
 from typing import Any
 
 from ddhcp.core import dotted
 from ddhcp.daemon.api.bridge import Bridge
-from ddhcp.daemon.http.snapshots import Snapshots
+from ddhcp.daemon.http.queries import Queries
+from ddhcp.daemon.logs.recent import RecentEvents
 
 FIRST = 0x0A000000
 CLIENTS = 3000
@@ -33,42 +35,44 @@ class Loop(Bridge):
         for answer in waiting or ():
             answer()
 
-    def _answer(self, *, limit: int, after: int = FIRST, count: bool = False, **_: object) -> dict[str, Any]:
-        found = range(after, min(FIRST + CLIENTS, after + limit))
+    def _answer(self, *, limit: int, after: str = "10.0.0.0", count: bool = False, **_: object) -> dict[str, Any]:
+        first = int(IPv4Address(after))
+        found = range(first, min(FIRST + CLIENTS, first + limit))
         rows = [] if count else [{"address": dotted(at), "mac": "02:00:00:00:00:01", "state": "leased"} for at in found]
         self.told += len(rows)
-        following = found.stop if found.stop < FIRST + CLIENTS else None
+        following = dotted(found.stop) if found.stop < FIRST + CLIENTS else None
         return {"leases": rows, "count": len(found), "next": following, "nodes": {"waiting": 0}}
 
 
-def clients(of: Snapshots, **changes: Any) -> Any:
+def clients(of: Queries, **changes: Any) -> Any:
     return of.clients(
-        **{"skip": 0, "limit": 10, "sort": "address", "is_descending": False, "search": "", "state": ""} | changes
+        **{"skip": 0, "limit": 10, "sort": "address", "descending": False, "search": "", "state": None, "subnet": None}
+        | changes
     )
 
 
 def test_the_first_clients_are_shown_without_a_look_at_all_others() -> None:
     loop = Loop()
-    found = asyncio.run(clients(Snapshots(loop), skip=5))
+    found = asyncio.run(clients(Queries(loop, RecentEvents()), skip=5))
     assert [row["address"] for row in found["clients"]] == [dotted(FIRST + n) for n in range(5, 15)]
     assert found["total"] == CLIENTS
     assert loop.told < CLIENTS / 5
 
 
 def test_clients_in_another_order_are_the_first_of_all() -> None:
-    found = asyncio.run(clients(Snapshots(Loop()), is_descending=True))
+    found = asyncio.run(clients(Queries(Loop(), RecentEvents()), descending=True))
     assert found["clients"][0]["address"] == dotted(FIRST + CLIENTS - 1)
     assert found["total"] == CLIENTS
 
 
 def test_who_asks_again_before_there_is_an_answer_waits_for_the_same(monkeypatch: Any) -> None:
-    monkeypatch.setattr("ddhcp.daemon.http.snapshots.CLIENTS_FOR_S", 0.0)
+    monkeypatch.setattr("ddhcp.daemon.http.queries.CLIENTS_TTL_S", 0.0)
 
     async def ask_twice() -> list[Any]:
         loop = Loop()
         loop.waiting = []
-        snapshots = Snapshots(loop)
-        asking = [asyncio.ensure_future(clients(snapshots, sort="mac")) for _ in range(2)]
+        queries = Queries(loop, RecentEvents())
+        asking = [asyncio.ensure_future(clients(queries, sort="mac")) for _ in range(2)]
         while not loop.waiting:
             await asyncio.sleep(0)
         loop.go_on()
@@ -78,3 +82,11 @@ def test_who_asks_again_before_there_is_an_answer_waits_for_the_same(monkeypatch
 
     first, second = asyncio.run(ask_twice())
     assert first is second
+
+
+def test_the_subnet_filter_scans_only_that_subnet() -> None:
+    loop = Loop()
+    found = asyncio.run(clients(Queries(loop, RecentEvents()), subnet="10.0.5.0/24", limit=1000))
+    assert [row["address"] for row in found["clients"]] == [f"10.0.5.{n}" for n in range(256)]
+    assert found["total"] == 256
+    assert loop.told < CLIENTS / 5

@@ -1,4 +1,4 @@
-"""Who reaches the HTTP interface of a router that has one foot in each network."""
+"""HTTP listeners on a router with a client network and a management network."""
 
 from __future__ import annotations
 
@@ -7,10 +7,11 @@ import http.client
 import socket
 import subprocess
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 
-from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS, MAX_OF_ONE
+from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS, MAX_PER_HOST
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.network import NETNS_DIRECTORY
@@ -20,8 +21,8 @@ pytestmark = pytest.mark.netns
 
 PATIENCE_S = 15.0
 MANAGEMENT = "10.99.0.1"
-WAIT_LONG = "import ddhcp.daemon.http.connection as connection; connection.HEADERS_WITHIN_S = 60.0"
-LOOK_OFTEN = "import ddhcp.daemon.http.connection_limits as doors; doors.LOOK_EVERY_S = 0.1"
+WAIT_LONG = "import ddhcp.daemon.http.connection as connection; connection.HEADER_TIMEOUT_S = 60.0"
+REBIND_OFTEN = "import ddhcp.daemon.http.acceptor as acceptor; acceptor.REBIND_INTERVAL_S = 0.1"
 
 
 def ip(command: str) -> None:
@@ -40,11 +41,12 @@ def status(path: str = "/api/v1/leases") -> int | None:
         connection.close()
 
 
-def lay_management_link(namespace: str) -> None:
+def lay_management_link(namespace: str, *, with_address: bool = True) -> None:
     ip(f"link add mgmt0 type veth peer name mgmt1 netns {namespace}")
     ip("addr add 10.99.0.2/24 dev mgmt0")
     ip("link set mgmt0 up")
-    ip(f"-n {namespace} addr add {MANAGEMENT}/24 dev mgmt1")
+    if with_address:
+        ip(f"-n {namespace} addr add {MANAGEMENT}/24 dev mgmt1")
     ip(f"-n {namespace} link set mgmt1 up")
 
 
@@ -60,7 +62,7 @@ def test_one_host_keeps_no_other_out(make_mesh: Callable[[int], Mesh]) -> None:
             place = (MANAGEMENT, 8067)
             return stack.enter_context(socket.create_connection(place, PATIENCE_S, source_address=(source, 0)))
 
-        waiting = [connect("10.99.0.2") for _ in range(MAX_CONNECTIONS - MAX_OF_ONE)]
+        waiting = [connect("10.99.0.2") for _ in range(MAX_CONNECTIONS - MAX_PER_HOST)]
         for _ in range(3 * MAX_CONNECTIONS):
             connect("10.99.0.3")
         for connection in waiting:
@@ -72,7 +74,7 @@ def test_an_address_is_served_to_its_own_network_alone(make_mesh: Callable[[int]
     mesh = make_mesh(1)
     namespace, client_side = layout.node_namespace(0), layout.realm_bridge(0)
     lay_management_link(namespace)
-    node = mesh.start(0, "-L", "-t", "2", "--http", f"{MANAGEMENT}:8067", setup=LOOK_OFTEN)
+    node = mesh.start(0, "-L", "-t", "2", "--http", f"{MANAGEMENT}:8067", setup=REBIND_OFTEN)
     wait_until(lambda: " http-serving" in node.read_log(), PATIENCE_S, "HTTP")
     assert status() == 403, "without a token file nobody reads"
     assert status("/healthz") == 200
@@ -87,3 +89,22 @@ def test_an_address_is_served_to_its_own_network_alone(make_mesh: Callable[[int]
     ip("link del mgmt0")
     lay_management_link(namespace)  # another interface of that name
     wait_until(lambda: status() == 403, PATIENCE_S, "HTTP on the new interface")
+
+
+def test_http_returns_when_a_recreated_interface_gets_its_address_late(make_mesh: Callable[[int], Mesh]) -> None:
+    mesh = make_mesh(1)
+    namespace = layout.node_namespace(0)
+    lay_management_link(namespace)
+    node = mesh.start(0, "-L", "--http", f"{MANAGEMENT}:8067", setup=REBIND_OFTEN)
+    wait_until(lambda: " http-serving" in node.read_log(), PATIENCE_S, "HTTP")
+
+    def listeners() -> int:
+        return Path(f"/proc/{node.process.pid}/net/tcp").read_text().count(f":{8067:04X} 00000000:0000 0A")
+
+    assert listeners() == 2, "on the management interface and on loopback"
+    ip("link del mgmt0")
+    lay_management_link(namespace, with_address=False)
+    wait_until(lambda: listeners() == 1, PATIENCE_S, "a failed attempt to rebind")
+    ip(f"-n {namespace} addr add {MANAGEMENT}/24 dev mgmt1")
+    wait_until(lambda: status("/healthz") == 200, PATIENCE_S, "HTTP on the new interface")
+    assert "http-error" not in node.read_log()

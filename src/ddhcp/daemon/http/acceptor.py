@@ -1,0 +1,121 @@
+"""Accept HTTP connections, and rebind when an interface is recreated."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import errno
+import socket
+from collections.abc import Callable
+from functools import partial
+
+from ...errors import StartError
+from ...settings.listen_address import ListenAddress
+from .connection_limits import ConnectionLimits, Evictable
+from .listeners import Listener, TcpListener, UnixListener, devices
+
+ACCEPT_BATCH = 32
+ACCEPT_PAUSE_S = 0.02  # after a full batch, so that a connection flood leaves CPU time for DHCP
+EXHAUSTED_PAUSE_S = 1.0  # after running out of descriptors or memory
+REBIND_INTERVAL_S = 5.0
+
+ProtocolFactory = Callable[[Callable[[Evictable], None]], Evictable]
+
+
+class Acceptor:
+    """The listening sockets of one address. Binds on construction, or raises :class:`StartError`."""
+
+    def __init__(self, listen: ListenAddress) -> None:
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._tasks: set[asyncio.Task[object]] = set()
+        self._limits = ConnectionLimits()
+        self._rebind_timer: asyncio.TimerHandle | None = None
+        self._listeners: list[Listener] = []
+        try:
+            if listen.host is None:
+                self._listeners.append(UnixListener(listen.path or ""))
+            else:
+                for device in devices(listen.host):
+                    port = self.address[1] if self._listeners else listen.port
+                    self._listeners.append(TcpListener(listen.host, port, device))
+        except OSError as error:
+            self.close()
+            reason = error.strerror or error
+            raise StartError(f"cannot serve HTTP on {listen}: {reason}; choose another with --http") from None
+
+    @property
+    def address(self) -> tuple[str, int]:
+        """The bound TCP address and port."""
+        host, port = self._listeners[0].socket.getsockname()[:2]
+        return host, port
+
+    def start(self, factory: ProtocolFactory, report: Callable[[Exception], None]) -> None:
+        """Start accepting in the running loop. ``factory(on_close)`` creates a protocol; ``report`` logs errors."""
+        self._loop = asyncio.get_running_loop()
+        self._factory, self._report = factory, report
+        for listener in self._listeners:
+            self._watch(listener)
+        self._rebind()
+
+    def _watch(self, listener: Listener) -> None:
+        if self._loop is not None and listener.is_open:
+            self._loop.add_reader(listener.socket, self._accept, listener)
+
+    def _unwatch(self, listener: Listener) -> None:
+        if self._loop is not None and not self._loop.is_closed() and listener.is_open:
+            self._loop.remove_reader(listener.socket)
+
+    def _accept(self, listener: Listener) -> None:
+        assert self._loop is not None
+        pause_s = ACCEPT_PAUSE_S
+        for _ in range(ACCEPT_BATCH):
+            try:
+                connection, address = listener.socket.accept()
+            except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+                return
+            except OSError as error:
+                if error.errno not in (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM):
+                    raise
+                self._report(error)
+                pause_s = EXHAUSTED_PAUSE_S
+                break
+            self._serve(connection, address[0] if isinstance(address, tuple) else "")
+        self._unwatch(listener)
+        self._loop.call_later(pause_s, self._watch, listener)
+
+    def _serve(self, connection: socket.socket, host: str) -> None:
+        assert self._loop is not None
+        if not self._limits.make_room(host):
+            connection.close()
+            return
+        connection.setblocking(False)
+        protocol = self._factory(self._limits.remove)
+        self._limits.add(protocol, host)
+        task = self._loop.create_task(self._loop.connect_accepted_socket(lambda: protocol, connection))
+        self._tasks.add(task)
+        task.add_done_callback(partial(self._on_connected, protocol))
+
+    def _on_connected(self, protocol: Evictable, task: asyncio.Task[object]) -> None:
+        self._tasks.discard(task)
+        if task.cancelled() or task.exception() is not None:
+            self._limits.remove(protocol)
+
+    def _rebind(self) -> None:
+        assert self._loop is not None
+        self._rebind_timer = self._loop.call_later(REBIND_INTERVAL_S, self._rebind)
+        for listener in self._listeners:
+            # While the interface or its address is missing this fails, and may leave the socket closed until a retry.
+            with contextlib.suppress(OSError):
+                if listener.needs_rebind():
+                    self._unwatch(listener)
+                    listener.socket.close()
+                    listener.open()
+                    self._watch(listener)
+
+    def close(self) -> None:
+        """Stop accepting. Established connections stay open."""
+        if self._rebind_timer is not None:
+            self._rebind_timer.cancel()
+        for listener in self._listeners:
+            self._unwatch(listener)
+            listener.close()

@@ -1,0 +1,41 @@
+"""Build JSON Schema objects. Keyword arguments are JSON Schema keywords, except in :func:`record`."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+Schema = dict[str, Any]
+
+
+def _typed(name: str, description: str = "", **keywords: Any) -> Schema:
+    return {"type": name, **({"description": description} if description else {}), **keywords}
+
+
+string = partial(_typed, "string")
+ipv4 = partial(_typed, "string", format="ipv4")
+integer = partial(_typed, "integer")
+unsigned = partial(_typed, "integer", minimum=0)
+number = partial(_typed, "number")
+boolean = partial(_typed, "boolean")
+mapping = partial(_typed, "object")
+
+
+def array(items: Schema, description: str = "") -> Schema:
+    """Describe a list."""
+    return _typed("array", description, items=items)
+
+
+def record(title: str = "", /, **properties: Schema) -> Schema:
+    """Describe an object with at least these properties. A title makes it a named OpenAPI component."""
+    return mapping(properties=properties, required=list(properties)) | ({"title": title} if title else {})
+
+
+def with_optional(schema: Schema, /, **properties: Schema) -> Schema:
+    """Extend a record with properties that may be absent."""
+    return schema | {"properties": schema["properties"] | properties}
+
+
+def nullable(schema: Schema) -> Schema:
+    """Allow null as well."""
+    return {"anyOf": [schema, {"type": "null"}]} if "title" in schema else schema | {"type": [schema["type"], "null"]}

@@ -1,0 +1,307 @@
+"""Run control commands in the daemon's main loop, joining paged results and caching frequent ones."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections import deque
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from ipaddress import IPv4Address, IPv4Network
+from typing import Any
+
+from ...control_protocol.client_search import (
+    Ranking,
+    about,
+    address_of,
+    is_called,
+    is_in_order,
+    matcher,
+    only_address,
+    with_maker,
+    with_whereabouts,
+)
+from ..api.arguments import RequestError
+from ..api.bridge import Bridge, Busy
+from ..api.commands import API_VERSION, MAX_PAGE
+from ..logs.recent import RecentEvents
+
+Object = dict[str, Any]
+
+TIMEOUT_S = 5.0
+CHANGE_TIMEOUT_S = 120.0  # changes wait for peers, and reloading 100,000 reservations takes 15 s
+STATUS_TTL_S = 0.5
+MAP_TTL_S = 2.0
+CLIENTS_TTL_S = 0.3
+MAX_CACHED = 16
+PEER_POLLS = 3  # of up to 1.5 s each, before a client list is returned incomplete
+MAX_STEPS = 4096  # commands per scan: the map of a /8 needs 256, searching a million leases 1000
+ROWS_PER_STEP = 250  # about 2 ms of the main loop
+MAX_SCANS = 2  # concurrent scans, so that many searches slow each other rather than DHCP
+MAX_QUEUED_SCANS = 32
+SAMPLE_EVERY_S = 10
+SAMPLES = 360  # one hour
+
+
+class Unavailable(Exception):
+    """The main loop did not respond in time."""
+
+
+class Queries:
+    """The HTTP thread's access to the daemon. Any method may raise ``Busy`` or :class:`Unavailable`."""
+
+    def __init__(self, bridge: Bridge, recent: RecentEvents) -> None:
+        self._bridge = bridge
+        self._recent = recent
+        self._cache: dict[tuple[object, ...], tuple[float, asyncio.Future[Object]]] = {}
+        self._samples: deque[Object] = deque(maxlen=SAMPLES)
+        self._scan_slots = asyncio.Semaphore(MAX_SCANS)
+        self._scans = 0  # running or queued
+
+    async def command(self, command: str, /, **arguments: object) -> Object:
+        """Run a read-only control command. Raises ValueError if the daemon rejects it."""
+        return await self._run(command, arguments, TIMEOUT_S)
+
+    async def change(self, command: str, /, **arguments: object) -> Object:
+        """Run a control command that changes state, and invalidate the cache. Raises ValueError if it is rejected."""
+        answer = await self._run(command, arguments, CHANGE_TIMEOUT_S)
+        self._cache.clear()
+        return answer
+
+    async def _run(self, command: str, arguments: Object, timeout_s: float) -> Object:
+        loop = asyncio.get_running_loop()
+        future: asyncio.Future[Object] = loop.create_future()
+
+        def settle(answer: object) -> None:
+            if future.done():
+                return
+            if isinstance(answer, Exception):
+                future.set_exception(answer)
+            else:
+                future.set_result(answer)  # type: ignore[arg-type]
+
+        def done(answer: object) -> None:
+            if not loop.is_closed():
+                loop.call_soon_threadsafe(settle, answer)
+
+        given = {name: value for name, value in arguments.items() if value is not None}
+        self._bridge.ask({"command": command, **given}, done)
+        try:
+            return await asyncio.wait_for(future, timeout_s)
+        except TimeoutError:
+            raise Unavailable("the daemon did not answer in time") from None
+
+    async def _cached(self, key: tuple[object, ...], ttl_s: float, make: Callable[[], Awaitable[Object]]) -> Object:
+        """Return the result of ``make``, at most ``ttl_s`` old. Concurrent callers share one computation."""
+        now = time.monotonic()
+        entry = self._cache.get(key)
+        if entry is not None and (not entry[1].done() or (now - entry[0] < ttl_s and not _failed(entry[1]))):
+            return await asyncio.shield(entry[1])
+        while len(self._cache) >= MAX_CACHED:
+            self._cache.pop(next(iter(self._cache)))
+        future = asyncio.ensure_future(make())
+        self._cache.pop(key, None)
+        self._cache[key] = (now, future)
+        return await asyncio.shield(future)
+
+    async def status(self) -> Object:
+        """Return the node's status."""
+        return await self._cached(("status",), STATUS_TTL_S, lambda: self.command("status"))
+
+    async def map(self, first: int | None, count: int | None, cells: int) -> Object:
+        """Return block ownership in a window of the pool."""
+        blocks = (await self.status())["pool"]["blocks"]
+        if first is not None and first >= blocks:
+            raise RequestError(f"block {first} is beyond the pool")
+        count = None if count is None else min(count, blocks)
+        key = ("map", first, count, cells)
+        return await self._cached(key, MAP_TTL_S, lambda: self._map(first, count, cells))
+
+    async def _map(self, first: int | None, count: int | None, cells: int) -> Object:
+        whole: Object | None = None
+        after: int | None = None
+        owners: dict[tuple[str | None, str], Object] = {}
+        places: dict[tuple[str | None, str], int] = {}
+        found: dict[int, dict[tuple[int, int], int]] = {}
+        for _ in range(MAX_STEPS):
+            answer = await self.command("map", first=first, count=count, cells=cells, after=after)
+            whole = whole or answer
+            slots = []
+            for owner in answer["owners"]:
+                key = (owner["address"], owner["node_id"])
+                owners[key] = owner
+                slots.append(places.setdefault(key, len(places)))
+            for cell, counts in answer["cells"]:
+                into = found.setdefault(cell, {})
+                for slot, state, blocks in counts:
+                    at = (slots[slot], state)
+                    into[at] = into.get(at, 0) + blocks
+            after = answer["next"]
+            if after is None:
+                break
+        assert whole is not None
+        return whole | {
+            "owners": list(owners.values()),
+            "cells": [[cell, [[s, state, n] for (s, state), n in at.items()]] for cell, at in sorted(found.items())],
+            "next": after,
+        }
+
+    async def blocks(self, **arguments: Any) -> Object:
+        """Return a page of the blocks in use."""
+        return await self._scan(self._page("blocks", **arguments))
+
+    async def leases(self, **arguments: Any) -> Object:
+        """Return a page of this node's leases."""
+        return await self._scan(self._page("leases", **arguments))
+
+    async def events(self, after: int | None, limit: int) -> Object:
+        """Return recent events. The buffer is thread-safe, so this works even while the main loop is stalled."""
+        recent = self._recent
+        events, missed = (recent.last(limit), 0) if after is None else recent.after(after, limit)
+        return {
+            "api": API_VERSION,
+            "instance": recent.instance,
+            "events": [event.as_json() for event in events],
+            "missed": missed,
+            "latest": recent.latest,
+        }
+
+    async def _scan(self, scan: Coroutine[object, object, Object]) -> Object:
+        """Run a scan once a slot is free."""
+        if self._scans >= MAX_QUEUED_SCANS:
+            scan.close()
+            raise Busy("too many concurrent list requests; retry shortly")
+        self._scans += 1
+        try:
+            async with self._scan_slots:
+                return await scan
+        finally:
+            self._scans -= 1
+
+    async def _page(self, command: str, limit: int, after: object, **arguments: object) -> Object:
+        rows: list[Object] = []
+        answer: Object = {}
+        for _ in range(MAX_STEPS):
+            answer = await self.command(command, limit=min(ROWS_PER_STEP, limit - len(rows)), after=after, **arguments)
+            rows += answer[command]
+            after = answer["next"]
+            if after is None or len(rows) >= limit:
+                break
+        return answer | {command: rows, "next": after}
+
+    async def clients(self, **arguments: Any) -> Object:
+        """Return a filtered and sorted page of the clients of all nodes."""
+        key = ("clients", *arguments.items())
+        return await self._cached(key, CLIENTS_TTL_S, lambda: self._scan(self._clients(**arguments)))
+
+    async def _clients(
+        self, *, skip: int, limit: int, sort: str, descending: bool, search: str, state: str | None, subnet: str | None
+    ) -> Object:
+        last, is_all = skip + limit, not (search or state or subnet)
+        ranking, matches = Ranking(sort, last, is_descending=descending), matcher(search)
+        nodes: Object = {}
+        uncounted = 0
+        async for answer in self._subnet_leases(subnet) if subnet else self._swarm_leases():
+            nodes = answer["nodes"]
+            ranking.add(row for row in answer["leases"] if matches(row) and state in (None, row["state"]))
+            if is_all and is_in_order(sort, is_descending=descending) and ranking.total >= last:
+                uncounted = await self._count(answer["next"])
+                break
+        return {
+            "api": API_VERSION, "clients": ranking.rows()[skip:], "total": ranking.total + uncounted, "nodes": nodes,
+        }  # fmt: skip
+
+    async def _count(self, after: object) -> int:
+        """Count the clients from address ``after`` on."""
+        total = 0
+        for _ in range(MAX_STEPS):
+            if after is None:
+                break
+            answer = await self.command("leases", everywhere=True, count=True, limit=MAX_PAGE, after=after)
+            total += answer["count"]
+            after = answer["next"]
+        return total
+
+    async def _subnet_leases(self, subnet: str) -> AsyncIterator[Object]:
+        try:
+            network = IPv4Network(subnet, strict=False)
+        except ValueError:
+            raise RequestError("subnet must be a network such as 10.0.5.0/24") from None
+        async for answer in self._swarm_leases(str(network.network_address)):
+            yield answer | {"leases": [row for row in answer["leases"] if IPv4Address(row["address"]) in network]}
+            if answer["next"] is not None and IPv4Address(answer["next"]) not in network:
+                return
+
+    async def _swarm_leases(self, after: str | None = None) -> AsyncIterator[Object]:
+        """Yield the swarm's leases page by page, from address ``after`` on."""
+        for _ in range(PEER_POLLS):
+            answer = await self.command("leases", everywhere=True, limit=1)
+            if not answer["nodes"]["waiting"]:
+                break
+        for _ in range(MAX_STEPS):
+            answer = await self.command("leases", everywhere=True, limit=ROWS_PER_STEP, after=after)
+            yield answer | {"leases": [with_maker(row) for row in answer["leases"]]}
+            after = answer["next"]
+            if after is None:
+                return
+
+    async def explain(self, subject: str) -> Object:
+        """Explain how an address or client is served, and by which node."""
+        return await self._scan(self._explain(subject))
+
+    async def _explain(self, subject: str) -> Object:
+        try:
+            found = await self.command("explain", subject=subject)
+        except ValueError:
+            address = await self._address_of(subject)
+            if address is None:
+                raise
+            found = await self.command("explain", subject=address)
+        if (address := only_address(found)) is not None:
+            answer = await self.command("leases", everywhere=True, after=address, limit=1)
+            clients = list(filter(about(found), map(with_maker, answer["leases"])))
+        else:
+            clients = await self._find_clients(about(found))
+        return with_whereabouts(found, clients)
+
+    async def _address_of(self, name: str) -> str | None:
+        called = await self._find_clients(is_called(name))
+        try:
+            return address_of(name, called)
+        except ValueError as error:
+            raise RequestError(str(error)) from None
+
+    async def _find_clients(self, wanted: Callable[[Object], bool]) -> list[Object]:
+        return [row async for answer in self._swarm_leases() for row in answer["leases"] if wanted(row)]
+
+    async def samples(self) -> Object:
+        """Return the status samples of the last hour."""
+        return {"api": API_VERSION, "every_s": SAMPLE_EVERY_S, "samples": list(self._samples)}
+
+    async def collect_samples(self) -> None:
+        """Sample the status periodically until cancelled."""
+        while True:
+            # A failure leaves a gap in the chart; direct requests report the error.
+            with contextlib.suppress(ValueError, KeyError, Busy, Unavailable):
+                self._samples.append(_sample(await self.status()))
+            await asyncio.sleep(SAMPLE_EVERY_S)
+
+
+def _failed(future: asyncio.Future[Object]) -> bool:
+    return future.done() and (future.cancelled() or future.exception() is not None)
+
+
+def _sample(status: Object) -> Object:
+    counters = status["statistics"]
+    return {
+        "time": round(time.time(), 1),
+        "leased": status["leases"]["leased"],
+        "free": status["leases"]["free"],
+        "ours": status["blocks"]["ours"],
+        "taken": status["pool"]["blocks"] - status["blocks"]["free"],
+        "peers": status["peers"]["known"],
+        "requests": counters.get("dhcp.recv_pkg", 0),
+        "answers": counters.get("dhcp.send_pkg", 0),
+        "naks": counters.get("dhcp.send_nak", 0),
+        "swarm": counters.get("mcast.recv_pkg", 0) + counters.get("direct.recv_pkg", 0),
+    }

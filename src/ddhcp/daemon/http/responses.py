@@ -1,0 +1,261 @@
+"""Schemas of the JSON API's responses. Within an API version, properties are only added."""
+
+from __future__ import annotations
+
+from ...control_protocol.answers import STATE_NAMES
+from ...control_protocol.protocol import MAX_OPTION_CODE
+from ..api.commands import API_VERSION, LEASE_STATES
+from .json_schema import (
+    Schema,
+    array,
+    boolean,
+    integer,
+    ipv4,
+    mapping,
+    nullable,
+    number,
+    record,
+    string,
+    unsigned,
+    with_optional,
+)
+
+
+def response(title: str = "", /, **properties: Schema) -> Schema:
+    """Describe a top-level response: the properties plus the API version."""
+    return record(title, api=integer("API version", const=API_VERSION), **properties)
+
+
+def _counts(*names: str) -> Schema:
+    return record(**dict.fromkeys(names, unsigned()))
+
+
+_NODE_ID = string("Node ID; zeros if unknown", pattern="^[0-9a-f]{16}$")
+_NODE_NAME = nullable(string("Node name"))
+_NODE_ADDRESS = nullable(string("The node's address on the server link"))
+_INSTANCE = string("Changes at each start of the daemon, when event numbers restart too")
+_IDENTIFIER = string("Stable identifier")
+MAC = string("MAC address")
+OPTION_CODE = integer("DHCP option code", minimum=1, maximum=MAX_OPTION_CODE)
+
+ERROR = record("Error", error=record(kind=_IDENTIFIER, text=string("Human-readable message")))
+
+PROBLEM = record(
+    "Problem", name=_IDENTIFIER, level=string(enum=["warning", "failing"]), text=string("Cause and remedy")
+)
+STATUS = response(
+    "Status",
+    version=string(),
+    build=string(enum=["compiled", "pure Python"]),
+    instance=_INSTANCE,
+    started_at=number("Unix time"),
+    uptime_s=unsigned(),
+    node_id=_NODE_ID,
+    address=_NODE_ADDRESS,
+    name=_NODE_NAME,
+    health=string(enum=["ok", "warning", "failing"]),
+    problems=array(PROBLEM),
+    learning=boolean(),
+    waits=nullable(
+        record(
+            reason=string("Why the node has no addresses yet", enum=["learning", "claiming"]),
+            seconds=number("Expected remaining time"),
+        )
+    ),
+    stopping=boolean(),
+    server_interface=string(),
+    server_link=string(enum=["up", "down"]),
+    client_interfaces=array(string()),
+    clients_missing=array(string(), "Client interfaces that are not served"),
+    store=string(enum=["sqlite", "memory"]),
+    store_error=nullable(string()),
+    pool=record(network=string(), addresses=unsigned(), block_size=unsigned(), blocks=unsigned()),
+    blocks=_counts(*STATE_NAMES),
+    leases=_counts("leased", "offered", "free", "remembered", "waiting"),
+    peers=_counts("known", "ddhcp", "classic"),
+    registry=nullable(
+        record(
+            is_away=boolean("Whether etcd is unreachable"),
+            away_s=unsigned("Duration of the outage"),
+            left_s=unsigned("Time until this node's claims expire in etcd"),
+            nodes=unsigned("Other registered nodes"),
+        )
+    ),
+    promise_margin_s=nullable(number("Time until this node's first claim expires unless refreshed")),
+    times=_counts("tentative_timeout_s", "block_timeout_s", "lease_time_s"),
+    spare_leases=unsigned(),
+    claiming=record(
+        prefers=string(enum=["safety", "availability"]), only_own_share=boolean(), orphans=unsigned(), held=unsigned()
+    ),
+    latest_event=unsigned(),
+    statistics=mapping("All counters", additionalProperties=integer()),
+)
+SAMPLES = response(every_s=unsigned("Sampling interval"), samples=array(mapping()))
+
+BLOCK = record(
+    "Block",
+    index=unsigned(),
+    first=ipv4("First address"),
+    last=ipv4("Last address"),
+    state=unsigned(maximum=len(STATE_NAMES) - 1),
+    state_name=string(enum=list(STATE_NAMES)),
+    owner=_NODE_ID,
+    owner_address=_NODE_ADDRESS,
+    owner_name=_NODE_NAME,
+    claim_count=integer("Inquiries sent"),
+    offered=nullable(integer("Offered addresses; null in a peer's block")),
+    leased=nullable(integer("Leased addresses; null in a peer's block")),
+    timeout_s=unsigned("Time until the state expires"),
+)
+BLOCKS = response(blocks=array(BLOCK), next=nullable(integer('Value of "after" for the next page')))
+MAP = response(
+    "Map",
+    first=integer("First block of the window"),
+    end=integer("First block after the window"),
+    cell_size=integer("Blocks per cell"),
+    owners=array(record(address=_NODE_ADDRESS, name=_NODE_NAME, node_id=_NODE_ID, self=boolean())),
+    cells=array({"type": "array"}, "Non-empty cells as [cell number, [[index in owners, state, blocks], ...]]"),
+    next=nullable(integer("First missing block if the map is incomplete")),
+)
+
+LEASE = with_optional(
+    record(
+        "Lease",
+        address=ipv4(),
+        mac=MAC | {"pattern": "^([0-9A-F]{2}:){5}[0-9A-F]{2}$"},
+        client_id=nullable(string("Client identifier in hexadecimal")),
+        hostname=nullable(string("Host name; untrusted text")),
+        state=string(enum=list(LEASE_STATES)),
+        expires_in_s=integer("Time until expiry; negative once expired"),
+        block=unsigned("Block index"),
+        at=nullable(string("Address of the node where the client last renewed; null for this node")),
+        at_name=_NODE_NAME,
+        lessor=nullable(string("Address of the node that owns the lease; null for this node")),
+        lessor_name=_NODE_NAME,
+        node=nullable(string("Name or address of the node that serves the client")),
+        there_s=nullable(unsigned("Time since the client arrived at that node")),
+        heard_ago_s=nullable(unsigned("Time since the last renewal")),
+        reserved=boolean("Whether the address is reserved for a host"),
+    ),
+    maker=nullable(string("Device vendor; only in swarm-wide client lists")),
+)
+LEASES = response(leases=array(LEASE), next=nullable(string('Value of "after" for the next page')))
+CLIENTS = response(
+    clients=array(LEASE),
+    total=unsigned("Matching clients on all pages"),
+    nodes=record(
+        asked=unsigned("Peers queried"),
+        waiting=unsigned("Peers that are still replying"),
+        missing=array(
+            record(address=_NODE_ADDRESS, name=_NODE_NAME, why=_IDENTIFIER), "Peers with missing or stale data"
+        ),
+        missing_left_out=unsigned(),
+        too_many_clients=boolean("Whether the list is truncated"),
+    ),
+)
+RELEASED = response(released=ipv4(), mac=MAC)
+PAST_LEASE = record(
+    "Past",
+    address=ipv4(),
+    mac=MAC,
+    began_at=integer("Unix time"),
+    heard_at=integer("Unix time of the last persisted renewal"),
+    ended_at=nullable(integer("Unix time; null if no end was recorded")),
+    node=nullable(string("Node that holds the record")),
+)
+LEASE_HISTORY = response(
+    kept_s=unsigned("Retention time on this node"),
+    history=array(PAST_LEASE),
+    silent=array(string(), "Peers that did not reply"),
+)
+DECISION = record(
+    "Decision",
+    mac=MAC,
+    ago_s=number("Time since the last occurrence", minimum=0),
+    times=integer("Consecutive occurrences", minimum=1),
+    message=string("DHCP message type, or RENEWLEASE if a peer forwarded the request"),
+    outcome=string(),
+    reason=string("Stable identifier; may be empty"),
+    why=string("Human-readable reason"),
+    address=nullable(ipv4()),
+)
+EXPLANATION = response(
+    "Explanation",
+    because=array(string(), "Human-readable sentences"),
+    decisions=array(DECISION, "Recent decisions, oldest first"),
+    lease=nullable(LEASE),
+    clients=array(LEASE, "Matching leases on all nodes"),
+    block=nullable(BLOCK),
+)
+
+PEER = record(
+    "Peer",
+    address=_NODE_ADDRESS,
+    name=_NODE_NAME,
+    node_id=_NODE_ID,
+    state=string(
+        "silent: its messages are overdue. unheard: known only through other peers",
+        enum=["up", "silent", "stopped", "unheard"],
+    ),
+    kind=string(enum=["ddhcp", "classic", "unknown"]),
+    software=nullable(string("Reported software and version; untrusted text")),
+    heard_ago_s=nullable(number("Time since its last message")),
+    refresh_s=nullable(number("Mean interval between its announcements")),
+    refreshes=unsigned(),
+    loss=nullable(number("Estimated fraction of its announcements that were lost")),
+    has_key=boolean("Whether its messages are authenticated with the swarm key"),
+)
+PEERS = response(peers=array(PEER), left_out=unsigned())
+DRAINING = response(draining=boolean(), blocks=integer("Blocks to hand over"), takers=integer("Eligible peers"))
+
+EVENT = record(
+    "Event",
+    seq=integer("Sequence number", minimum=1),
+    time=number("Unix time"),
+    level=string(enum=["info", "warning", "error", "critical"]),
+    event=string("Event name, as in the log"),
+    fields=mapping("Details; values may be untrusted text"),
+)
+EVENTS = response(
+    instance=_INSTANCE,
+    events=array(EVENT),
+    missed=unsigned("Requested events that are no longer buffered"),
+    latest=unsigned("Latest sequence number"),
+)
+
+_EFFECTIVE_OPTION = record(
+    code=OPTION_CODE, value=string("Hexadecimal; empty if suppressed"), **{"from": string("Origin of the value")}
+)
+OPTIONS = response(
+    "Options",
+    lease_time_s=integer(minimum=1),
+    options=array(record(code=OPTION_CODE, value=string("Hexadecimal"))),
+    networks=array(
+        record(interface=string(), network=string(), options=array(_EFFECTIVE_OPTION)),
+        "Effective options of each client network",
+    ),
+)
+
+_HELD = array(ipv4(), "Addresses that an operator withholds from allocation")
+_SHARED_HOSTS = array(
+    record(
+        mac=MAC,
+        address=nullable(ipv4()),
+        name=nullable(string()),
+        in_force=boolean(),
+        why_not=nullable(string("Why this node ignores the reservation")),
+    ),
+    "Reservations shared by all nodes",
+)
+HELD = response(held=_HELD)
+SHARED_HOSTS = response(shared=_SHARED_HOSTS)
+RESERVATIONS = response(
+    hosts=array(
+        record(name=string(), address=nullable(ipv4()), macs=array(MAC), deny=boolean(), shared=boolean()),
+        "Reservations in force on this node",
+    ),
+    left_out=unsigned(),
+    shared=_SHARED_HOSTS,
+    held=_HELD,
+    next=nullable(integer('Value of "skip" for the next page')),
+)

@@ -1,0 +1,119 @@
+"""The endpoints of the JSON API. The router and the OpenAPI document are both built from this table."""
+
+from __future__ import annotations
+
+from ...control_protocol.client_search import COLUMNS
+from ...swarm import MAX_NAME_BYTES
+from ..api.arguments import MAX_NUMBER, MAX_SEARCH
+from ..api.commands import DEFAULT_PAGE, LEASE_STATES, MAX_CELLS, MAX_PAGE
+from . import responses
+from .endpoint import Endpoint
+from .json_schema import boolean, integer, ipv4, record, string, unsigned, with_optional
+from .queries import Queries
+
+PREFIX = "/api/v1"
+EVENT_STREAM = "/events/stream"  # server-sent events rather than JSON, so not in the table
+MAX_SKIPPED = 65536  # a sorted client list keeps all skipped rows in memory
+MAX_BLOCKS = 1 << 32
+
+_LIMIT = integer("Maximum number of rows", minimum=1, maximum=MAX_PAGE, default=DEFAULT_PAGE)
+_SKIP = unsigned("Rows to skip", maximum=MAX_SKIPPED, default=0)
+_STATE = string("Only leases in this state", enum=list(LEASE_STATES))
+_ADDRESS = {"address": ipv4()}
+_MAC = {"mac": responses.MAC}
+_CODE = {"code": responses.OPTION_CODE}
+_SUBJECT = {"subject": string("IPv4 address, MAC address or host name", minLength=1)}
+
+ENDPOINTS = (
+    Endpoint("GET", "/status", Queries.status, "Get the node's state and health", responses.STATUS),
+    Endpoint("GET", "/history", Queries.samples, "Get statistics of the last hour", responses.SAMPLES),
+    Endpoint(
+        "GET", "/blocks", Queries.blocks, "List blocks in use, by index", responses.BLOCKS,
+        {"after": unsigned("First block index", maximum=MAX_BLOCKS, default=0), "limit": _LIMIT},
+    ),
+    Endpoint(
+        "GET", "/map", Queries.map, "Summarise block ownership in a window of the pool", responses.MAP,
+        {
+            "first": unsigned("First block of the window", maximum=MAX_BLOCKS),
+            "count": integer("Blocks in the window", minimum=1, maximum=MAX_BLOCKS),
+            "cells": integer("Maximum number of cells", minimum=1, maximum=MAX_CELLS, default=MAX_CELLS),
+        },
+    ),
+    Endpoint(
+        "GET", "/clients", Queries.clients, "List the clients of all nodes", responses.CLIENTS,
+        {
+            "search": string("Part of an address, host name, vendor or node name", maxLength=MAX_SEARCH, default=""),
+            "state": _STATE,
+            "subnet": string("Only addresses in this network, such as 10.0.5.0/24", maxLength=MAX_SEARCH),
+            "sort": string("Sort column", enum=list(COLUMNS), default="address"),
+            "descending": boolean("Reverse the order", default=False),
+            "skip": _SKIP,
+            "limit": _LIMIT,
+        },
+    ),
+    Endpoint(
+        "GET", "/leases", Queries.leases, "List this node's leases, by address", responses.LEASES,
+        {
+            "search": string("Part of an address, MAC address or host name", maxLength=MAX_SEARCH),
+            "state": _STATE,
+            "copies": boolean("List the replicas of peers' leases instead", default=False),
+            "after": ipv4("First address"),
+            "limit": _LIMIT,
+        },
+    ),
+    Endpoint(
+        "DELETE", "/leases/{address}", "release", "Release a lease", responses.RELEASED,
+        {
+            **_ADDRESS,
+            "mac": string("Only if this MAC address holds the lease", maxLength=MAX_SEARCH),
+            "client_id": string("Only if this client identifier holds the lease; empty for none", maxLength=510),
+        },
+        errors=(409,),
+    ),
+    Endpoint(
+        "GET", "/past/{subject}", "history", "Get the lease history of an address or client", responses.LEASE_HISTORY,
+        {**_SUBJECT, "at": unsigned("Only leases valid at this Unix time", maximum=MAX_NUMBER)}, errors=(409,),
+    ),
+    Endpoint(
+        "GET", "/explain/{subject}", Queries.explain, "Explain how an address or client is served",
+        responses.EXPLANATION, _SUBJECT,
+    ),
+    Endpoint(
+        "GET", "/peers", "peers", "List peers, most recently seen first", responses.PEERS,
+        {"limit": _LIMIT | {"default": MAX_PAGE}},
+    ),
+    Endpoint(
+        "GET", "/events", Queries.events, "List recent events", responses.EVENTS,
+        {"after": unsigned("Only events after this sequence number", maximum=MAX_NUMBER), "limit": _LIMIT},
+    ),
+    Endpoint("GET", "/options", "options", "List DHCP options", responses.OPTIONS),
+    Endpoint(
+        "PUT", "/options/{code}", "set-option", "Set an option on this node until it restarts", responses.OPTIONS,
+        _CODE, body=record(value=string("Hexadecimal", pattern="^([0-9a-fA-F]{2}){0,255}$")),
+    ),
+    Endpoint("DELETE", "/options/{code}", "remove-option", "Remove an option on this node", responses.OPTIONS, _CODE),
+    Endpoint(
+        "GET", "/reservations", "reservations", "List reservations and withheld addresses", responses.RESERVATIONS,
+        {"skip": _SKIP},
+    ),
+    Endpoint(
+        "PUT", "/reservations/{address}", "reserve", "Withhold an address until this node restarts", responses.HELD,
+        _ADDRESS, errors=(409,),
+    ),
+    Endpoint("DELETE", "/reservations/{address}", "unreserve", "Stop withholding an address", responses.HELD, _ADDRESS),
+    Endpoint(
+        "PUT", "/hosts/{mac}", "reserve-host", "Add or change a reservation on all nodes", responses.SHARED_HOSTS, _MAC,
+        body=with_optional(
+            record(),
+            address=ipv4("Unchanged if omitted"),
+            name=string("Host name; unchanged if omitted", maxLength=MAX_NAME_BYTES),
+        ),
+        errors=(409,),
+    ),
+    Endpoint(
+        "DELETE", "/hosts/{mac}", "unreserve-host", "Remove a reservation on all nodes", responses.SHARED_HOSTS, _MAC,
+        errors=(409,),
+    ),
+    Endpoint("POST", "/drain", "drain", "Hand over all blocks, then stop", responses.DRAINING),
+    Endpoint("POST", "/reload", "reload", "Reload the configuration file", responses.response(), errors=(409,)),
+)  # fmt: skip
