@@ -11,7 +11,7 @@ from ddhcp.sim.families import FAMILIES, draw
 from ddhcp.sim.fault import FREEZE, LEAVE, MOVE, RUSH
 from ddhcp.sim.injector import FaultInjector
 from ddhcp.sim.main import main
-from ddhcp.sim.simulation import Simulation
+from ddhcp.sim.simulation import Simulation, world_for
 
 
 def played(family: str, seed: int, until: float | None = None, **fixed: object) -> Simulation:
@@ -26,13 +26,14 @@ def played(family: str, seed: int, until: float | None = None, **fixed: object) 
 @pytest.mark.parametrize("family", FAMILIES)
 def test_a_family_draws_runs_that_can_be_repeated(family: str) -> None:
     """The faults are over when the first phase ends, and what the command line fixes is kept."""
-    fixed = {"nodes": 7, "lease_s": 90, "classic": 0.3, "without": frozenset({"sync"})}
+    is_lan = draw(family, 0, {}).lan is not None
+    fixed = {"nodes": 7, "lease_s": 90, "classic": 0.0 if is_lan else 0.3, "without": frozenset({"sync"})}
     for seed in range(50):
         setup = draw(family, seed, fixed)
         assert setup == draw(family, seed, fixed)
-        assert (setup.family, setup.nodes, setup.lease_s, setup.classic_count) == (family, 7, 90, 2)
+        assert (setup.family, setup.nodes, setup.lease_s, setup.classic_count) == (family, 7, 90, 0 if is_lan else 2)
         assert setup.without == {"sync"}
-        faults = Simulation(setup, seed, client_numbers=[]).faults
+        faults = world_for(setup)(setup, seed, client_numbers=[]).faults
         assert faults, "nothing happens"
         assert faults == sorted(faults, key=lambda fault: fault.at)
         assert max(fault.until for fault in faults if fault.kind != RUSH) <= setup.safety_s

@@ -5,12 +5,12 @@ from __future__ import annotations
 import concurrent.futures
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TextIO
 
 from .families import ORDINARY, draw
 from .memory import uncollected
 from .setup import Setup
-from .simulation import Progress, Report, Simulation, run
+from .simulation import Progress, Report, run, world_for
+from .trace import Sink
 
 QUEUED = 4  # seeds for each process, so that none waits for work and memory is bounded
 
@@ -27,14 +27,15 @@ class Campaign:
         """What a seed comes to. Raises ValueError."""
         return draw(self.family, seed, self.fixed)
 
-    def run(self, seed: int, trace: TextIO | None = None, progress: Progress | None = None) -> tuple[Report, bool]:
+    def run(self, seed: int, trace: Sink | None = None, progress: Progress | None = None) -> tuple[Report, bool]:
         """Run a seed. Returns the report, and whether a second run gave the same trace (if there was one)."""
         report = self._run_once(seed, trace, progress)
         return report, not self.runs_twice or self._run_once(seed).digest == report.digest
 
-    def _run_once(self, seed: int, trace: TextIO | None = None, progress: Progress | None = None) -> Report:
+    def _run_once(self, seed: int, trace: Sink | None = None, progress: Progress | None = None) -> Report:
+        setup = self.setup(seed)
         with uncollected():
-            return run(Simulation(self.setup(seed), seed, trace=trace), progress=progress)
+            return run(world_for(setup)(setup, seed, trace=trace), progress=progress)
 
     def run_in_parallel(self, seeds: range, jobs: int) -> Iterator[tuple[Report, bool]]:
         """Run the seeds in ``jobs`` processes. Their results come as they are ready, in any order."""

@@ -140,7 +140,7 @@ class ClassicHost(Host):
         if self.setup.learning:
             self._memory.learning_until = now + self.setup.block_timeout_s
         self._timer = Timer(self.engine, self._on_timer)
-        self.watch.trace.say(f"n{self.number} starts (classic)")
+        self.watch.trace.log(f"n{self.number} starts (classic)")
         self._on_timer()
 
     def after_resume(self) -> None:

@@ -16,6 +16,7 @@ from ..dhcp import constants as c
 from .engine import Engine, Timer
 from .habits import Habits
 from .machine import Host
+from .topology import client_chaddr
 from .watch import Watch
 
 CLIENT_DELAY_S = 0.001
@@ -33,6 +34,15 @@ class World(Protocol):
 
     def rename(self, client: Client, chaddr: bytes) -> None:
         """A client comes back under another hardware address."""
+
+    def transmit(self, client: Client, message: Message, destination: int) -> None:
+        """Deliver a client's message to the servers that it reaches."""
+
+    def reaches(self, client: Client, host: Host) -> bool:
+        """Return whether a client and a server can exchange packets."""
+
+    def expired(self, client: Client) -> None:
+        """Record that the lease of a running client expired."""
 
     def moved(self, client: Client) -> None:
         """A client with a lease comes to another realm."""
@@ -62,7 +72,7 @@ class Client(LeaseClient[Answer]):
 
     def __init__(self, world: World, number: int, rng: random.Random, habits: Habits) -> None:
         self.number = number
-        super().__init__(self._make_chaddr(0), rng)
+        super().__init__(client_chaddr(number), rng)
         self.world = world
         self.engine = world.engine
         self.habits = habits
@@ -75,10 +85,6 @@ class Client(LeaseClient[Answer]):
         self._other_xid = 0
         self._timer = Timer(self.engine, lambda: self.wake(self.engine.now))
         self._whim = Timer(self.engine, self._on_whim)
-
-    def _make_chaddr(self, generation: int) -> bytes:
-        """A locally administered hardware address that tells the client's number (last three bytes)."""
-        return (b"\x02" + generation.to_bytes(2, "big") + self.number.to_bytes(3, "big")).ljust(16, b"\0")
 
     @property
     def holds_address(self) -> bool:
@@ -109,7 +115,7 @@ class Client(LeaseClient[Answer]):
 
     def forget(self) -> None:
         """Lose all memory, as after a reinstallation, and start over. What was leased stays leased."""
-        self.world.watch.trace.say(f"c{self.number} forgets")
+        self.world.watch.trace.log(f"c{self.number} forgets")
         self.old_address = 0
         if self.habits.new_mac:
             self._come_as_another()
@@ -126,7 +132,7 @@ class Client(LeaseClient[Answer]):
     def _come_as_another(self) -> None:
         self.drop()
         self._macs += 1
-        self.world.rename(self, self._make_chaddr(self._macs))
+        self.world.rename(self, client_chaddr(self.number, self._macs))
 
     def drop(self) -> None:
         if self.address:
@@ -157,14 +163,7 @@ class Client(LeaseClient[Answer]):
         self._timer.set(instant)
 
     def send(self, message: Message, *, is_unicast: bool) -> None:
-        host = self.host
-        if host is None:
-            return
-        self.world.watch.client_sent(self.number, host.number, message)
-        destination = self.server_id if is_unicast else c.BROADCAST_ADDRESS
-        self.engine.at(
-            self.engine.now + CLIENT_DELAY_S, host.receive_dhcp, message.encode(), message.ciaddr, destination
-        )
+        self.world.transmit(self, message, self.server_id if is_unicast else c.BROADCAST_ADDRESS)
 
     # --- answers --------------------------------------------------------------------------------
 
@@ -173,7 +172,7 @@ class Client(LeaseClient[Answer]):
 
     def answer(self, host: Host, message: Message, granter: int) -> None:
         """A reply in the realm of ``host``, on the word of node ``granter``."""
-        if host is self.host:
+        if self.world.reaches(self, host):
             self.receive(message, self.engine.now, (host, granter))
 
     def offered(self, source: Answer) -> None:
@@ -195,6 +194,7 @@ class Client(LeaseClient[Answer]):
         self.waiting_since = now
 
     def expired(self, now: float) -> None:
+        self.world.expired(self)
         if self.is_served:
             self.waiting_since = now
 
@@ -220,7 +220,7 @@ class Client(LeaseClient[Answer]):
         }  # fmt: skip
         names = [name for name, mean in choices.items() if mean < math.inf]
         (what,) = rng.choices(names, [1 / choices[name] for name in names])
-        self.world.watch.trace.say(f"c{self.number} . {what}")
+        self.world.watch.trace.log(f"c{self.number} . {what}")
         if what == "roam":
             self.join(self.world.random_host(rng, self.host))
             return
@@ -235,6 +235,12 @@ class Client(LeaseClient[Answer]):
             self.go_off()
         self._whim.set(math.inf)
         self.engine.after(away_s, self._come_back, what == "sleep")
+
+    def sleep(self, seconds: float) -> None:
+        """Go offline and return to the same place later."""
+        self.go_off()
+        self._whim.set(math.inf)
+        self.engine.after(seconds, self._come_back, True)
 
     def _come_back(self, is_same_place: bool) -> None:
         if self.state is not ClientState.OFF:

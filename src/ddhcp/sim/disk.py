@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from ..core import effects as f
-from ..core.records import StoredClaim, StoredLease, StoredPeer
+from ..core.events import Start
+from ..core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
 
 
 class Disk:
@@ -11,7 +12,7 @@ class Disk:
     so the daemon's store, which keeps wall-clock time, makes it appear."""
 
     def __init__(self) -> None:
-        self.blocks: dict[int, float] = {}
+        self.blocks: dict[int, StoredBlock] = {}
         self.leases: dict[int, StoredLease] = {}
         self.claims: dict[int, StoredClaim] = {}
         self.peers: dict[bytes, StoredPeer] = {}
@@ -21,7 +22,7 @@ class Disk:
         if isinstance(effect, f.SaveLease):
             self.leases[effect.lease.address] = effect.lease
         elif isinstance(effect, f.SaveBlock):
-            self.blocks[effect.block.index] = effect.block.promised_until
+            self.blocks[effect.block.index] = effect.block
         elif isinstance(effect, f.ForgetLease):
             self.leases.pop(effect.address, None)
         elif isinstance(effect, f.ForgetBlock):
@@ -35,9 +36,23 @@ class Disk:
         elif isinstance(effect, f.ForgetClaim):
             self.claims.pop(effect.index, None)
 
-    def wipe(self) -> None:
-        """Lose everything."""
-        self.blocks.clear()
-        self.leases.clear()
-        self.claims.clear()
-        self.peers.clear()
+    def has_lease(self, address: int, chaddr: bytes) -> bool:
+        """Return whether an address is stored as leased to this hardware address."""
+        lease = self.leases.get(address)
+        return lease is not None and lease.chaddr == chaddr and lease.state == "leased"
+
+    def start_event(self) -> Start:
+        """Return the event that restores a node from this disk."""
+        return Start(
+            tuple(block for _, block in sorted(self.blocks.items())),
+            tuple(lease for _, lease in sorted(self.leases.items())),
+            tuple(claim for _, claim in sorted(self.claims.items())),
+            tuple(peer for _, peer in sorted(self.peers.items())),
+        )
+
+    def copy(self) -> Disk:
+        """Return a snapshot."""
+        disk = Disk()
+        disk.blocks, disk.leases = dict(self.blocks), dict(self.leases)
+        disk.claims, disk.peers = dict(self.claims), dict(self.peers)
+        return disk

@@ -16,6 +16,11 @@ RUSH = "rush"  # many clients that nobody knows come at once, in the stead of ot
 MOVE = "move"  # clients appear in the realms of the nodes
 LEAVE = "leave"  # clients fall silent and keep their leases
 FREEZE = "freeze"  # a machine is saved and goes on later: its boot clock stood still, its wall clock is right
+SNAPSHOT = "snapshot"  # a machine's disk is copied
+ROLLBACK = "rollback"  # a machine crashes and returns with its latest snapshot
+SPLIT = "split"  # a partition of the server link and of the client networks
+PEER_DOWN = "peer-down"  # the operator declares a node down
+UPGRADE = "upgrade"  # a machine runs the current release from its next start
 
 # Faults that keep a living node from being heard.
 SILENCING = frozenset(

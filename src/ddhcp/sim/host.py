@@ -6,31 +6,40 @@ import math
 import random
 import traceback
 from collections.abc import Callable
+from typing import Protocol
 
 from ..core import Node, NodeConfig
 from ..core import effects as f
 from ..core import events as e
-from ..core.records import StoredBlock
+from ..core.views import BlockView
 from .disk import Disk
 from .engine import Engine, Timer
 from .machine import Host, Realm
 from .network import Network
+from .older import OlderRelease
 from .outbox import HostOutbox
 from .registry import Registry
 from .setup import DURABLE_STORE, MONOTONIC_TIME, Setup
+from .trace import describe
 from .watch import Watch
 
 CLIENT_LINK = "client0"
 ARP_DELAY_S = 0.002
-RETRY_WRITING_S = 1.0  # after a commit that failed
 STOOD_STILL_S = 2.0  # a wall clock that runs ahead by more shows that the machine stood still, or that it was set
+
+
+class Core(Protocol):
+    """The methods of :class:`~ddhcp.core.Node` that the simulator uses, and that every release has."""
+
+    def handle(self, event: e.Event, now: float) -> list[f.Effect]: ...
+    def deadline(self, now: float = ...) -> float | None: ...
+    def own_blocks(self, now: float) -> set[int]: ...
+    def block_views(self, now: float) -> list[BlockView]: ...
 
 
 class OurHost(Host):
     """A machine that runs our node, with its effects carried out as the daemon does: store effects of one turn are one
     commit, and what is marked durable leaves after it."""
-
-    hears_ddhcp_group = True
 
     def __init__(
         self,
@@ -45,7 +54,9 @@ class OurHost(Host):
     ) -> None:
         super().__init__(number, engine, network, watch, realm, setup)
         self.config = config
-        self.node: Node | None = None
+        self.node: Core | None = None
+        self.installed: OlderRelease | None = None  # the release for the next start; None for the current one
+        self.release: OlderRelease | None = None  # the release that was started last
         self.disk = Disk()
         self.is_stopping = False
         self.mac_in_id = self.mac
@@ -60,7 +71,6 @@ class OurHost(Host):
         self._latest = -math.inf
         self._step_s = 0.0  # by how much the wall clock was ahead when that was looked at last
         self.kill_at_commit: str | None = None
-        self.on_down: Callable[[Host], None] = lambda host: None
 
     # --- life -----------------------------------------------------------------------------------
 
@@ -71,33 +81,37 @@ class OurHost(Host):
         self.is_stopping = False
         self.is_on_link = self.link_is_up
         self.incarnation += 1
-        self.node = Node(self.config, random.Random(self._rng.getrandbits(64)))
+        release = self.release = self.installed
+        rng = random.Random(self._rng.getrandbits(64))
+        self.node = Node(self.config, rng) if release is None else release.node(self.config, rng)
+        self.hears_ddhcp_group = release is None or release.joins_ddhcp_group
+        self.network.attach(self)
         self._timer = Timer(self.engine, self._wake)
         self._armed_for = -math.inf
-        self._outbox = HostOutbox(self, self.node)
+        self._outbox = HostOutbox(self)
         self._is_committing, self._unwritten = False, []
-        self.watch.trace.say(f"n{self.number} starts")
+        self.watch.trace.log(f"### n{self.number} starts{' an older release' if release else ''}")
         if DURABLE_STORE in self.setup.without:
-            self.disk.wipe()
-        blocks = tuple(StoredBlock(index, until) for index, until in sorted(self.disk.blocks.items()))
-        leases = tuple(lease for _, lease in sorted(self.disk.leases.items()))
-        self.feed(e.ClientLinkUp(e.ClientLink(CLIENT_LINK, self.server_id, 8, self.mac)))
-        claims = tuple(claim for _, claim in sorted(self.disk.claims.items()))
-        peers = tuple(peer for _, peer in sorted(self.disk.peers.items()))
-        self.feed(e.Start(blocks, leases, claims, peers))
+            self.disk = Disk()
+        for link in self._client_links():
+            self.feed(e.ClientLinkUp(link))
+        self.feed(self.disk.start_event())
         if self.link_is_up:
             self.feed(e.ServerLinkUp(self.mac_in_id, self.address))
 
-    @property
-    def server_id(self) -> int:
-        """The address of the client link: the same in every realm, so that a client can renew wherever it is."""
-        return self.setup.pool.prefix + 1
+    def _client_links(self) -> list[e.ClientLink]:
+        if self.setup.lan is not None:
+            return self.setup.lan.client_links(self.number, self.mac)
+        # All nodes of a mesh have the same address, so that a client can renew wherever it is.
+        return [e.ClientLink(CLIENT_LINK, self.setup.pool.prefix + 1, 8, self.mac)]
 
-    def crash(self, *, wipe: bool = False) -> None:
+    def thaw(self, seconds: float) -> None:
+        # Nothing can protect against a release that does not notice a frozen clock, so its clock keeps running.
+        super().thaw(seconds if self.release is None or self.release.detects_frozen_clock else 0.0)
+
+    def crash(self) -> None:
         super().crash()
         self.node = None
-        if wipe:
-            self.disk.wipe()
 
     def stop(self) -> None:
         if self.is_up and not self.is_stopping:
@@ -111,7 +125,6 @@ class OurHost(Host):
     def _stop_anyway(self, incarnation: int) -> None:
         if incarnation == self.incarnation and self.is_up:
             self.crash()
-            self.on_down(self)
 
     def after_resume(self) -> None:
         self._wake()
@@ -154,12 +167,16 @@ class OurHost(Host):
         return self.node.own_blocks(self.now()) if self.node is not None else set()
 
     def receive_dhcp(self, data: bytes, source: int, destination: int) -> None:
+        self.receive_on(CLIENT_LINK, data, source, destination)
+
+    def receive_on(self, link: str, data: bytes, source: int, destination: int) -> None:
+        """Receive a DHCP datagram on a client interface."""
         if not self.is_up:
             return
         if self.is_paused:
-            self._read_later(lambda late_s: e.DhcpReceived(CLIENT_LINK, data, source, destination, late_s))
+            self._read_later(lambda late_s: e.DhcpReceived(link, data, source, destination, late_s))
         else:
-            self.feed(e.DhcpReceived(CLIENT_LINK, data, source, destination))
+            self.feed(e.DhcpReceived(link, data, source, destination))
 
     def _read_later(self, read: Callable[[float], e.Event]) -> None:
         """A datagram waits in a socket; ``read(seconds)`` makes the event of it when it has waited so long."""
@@ -226,7 +243,7 @@ class OurHost(Host):
         """A line of the node's log, for the trace."""
         if self.watch.trace.is_text:
             fields = " ".join(f"{key}={value}" for key, value in effect.fields.items())
-            self.watch.trace.say(f"n{self.number} . {effect.event} {fields}")
+            self.watch.trace.log(f"n{self.number} . {effect.event} {fields}")
 
     def node_stopped(self) -> None:
         """The node is through."""
@@ -245,7 +262,6 @@ class OurHost(Host):
             self.engine.after(0.01, self._finish, incarnation)
             return
         self.crash()
-        self.on_down(self)
 
     def _commit(self, incarnation: int) -> None:
         """Have what gathered, and what could not be written before, written, if nothing is just being written."""
@@ -260,12 +276,18 @@ class OurHost(Host):
         self._write(*batch)
 
     def _write(self, rows: list[f.StoreEffect], waiting: list[f.Effect]) -> None:
-        rows, self._unwritten = self._unwritten + rows, []
+        self._unwritten += rows
+        rows, self._unwritten = self._unwritten, []
         self._is_committing = True
         if self.setup.commit_s:
             self.engine.after(self.setup.commit_s, self._committed, self.incarnation, rows, waiting)
         else:
             self._committed(self.incarnation, rows, waiting)
+
+    def set_disk_failing(self, fails: bool) -> None:
+        super().set_disk_failing(fails)
+        if not fails:  # the daemon retries every second; only the attempt that succeeds is simulated
+            self.engine.after(1.0, self._write_again, self.incarnation)
 
     def _write_again(self, incarnation: int) -> None:
         if incarnation == self.incarnation and self._unwritten and not self._is_committing:
@@ -277,13 +299,15 @@ class OurHost(Host):
         if self.disk_fails:
             self._unwritten = rows
             self._is_committing = False
-            self.engine.after(RETRY_WRITING_S, self._write_again, incarnation)
             _, event = self._outbox.failed(waiting)
             if event is not None:
                 self._claims_unsent(event)
         else:
             for row in rows:
                 self.disk.apply(row)
+                if self.watch.trace.is_text:
+                    offset_s = self.now() - self.engine.now
+                    self.watch.trace.log(f"n{self.number} commits {describe(row, clock_offset_s=offset_s)}")
             if self.kill_at_commit == "after":
                 self._kill()
                 return
@@ -300,9 +324,8 @@ class OurHost(Host):
 
     def _kill(self) -> None:
         self.kill_at_commit = None
-        self.watch.trace.say(f"n{self.number} is killed at a commit")
+        self.watch.trace.log(f"n{self.number} is killed at a commit")
         self.crash()
-        self.on_down(self)
 
     def _probed(self, incarnation: int, event: e.AddressProbed) -> None:
         if incarnation == self.incarnation and not self.is_paused:
@@ -315,7 +338,7 @@ class OurHost(Host):
         elif isinstance(effect, f.ProbeAddress):
             mac = self.realm.who_has(self, effect.address)
             if mac is not None:
-                event = e.AddressProbed(CLIENT_LINK, effect.address, True, mac)
+                event = e.AddressProbed(effect.link, effect.address, True, mac)
                 self.engine.after(ARP_DELAY_S, self._probed, self.incarnation, event)
         elif isinstance(effect, f.SendMulticast):
             if not self.link_is_up:

@@ -6,15 +6,18 @@ import math
 from collections.abc import Callable
 
 from .client import Client
-from .fault import FOR_GOOD, FREEZE, LEAVE, MOVE, RUSH, STOP_S, Fault
+from .disk import Disk
+from .fault import FOR_GOOD, FREEZE, LEAVE, MOVE, PEER_DOWN, ROLLBACK, RUSH, SNAPSHOT, SPLIT, STOP_S, UPGRADE, Fault
 from .machine import Host
-from .world import Simulation
+from .world import World
+
+MAX_GARBAGE = 500  # datagrams per fault and node, spread over its length
 
 
 class FaultInjector:
     """Applies faults to a simulation at their time and undoes them."""
 
-    def __init__(self, simulation: Simulation) -> None:
+    def __init__(self, simulation: World) -> None:
         self._simulation = simulation
         self._rng = simulation.stream("injector")
         self._number = 0
@@ -26,8 +29,11 @@ class FaultInjector:
             "clock-step": self._step_clock, "send-errors": self._fail_sends, "link-down": self._link_down,
             "disk-errors": self._fail_disk,
             "garbage": self._garbage, RUSH: self._rush, MOVE: self._move, LEAVE: self._leave, FREEZE: self._freeze,
+            SNAPSHOT: self._snapshot, ROLLBACK: self._rollback, SPLIT: self._split, PEER_DOWN: self._peer_down,
+            UPGRADE: self._upgrade,
         }  # fmt: skip
         self._impairments: dict[int, Fault] = {}
+        self._snapshots: dict[int, Disk] = {}
 
     def schedule(self, faults: list[Fault]) -> None:
         """Have these faults happen."""
@@ -37,16 +43,19 @@ class FaultInjector:
 
     def _begin(self, fault: Fault, number: int) -> None:
         simulation = self._simulation
-        simulation.watch.trace.say(f"### {fault}")
-        simulation.watch.trace.bytes(number, str(fault).encode())
+        simulation.watch.trace.log(f"### {fault}")
+        simulation.watch.trace.add(number, str(fault).encode())
         if fault.until > fault.at:
             simulation.watch.active_faults[number] = str(fault)
-            simulation.engine.at(fault.until, self._over, fault, number)
         self._appliers[fault.kind](fault, number)
+        simulation.connectivity_changed()
+        if fault.until > fault.at:
+            simulation.engine.at(fault.until, self._over, fault, number)
 
     def _over(self, fault: Fault, number: int) -> None:
         self._simulation.watch.active_faults.pop(number, None)
-        self._simulation.watch.trace.say(f"### over: {fault}")
+        self._simulation.watch.trace.log(f"### over: {fault}")
+        self._simulation.connectivity_changed()
 
     # --- the network ----------------------------------------------------------------------------
 
@@ -103,6 +112,11 @@ class FaultInjector:
         cuts[number] = cut
         engine.at(fault.until, cuts.pop, number, None)
 
+    def _split(self, fault: Fault, number: int) -> None:
+        self._cut(fault, number)
+        self._simulation.split_off = frozenset(fault.nodes)
+        self._simulation.engine.at(fault.until, setattr, self._simulation, "split_off", frozenset())
+
     # --- machines -------------------------------------------------------------------------------
 
     def _crash(self, fault: Fault, number: int) -> None:
@@ -126,6 +140,25 @@ class FaultInjector:
             self._simulation.engine.at(fault.until + STOP_S, self._simulation.restart, node)
         else:
             self._simulation.gone.add(node)
+
+    def _snapshot(self, fault: Fault, number: int) -> None:
+        for host in self._simulation.our_hosts():
+            if host.number in fault.nodes:
+                self._snapshots[host.number] = host.disk.copy()
+
+    def _rollback(self, fault: Fault, number: int) -> None:
+        (node,) = fault.nodes
+        self._crash(fault, number)
+        self._simulation.replace_disk(node, self._snapshots.pop(node, Disk()))
+
+    def _upgrade(self, fault: Fault, number: int) -> None:
+        for host in self._simulation.our_hosts():
+            if host.number in fault.nodes:
+                host.installed = None
+
+    def _peer_down(self, fault: Fault, number: int) -> None:
+        (node,) = fault.nodes
+        self._simulation.declare_down(node)
 
     def _reboot_all(self, fault: Fault, number: int) -> None:
         """Everybody loses power at once and comes back within ``value`` seconds of each other."""
@@ -159,8 +192,8 @@ class FaultInjector:
     def _fail_disk(self, fault: Fault, number: int) -> None:
         for node in fault.nodes:
             host = self._simulation.hosts[node]
-            host.disk_fails = True
-            self._simulation.engine.at(fault.until, setattr, host, "disk_fails", False)
+            host.set_disk_failing(True)
+            self._simulation.engine.at(fault.until, host.set_disk_failing, False)
 
     def _link_down(self, fault: Fault, number: int) -> None:
         for node in fault.nodes:
@@ -216,6 +249,6 @@ class FaultInjector:
     def _garbage(self, fault: Fault, number: int) -> None:
         """``value``: datagrams a second to each node."""
         self._simulation.send_garbage(fault.nodes)
-        at = self._simulation.engine.now + 1 / fault.value
+        at = self._simulation.engine.now + max(1 / fault.value, (fault.until - fault.at) / MAX_GARBAGE)
         if at < fault.until:
             self._simulation.engine.at(at, self._garbage, fault, number)

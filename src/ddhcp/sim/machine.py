@@ -34,7 +34,6 @@ class Host:
     paused); ``is_on_link``: it can be heard on the server link."""
 
     is_classic = False
-    hears_ddhcp_group = False
 
     def __init__(self, number: int, engine: Engine, network: Network, watch: Watch, realm: Realm, setup: Setup) -> None:
         self.number = number
@@ -46,6 +45,7 @@ class Host:
         self.mac = b"\x02\x01" + number.to_bytes(4, "big")
         self.address = b"\xfe\x80" + bytes(10) + (number + 1).to_bytes(4, "big")
         self.clock = HostClock()
+        self.hears_ddhcp_group = False
         self.is_up = False
         self.is_paused = False
         self.link_is_up = True
@@ -61,7 +61,7 @@ class Host:
         """Boot, or boot again."""
         raise NotImplementedError
 
-    def crash(self, *, wipe: bool = False) -> None:
+    def crash(self) -> None:
         """End without a word. ``wipe``: the disk is lost as well."""
         self.is_up = self.is_paused = False
         self.is_on_link = False
@@ -102,6 +102,10 @@ class Host:
         """The server link's carrier comes or goes."""
         self.link_is_up = up
         self.is_on_link = self.is_up and up
+
+    def set_disk_failing(self, fails: bool) -> None:
+        """Make commits fail, or succeed again."""
+        self.disk_fails = fails
 
     def step_wall_clock(self, seconds: float) -> None:
         """Somebody sets the clock."""

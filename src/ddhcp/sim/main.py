@@ -13,6 +13,7 @@ from typing import TextIO
 
 from .. import output
 from ..core import ConfigError, PoolError
+from ..core.pool import dotted
 from .campaign import Campaign
 from .memory import LARGE_NODES, use_large_pages
 from .options import (
@@ -30,13 +31,13 @@ from .scenarios import SCENARIOS
 from .shrink import Shrinker, describe
 from .simulation import Report
 from .totals import Comparison, Totals, table
+from .trace import AddressFilter
 
 __all__ = ["build_parser", "main"]
 
 _EXITS = (
     (("I10",), EXIT_EXCEPTION),
     (("I1", "I2"), EXIT_SAFETY),
-    (("I3", "I4", "I5", "I6", "I7", "I8"), EXIT_SERVICE),
 )
 
 
@@ -115,7 +116,7 @@ class _Runner:
     ) -> None:
         self._options = options
         self._campaign = campaign
-        self._trace = trace
+        self._trace = AddressFilter(trace, str(options.address)) if trace and options.address else trace
         self._lines = lines
         self._comparison = comparison
         self._progress = output.Progress(is_quiet=options.quiet)
@@ -182,7 +183,9 @@ class _Runner:
                 lines.append(f"  {violation.at:.1f} s: {violation.invariant} {violation.text}")
                 lines += (f"    {line}" for line in violation.context)
         if self._trace is None:
-            lines.append(f"  to see it again: {again(self._options, report.seed)}")
+            address = report.violations[0].address
+            only = f" --address {dotted(address)}" if address is not None else ""
+            lines.append(f"  to see it again: {again(self._options, report.seed)}{only}")
         self._say(*lines)
         if self._options.shrink:
             shrunk = Shrinker(setup, report.seed, report.violations[0].invariant, self._progress.tell).shrink()

@@ -1,79 +1,94 @@
-"""Nodes of an older ddhcp in the same swarm: its package is loaded beside this one, under another name.
+"""Run the core of an older release in the simulation.
 
-The older release brings its own driver (``sim/host.py``) with its core. It uses this simulation's engine, network and
-watch, so their methods that it calls have to stay.
+The older package is imported under another name. Configuration, events and effects are converted by class and field
+name, so the same driver and disk serve every release, and an upgrade is a restart on the same disk.
 """
 
 from __future__ import annotations
 
 import dataclasses
+import enum
 import functools
 import importlib
 import importlib.util
 import random
 import sys
 from pathlib import Path
-from typing import Any, TypeGuard, cast
+from typing import Any
 
-from ..core.events import SwarmReceived
-from ..dhcp import Message
-from .clock import HostClock
-from .engine import Engine
-from .host import OurHost
-from .machine import Host, Realm
-from .network import Network
-from .setup import Setup
-from .watch import Watch
+from ..core import NodeConfig
+from ..core.effects import Effect
+from ..core.events import Event
+
+_PUBLIC_MODULES = ("config", "effects", "events", "node", "policy", "pool", "records")
+
+
+class _Api:
+    """The public classes of one release's core, by name."""
+
+    def __init__(self, package: str) -> None:
+        self.classes: dict[str, Any] = {}
+        for name in _PUBLIC_MODULES:
+            self.classes |= vars(importlib.import_module(f"{package}.core.{name}"))
+
+    def convert(self, value: Any) -> Any:
+        """Return this release's equivalent of a value, or None if it has none. Unknown fields are dropped."""
+        if isinstance(value, (tuple, list, frozenset)):
+            return type(value)(item for item in map(self.convert, value) if item is not None)
+        if not isinstance(value, enum.Enum) and not dataclasses.is_dataclass(value):
+            return value
+        target = self.classes.get(type(value).__name__)
+        if target is None:
+            return None
+        if isinstance(value, enum.Enum):
+            return target.__members__.get(value.name)
+        names = (field.name for field in dataclasses.fields(target) if field.init and hasattr(value, field.name))
+        return target(**{name: self.convert(getattr(value, name)) for name in names})
 
 
 class OlderRelease:
-    """The package in a checkout, or in the directory that holds it. Raises ValueError if there is none."""
+    """The ddhcp package of a checkout. Raises ValueError if the directory holds none."""
 
     def __init__(self, directory: str) -> None:
         package = _package_in(Path(directory))
-        self._name = f"ddhcp_in_{len(sys.modules)}"
+        name = f"ddhcp_in_{len(sys.modules)}"
         spec = importlib.util.spec_from_file_location(
-            self._name, package / "__init__.py", submodule_search_locations=[str(package)]
+            name, package / "__init__.py", submodule_search_locations=[str(package)]
         )
         if spec is None or spec.loader is None:
             raise ValueError(f"{package} cannot be imported")
-        module = sys.modules[self._name] = importlib.util.module_from_spec(spec)
-        spec.loader.exec_module(module)
-        self._setups = self._module("sim.setup")
-        self._host_class = _adapted(self._module("sim.host").OurHost, self._module("core.events"))
-
-    def _module(self, name: str) -> Any:
+        module = sys.modules[name] = importlib.util.module_from_spec(spec)
         try:
-            return importlib.import_module(f"{self._name}.{name}")
+            spec.loader.exec_module(module)
+            self._api = _Api(name)
         except ImportError as error:
             raise ValueError(f"the older ddhcp cannot be loaded: {error}") from None
+        self._current = _Api("ddhcp")
+        self.detects_frozen_clock = "ClockStoodStill" in self._api.classes
+        self.joins_ddhcp_group = hasattr(self._api.classes["SendMulticast"](b""), "for_ddhcp")
 
-    def host(
-        self,
-        number: int,
-        engine: Engine,
-        network: Network,
-        watch: Watch,
-        realm: Realm,
-        setup: Setup,
-        rng: random.Random,
-    ) -> OurHost:
-        """A machine that runs the older node."""
-        its = self._setup(setup)
-        host = self._host_class(number, engine, network, watch, realm, its, its.node_config(), rng)
-        return cast(OurHost, host)  # what this simulation does with a machine, the older class knows as well
+    def node(self, config: NodeConfig, rng: random.Random) -> Any:
+        """Create a node of this release that takes current events and returns current effects."""
+        return _OlderNode(self._api.classes["Node"](self._api.convert(config), rng), self._api, self._current)
 
-    def _setup(self, setup: Setup) -> Any:
-        """The same setup, as far as the older release knows its fields and remedies."""
-        names = {field.name for field in dataclasses.fields(self._setups.Setup)}
-        values = {field.name: getattr(setup, field.name) for field in dataclasses.fields(setup) if field.name in names}
-        values["without"] = setup.without.intersection(self._setups.REMEDY_NAMES)
-        return self._setups.Setup(**values)
+
+class _OlderNode:
+    def __init__(self, node: Any, older: _Api, current: _Api) -> None:
+        self._node = node
+        self._older = older
+        self._current = current
+
+    def handle(self, event: Event, now: float) -> list[Effect]:
+        converted = self._older.convert(event)
+        return [] if converted is None else self._current.convert(self._node.handle(converted, now))
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._node, name)
 
 
 @functools.cache
 def older_release(directory: str) -> OlderRelease:
-    """The release in a directory, loaded once. Raises ValueError."""
+    """Load the release in a directory, once. Raises ValueError."""
     return OlderRelease(directory)
 
 
@@ -82,35 +97,3 @@ def _package_in(directory: Path) -> Path:
         if (package / "core" / "__init__.py").is_file():
             return package.resolve()
     raise ValueError(f"{directory} holds no ddhcp; name a directory with a checkout of it")
-
-
-def _adapted(host_class: Any, events: Any) -> Any:
-    """The older release's class of machines, taking and giving this release's values. ``events``: its module."""
-
-    class OlderHost(host_class):  # type: ignore[misc]
-        hears_ddhcp_group = getattr(host_class, "hears_ddhcp_group", False)
-
-        def __init__(self, *arguments: Any) -> None:
-            super().__init__(*arguments)
-            self.clock = HostClock()
-
-        def thaw(self, seconds: float) -> None:
-            # The first releases do not notice that their clock stood still, and serve what others have taken. No other
-            # node can prevent that, so theirs goes on.
-            if self.is_paused and hasattr(events, "ClockStoodStill"):
-                self.clock.stand_still(seconds)
-            self.resume()
-
-        def receive_swarm(self, event: SwarmReceived) -> None:
-            super().receive_swarm(events.SwarmReceived(event.data, event.source, event.multicast))
-
-        def reply(self, payload: bytes) -> None:
-            message = Message.decode(payload)
-            self.realm.answer(self, message, self.watch.dhcp_sent(self.number, message))
-
-    return OlderHost
-
-
-def runs_our_node(host: Host) -> TypeGuard[OurHost]:
-    """Whether the core of this project runs on a machine, of whatever release."""
-    return not host.is_classic

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import ipaddress
 import math
 import shlex
 import textwrap
@@ -48,7 +49,7 @@ exit status:
   {EXIT_GOOD}  every invariant held
   {EXIT_SAFETY}  an address had two clients (I1), or a lease outlasted its promise (I2)
   {EXIT_USAGE}  the command line makes no sense
-  {EXIT_SERVICE}  clients or the network were served badly (I3 to I8)
+  {EXIT_SERVICE}  clients or the network were served badly (I3 to I8, I12 to I16)
   {EXIT_EXCEPTION}  a node raised an exception (I10)
   {EXIT_TRACE}  the same seed gave two different traces (I11, with --twice)
 
@@ -73,8 +74,8 @@ def build_parser() -> argparse.ArgumentParser:
     add("--clients", type=_natural, metavar="N", help="clients")
     add("--classic", type=float, default=0.0, metavar="SHARE", help="share of classic nodes, 0 to 1 (default 0)")
     add("--older", metavar="DIR", help="nodes of an older ddhcp take part; DIR holds a checkout of it")
-    add("--older-share", type=float, default=0.5, metavar="SHARE",
-        help="share of older nodes among those that are not classic (default 0.5)")  # fmt: skip
+    add("--older-share", type=float, metavar="SHARE",
+        help="share of older nodes among those that are not classic (default 0.5; 1 on a LAN)")  # fmt: skip
     add("--hours", type=float, metavar="H", help="virtual time with faults, in hours")
     add("--lease", type=_positive, metavar="S", help="lease time, in seconds")
     add("--faults", metavar="KINDS", help="which kinds of faults happen, with commas; 'none' for none")
@@ -82,6 +83,7 @@ def build_parser() -> argparse.ArgumentParser:
         help="the longest silence that a fault makes, as a share of what the promise of a block survives")  # fmt: skip
     add("--without", action="append", default=[], metavar="REMEDY", help="switch a remedy off (may be given again)")
     add("--trace", metavar="FILE", help="write what happens to FILE ('-' for standard output); with one seed")
+    add("--address", type=ipaddress.IPv4Address, metavar="IP", help="trace only this address, faults and peer events")
     add("--json", metavar="FILE", help="write a line of JSON for each seed to FILE ('-' for standard output)")
     add("--compare", metavar="FILE",
         help="set the figures beside those of earlier runs of the same seeds, which --json wrote to FILE")  # fmt: skip
@@ -112,14 +114,16 @@ def fixed_by(options: argparse.Namespace) -> dict[str, object]:
     fixed: dict[str, Any] = {"classic": options.classic, "without": frozenset(options.without)}
     if options.older is not None:
         older_release(options.older)
-        fixed |= {"older": options.older, "older_share": options.older_share}
-    for name in ("nodes", "clients", "fault_length"):
+        fixed["older"] = options.older
+    for name in ("nodes", "clients", "fault_length", "older_share"):
         if getattr(options, name) is not None:
             fixed[name] = getattr(options, name)
     if not 0 <= fixed.get("fault_length", 0.0) < math.inf:
         raise ValueError(f"a fault length of {options.fault_length} is none; give 0 or more")
     if options.trace is not None and options.seeds > 1:
         raise ValueError(f"a trace of {options.seeds} seeds would mix them; leave out --seeds or --trace")
+    if options.address is not None and options.trace is None:
+        raise ValueError("--address filters a trace; add --trace -")
     if options.lease is not None:
         fixed["lease_s"] = options.lease
     if options.hours is not None:
@@ -139,7 +143,9 @@ def again(options: argparse.Namespace, seed: int) -> str:
         if value not in (None, 0.0, ORDINARY):
             words += [f"--{name.replace('_', '-')}", str(value)]
     if options.older is not None:
-        words += ["--older", shlex.quote(options.older), "--older-share", str(options.older_share)]
+        words += ["--older", shlex.quote(options.older)]
+    if options.older_share is not None:
+        words += ["--older-share", str(options.older_share)]
     for remedy in options.without:
         words += ["--without", remedy]
     return " ".join([*words, "--seed", str(seed), "--trace", "-"])

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from ..core import Node
 from ..core import effects as f
 from ..core.outbox import Outbox
 
@@ -13,7 +12,7 @@ from ..core.outbox import Outbox
 class Carrier(Protocol):
     """What carries the effects out: a :class:`~ddhcp.sim.host.OurHost`."""
 
-    node: Node | None
+    incarnation: int
 
     @property
     def is_all_written(self) -> bool:
@@ -32,17 +31,17 @@ class Carrier(Protocol):
 class HostOutbox(Outbox):
     """The effects of one life of a host's node: none is carried out any more once that has ended."""
 
-    def __init__(self, host: Carrier, node: Node) -> None:
+    def __init__(self, host: Carrier) -> None:
         super().__init__(True)
         self._host = host
-        self._node = node
+        self._incarnation = host.incarnation
 
     def send(self, effect: f.Effect, now: float) -> None:
-        if self._host.node is self._node:
+        if self._host.incarnation == self._incarnation:
             self._host.send(effect)
 
     def tell(self, effect: f.Log) -> None:
-        if self._host.node is self._node:
+        if self._host.incarnation == self._incarnation:
             self._host.tell(effect)
 
     def call(self, effect: f.RunHook) -> None:
@@ -55,5 +54,5 @@ class HostOutbox(Outbox):
         return self._host.is_all_written
 
     def stopped(self) -> None:
-        if self._host.node is self._node:
+        if self._host.incarnation == self._incarnation:
             self._host.node_stopped()

@@ -7,9 +7,11 @@ import math
 from dataclasses import dataclass, field
 
 from ..core import NodeConfig, Pool
+from ..core.policy import Policy
 from ..core.remedies import Remedy
 from .fault import FAULT_KINDS, Fault
 from .habits import Habits
+from .topology import Lan
 
 # Remedies that are the driver's, not the core's.
 MONOTONIC_TIME = "monotonic-time"  # the node is told boot time, which no one steps
@@ -69,6 +71,8 @@ class Setup:
     window: tuple[float, float] = (0.0, math.inf)
     script: tuple[Fault, ...] | None = None
     has_registry: bool = False
+    lan: Lan | None = None
+    heartbeat_s: float = 5.0
 
     def __post_init__(self) -> None:
         if unknown := sorted(self.without.difference(REMEDY_NAMES)):
@@ -128,6 +132,7 @@ class Setup:
             learning_phase=self.learning and not self.has_registry,
             has_registry=self.has_registry,
             lease_time_s=self.lease_s,
+            policy=self.lan.policy() if self.lan else Policy(),
             without=frozenset(remedy for remedy in Remedy if remedy.value in self.without),
         )
 

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from .fault import Fault
 from .setup import Setup
-from .simulation import Report, Simulation, run
+from .simulation import Report, run, world_for
 
 MAX_RUNS = 200  # of the simulation, for one shrinking
 
@@ -34,7 +34,7 @@ class Shrinker:
         self._invariant = invariant
         self._tell = tell
         self._runs = 0
-        simulation = Simulation(setup, seed)
+        simulation = world_for(setup)(setup, seed)
         self._best = Shrunk(setup, simulation.faults, sorted(simulation.clients), simulation.report(), 0)
 
     def shrink(self) -> Shrunk | None:
@@ -60,7 +60,7 @@ class Shrinker:
         if self._runs >= MAX_RUNS:
             return False
         self._runs += 1
-        simulation = Simulation(setup, self._seed, faults=faults, client_numbers=clients)
+        simulation = world_for(setup)(setup, self._seed, faults=faults, client_numbers=clients)
         report = run(simulation, stop_at_violation=True)
         if self._invariant not in report.invariants():
             return False

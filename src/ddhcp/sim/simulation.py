@@ -3,15 +3,24 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from ..client import ClientState
-from .checks.ownership import Idleness
+from ..dhcp import Message
+from .checks.ownership import HealChecker, IdleChecker, LeakChecker, OwnerChecker
+from .checks.promises import PromiseChecker
+from .checks.service import OfferChecker, RefusalChecker
+from .client import CLIENT_DELAY_S, Client
+from .fault import Fault
 from .injector import FaultInjector
+from .lan.simulation import LanSimulation
+from .machine import Host
 from .report import Report
-from .world import Simulation
+from .setup import Setup
+from .trace import Sink
+from .world import Advance, World
 
-__all__ = ["Progress", "Report", "Simulation", "run"]
+__all__ = ["Progress", "Report", "Simulation", "run", "world_for"]
 
 NODE_STATE_OURS = 4  # block states as in the views that every node gives (docs/protocol.md)
 # Not left over from an owner: free, inquired by another node or by this one just now (a state that ends with the
@@ -21,20 +30,75 @@ NODE_STATES_WITHOUT_OWNER = frozenset((0, 1, 3, NODE_STATE_OURS, 5))
 Progress = Callable[[str, float, float], None]
 
 
-def run(simulation: Simulation, *, progress: Progress | None = None, stop_at_violation: bool = False) -> Report:
+class Simulation(World):
+    """A mesh: every node has its own realm, and a client reaches only the node of the realm that it is in."""
+
+    def __init__(
+        self,
+        setup: Setup,
+        seed: int = 0,
+        *,
+        trace: Sink | None = None,
+        faults: Sequence[Fault] | None = None,
+        client_numbers: Sequence[int] | None = None,
+    ) -> None:
+        super().__init__(setup, seed, trace=trace, faults=faults, client_numbers=client_numbers)
+        self.promises = PromiseChecker(self.watch, self._classic)
+        self.owners = OwnerChecker(self.watch, self._classic)
+        self.healing = HealChecker(self.watch, setup.nodes)
+        self.idling = IdleChecker(self.watch)
+        self.leaks = LeakChecker(self.watch, setup.promise_s + setup.refresh_s)
+        self.offers = OfferChecker(self.watch, setup.nodes, 3.0 * setup.tentative_timeout_s + 75.0)
+        self.refusals = RefusalChecker(self.watch, self.network, self.addresses, self.hosts)
+
+    def schedule(self) -> None:
+        self.start_all(self.setup.boot_spread_s)
+        rng = self.stream("arrivals")
+        for client in self.clients.values() if self.setup.join_s < math.inf else ():
+            host = self.random_host(rng, None)
+            self.engine.at(rng.random() * self.setup.join_s, client.join, host)
+        FaultInjector(self).schedule(self.faults)
+
+    def recover(self, advance: Advance) -> None:
+        Liveness(self, advance).run()
+
+    def reaches(self, client: Client, host: Host) -> bool:
+        return client.host is host
+
+    def transmit(self, client: Client, message: Message, destination: int) -> None:
+        if (host := client.host) is not None:
+            self.watch.client_sent(client.number, [host.number], message)
+            self.engine.after(CLIENT_DELAY_S, host.receive_dhcp, message.encode(), message.ciaddr, destination)
+
+    def offered(self, client: Client) -> None:
+        self.offers.offered(client)
+
+    def declined(self, client: Client) -> None:
+        self.refusals.declined(client.address)
+
+    def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
+        super().refused(client, address, host, is_valid)
+        if is_valid:
+            self.refusals.refused(client, address, host)
+
+    def disk_lost(self, number: int) -> None:
+        self.refusals.wiped_at[number] = self.now
+
+
+def world_for(setup: Setup) -> type[World]:
+    """Return the class that simulates a setup's topology."""
+    return Simulation if setup.lan is None else LanSimulation
+
+
+def run(simulation: World, *, progress: Progress | None = None, stop_at_violation: bool = False) -> Report:
     """The two phases: safety, with the faults; then liveness, without, in which everything must come to rest.
 
     ``progress(phase, virtual time, end of the phase)`` is called now and then.
     """
     setup = simulation.setup
-    simulation.start_all(setup.boot_spread_s)
-    rng = simulation.stream("arrivals")
-    for client in simulation.clients.values() if setup.join_s < math.inf else ():
-        host = simulation.random_host(rng, None)
-        simulation.engine.at(rng.random() * setup.join_s, client.join, host)
-    FaultInjector(simulation).schedule(simulation.faults)
+    simulation.schedule()
 
-    def pass_until(phase: str, end: float) -> bool:
+    def advance(phase: str, end: float) -> bool:
         """False if there is no need to go on."""
         step_s = max(10.0, (end - simulation.now) / 20)
         while simulation.now < end:
@@ -45,25 +109,19 @@ def run(simulation: Simulation, *, progress: Progress | None = None, stop_at_vio
                 return False
         return True
 
-    if not pass_until("safety", setup.safety_s):
+    if not advance("safety", setup.safety_s):
         return simulation.report()
     simulation.gauge.end(simulation.clients.values())
-    liveness = Liveness(simulation, pass_until)
-    liveness.run()
-    report = simulation.report()
-    report.converged_s, report.idle, report.unserved = liveness.converged_s, liveness.idle, liveness.unserved
-    return report
+    simulation.recover(advance)
+    return simulation.report()
 
 
 class Liveness:
     """The second phase: whoever can come back is back, and nothing goes wrong any more."""
 
-    def __init__(self, simulation: Simulation, pass_until: Callable[[str, float], bool]) -> None:
+    def __init__(self, simulation: Simulation, advance: Advance) -> None:
         self._simulation = simulation
-        self._pass_until = pass_until
-        self.converged_s: float | None = None
-        self.idle: Idleness | None = None
-        self.unserved = 0
+        self._advance = advance
 
     def run(self) -> None:
         """Converge, be quiet, and look for what was left behind."""
@@ -77,32 +135,33 @@ class Liveness:
         simulation.owners.settled_at = began_at + settle_s
         self._watch_convergence(began_at)
         bound_s = settle_s + simulation.offers.bound_s
-        if not self._pass_until("liveness", began_at + bound_s):
+        if not self._advance("liveness", began_at + bound_s):
             return
         self._check_served()
         quiet_s = max(120.0, 2 * setup.refresh_s)
         simulation.idling.begin()
-        if not self._pass_until("quiet", simulation.now + quiet_s):
+        if not self._advance("quiet", simulation.now + quiet_s):
             return
-        self.idle = simulation.idling.end(check=setup.classic == 0)
+        simulation.idle = simulation.idling.end(check=setup.classic == 0)
         self._check_leaks()
         if not setup.looks_for_leaks:
             return
-        if not self._pass_until("leaks", simulation.now + setup.needless_timeout_s + 2 * setup.refresh_s + 10.0):
+        if not self._advance("leaks", simulation.now + setup.needless_timeout_s + 2 * setup.refresh_s + 10.0):
             return
         self._check_leaks()
 
     def _heal(self) -> None:
         simulation = self._simulation
         setup = simulation.setup
-        simulation.watch.trace.say("### liveness phase")
+        simulation.watch.trace.log("### liveness phase")
         simulation.watch.active_faults.clear()
         network = simulation.network
         network.cuts.clear()
         network.deaf_until.clear()
         waiting = 0
         for host in simulation.hosts.values():
-            host.sends_fail = host.disk_fails = False
+            host.sends_fail = False
+            host.set_disk_failing(False)
             host.set_link(True)
             host.resume()
             simulation.restart(host.number)
@@ -127,9 +186,9 @@ class Liveness:
             client.is_served or client.state is ClientState.OFF for client in simulation.clients.values()
         )
         if everybody_served and not self._disputed(began_at):
-            self.converged_s = now - began_at
+            simulation.converged_s = now - began_at
             return
-        simulation.engine.after(1.0, self._watch_convergence, began_at)
+        simulation.engine.after(max(1.0, (now - began_at) / 100), self._watch_convergence, began_at)
 
     def _disputed(self, since: float) -> bool:
         """Whether two living nodes have claimed one block after ``since``."""
@@ -147,7 +206,7 @@ class Liveness:
         for client in simulation.clients.values():
             if client.is_served or client.state is ClientState.OFF:
                 continue
-            self.unserved += 1
+            simulation.unserved += 1
             if client.host is not None and not client.host.is_classic:
                 simulation.offers.still_waiting(client)
 

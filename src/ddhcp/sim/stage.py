@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from .client import Client
 from .habits import ORDERLY, Habits
-from .older import runs_our_node
+from .host import OurHost
 from .setup import Setup
 from .simulation import NODE_STATE_OURS, Simulation
 
@@ -69,7 +69,7 @@ class Stage:
     def known_to(self, number: int) -> set[int]:
         """The blocks that a node of ours takes for owned."""
         host = self.simulation.hosts[number]
-        if not runs_our_node(host) or host.node is None:
+        if not isinstance(host, OurHost) or host.node is None:
             return set()
         return {view.index for view in host.node.block_views(host.now()) if view.state in (2, NODE_STATE_OURS)}
 

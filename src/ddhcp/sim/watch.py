@@ -6,23 +6,34 @@ Nothing here asks a node what it believes: the wire and the clients are the witn
 
 from __future__ import annotations
 
-import hashlib
 import struct
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import TextIO
 
 from ..core.pool import dotted
 from ..dhcp import Message
 from ..dhcp import constants as c
-from ..swarm import HEADER_SIZE, INQUIRE, LEASEACK, LEASENAK, RELEASE, RENEWLEASE, UPDATECLAIM
+from ..swarm import (
+    HEADER_SIZE,
+    INQUIRE,
+    LEASEACK,
+    LEASENAK,
+    RELEASE,
+    RENEWLEASE,
+    UPDATECLAIM,
+    DecodeError,
+    Extension,
+    decode,
+    read_extension,
+)
 from .engine import Engine
 from .setup import Setup
+from .trace import Sink, Trace, describe
 
 _CLAIM = struct.Struct("!IHB")
 _LEASE_TAIL = struct.Struct("!II16s")  # xid, seconds, chaddr, after the address
-_STAMP = struct.Struct("!dH")
+MAX_VIOLATIONS = 20  # recorded per invariant and run
 _HISTORY = 12  # claims remembered of each block, for the report of a violation
 
 _COMMAND_NAMES = {
@@ -43,6 +54,7 @@ class Violation:
     at: float
     text: str
     context: list[str] = field(default_factory=list)
+    address: int | None = None
 
     def as_dict(self) -> dict[str, object]:
         """For JSON."""
@@ -65,29 +77,6 @@ class BlockWitness:
         return [number for number, (_, until) in self.claims.items() if until > now]
 
 
-class Trace:
-    """A hash over everything that happens, and the same as text if a file is given."""
-
-    def __init__(self, engine: Engine, file: TextIO | None) -> None:
-        self._engine = engine
-        self._file = file
-        self._hash = hashlib.blake2b(digest_size=16)
-        self.is_text = file is not None
-
-    def bytes(self, number: int, data: bytes) -> None:
-        """Take in what a node or client sent."""
-        self._hash.update(_STAMP.pack(self._engine.now, number & 0xFFFF) + data)
-
-    def say(self, text: str) -> None:
-        """One line of the text."""
-        if self._file is not None:
-            self._file.write(f"{self._engine.now:12.3f} {text}\n")
-
-    def digest(self) -> str:
-        """The hash so far, in hexadecimal."""
-        return self._hash.hexdigest()
-
-
 class Watch:
     """The witness. Checkers subscribe by appending to the lists of callbacks.
 
@@ -96,7 +85,7 @@ class Watch:
     ``on_lease_ack(number, address, lease_s)``: an owner tells another node that a client keeps its address.
     """
 
-    def __init__(self, engine: Engine, setup: Setup, file: TextIO | None = None) -> None:
+    def __init__(self, engine: Engine, setup: Setup, file: Sink | None = None) -> None:
         self.engine = engine
         self.setup = setup
         self.trace = Trace(engine, file)
@@ -112,12 +101,20 @@ class Watch:
         self.active_faults: dict[int, str] = {}
         self._swarm = struct.pack("!IBB", setup.pool.prefix, setup.pool.prefix_len, setup.pool.block_size)
         self._granters: dict[tuple[int, bytes], int] = {}
+        self._acks: dict[int, deque[tuple[float, int, bytes, int | None]]] = {}
 
-    def violation(self, invariant: str, text: str, context: list[str] | None = None) -> None:
-        """Note a violation."""
-        faults = [f"fault under way: {fault}" for fault in self.active_faults.values()]
-        self.violations.append(Violation(invariant, self.engine.now, text, [*(context or []), *faults]))
-        self.trace.say(f"!!! {invariant} {text}")
+    def violation(
+        self, invariant: str, text: str, context: list[str] | None = None, *, address: int | None = None
+    ) -> None:
+        """Record a violation, with the active faults and the latest ACKs for the address concerned."""
+        self.trace.log(f"!!! {invariant} {text}")
+        if sum(violation.invariant == invariant for violation in self.violations) >= MAX_VIOLATIONS:
+            return
+        lines = list(context or [])
+        for at, number, chaddr, lease_s in self._acks.get(address or 0, ()):
+            lines.append(f"{at:.1f} n{number} > c{client_number(chaddr)} ACK for {lease_s} s")
+        lines += [f"active fault: {fault}" for fault in self.active_faults.values()]
+        self.violations.append(Violation(invariant, self.engine.now, text, lines, address))
 
     def block(self, index: int) -> BlockWitness:
         """What was said of block ``index``."""
@@ -130,13 +127,13 @@ class Watch:
 
     def swarm_sent(self, number: int, data: bytes, receiver: bytes | None, rate: float) -> None:
         """Node ``number`` sends to a peer, or to all (None). ``rate``: of its clock."""
-        self.trace.bytes(number, data)
+        self.trace.add(number, data)
         command = data[14] if len(data) > 14 else 0
         name = _COMMAND_NAMES.get(command) or f"EXTENSION-{command}"
         self.sent[name] = self.sent.get(name, 0) + 1
         if self.trace.is_text:
-            to = "*" if receiver is None else f"..{receiver[-2:].hex()}"
-            self.trace.say(f"n{number} > {to} {name} {self._describe(command, data)}")
+            to = "*" if receiver is None else describe(receiver)
+            self.trace.log(f"n{number} > {to} {name} {self._describe(command, data)}")
         if data[8:14] != self._swarm:
             return
         self.multicasts += receiver is None
@@ -187,34 +184,43 @@ class Watch:
             return " ".join(f"{index}:{timeout_s}" for index, timeout_s in _read_claims(data))
         if command == INQUIRE:
             return " ".join(map(str, _read_indices(data)))
-        return data[HEADER_SIZE:].hex()
+        try:
+            _, message = decode(data)
+            return describe(read_extension(message) if isinstance(message, Extension) else message)
+        except DecodeError:
+            return data[HEADER_SIZE:].hex()
 
     # --- to clients -----------------------------------------------------------------------------
 
     def dhcp_sent(self, number: int, message: Message) -> int:
         """Node ``number`` answers a client. Returns the node on whose word it does so."""
-        self.trace.bytes(number, message.chaddr + message.yiaddr.to_bytes(4, "big") + bytes((message.message_type,)))
+        self.trace.add(number, message.chaddr + message.yiaddr.to_bytes(4, "big") + bytes((message.message_type,)))
         granter = number
         kind = message.message_type
         if kind == c.ACK:
             granter = self._granters.pop((message.xid, message.chaddr), number)
+            acks = self._acks.setdefault(message.yiaddr, deque(maxlen=4))
+            acks.append((self.engine.now, number, message.chaddr, message.lease_time_s))
             for callback in self.on_ack:
                 callback(number, message, granter)
         if self.trace.is_text:
             name = _DHCP_NAMES.get(kind, "?")
             by = "" if granter == number else f" by n{granter}"
-            self.trace.say(f"n{number} > c{client_number(message.chaddr)} {name} {dotted(message.yiaddr)}{by}")
+            if message.lease_time_s:
+                by += f" for {message.lease_time_s} s"
+            self.trace.log(f"n{number} > c{client_number(message.chaddr)} {name} {dotted(message.yiaddr)}{by}")
         return granter
 
-    def client_sent(self, client: int, host: int, message: Message) -> None:
+    def client_sent(self, client: int, hosts: list[int], message: Message) -> None:
         """A client sends."""
         kind = message.message_type
         self.discovers += kind == c.DISCOVER
-        self.trace.bytes(client, bytes((kind,)) + message.chaddr)
+        self.trace.add(client, bytes((kind,)) + message.chaddr)
         if self.trace.is_text:
             asked = message.requested_address or message.ciaddr
             where = dotted(asked) if asked else ""
-            self.trace.say(f"c{client} > n{host} {_DHCP_NAMES.get(kind, '?')} {where} xid {message.xid:x}")
+            to = ",".join(f"n{host}" for host in hosts) or "nobody"
+            self.trace.log(f"c{client} > {to} {_DHCP_NAMES.get(kind, '?')} {where} xid {message.xid:x}")
 
     # --- reports --------------------------------------------------------------------------------
 

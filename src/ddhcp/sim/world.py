@@ -7,19 +7,18 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Sequence
-from typing import TextIO
+from collections.abc import Callable, Sequence
 
 from ..client import ClientState
 from ..core.events import SwarmReceived
+from ..core.pool import dotted
 from ..dhcp import Message
 from ..swarm import AddressOrder, SwarmCodec
 from .checks.addresses import AddressChecker
-from .checks.ownership import HealChecker, IdleChecker, LeakChecker, OwnerChecker
-from .checks.promises import PromiseChecker
-from .checks.service import OfferChecker, RefusalChecker
+from .checks.ownership import Idleness
 from .classic import ClassicHost
 from .client import Client
+from .disk import Disk
 from .engine import Engine
 from .fault import Fault
 from .faults import draw_faults
@@ -28,16 +27,20 @@ from .habits import Habits, draw_habits
 from .host import OurHost
 from .machine import Host
 from .network import Network
-from .older import older_release, runs_our_node
+from .older import older_release
 from .registry import Registry
 from .report import Report
 from .setup import Setup
+from .trace import Sink
 from .watch import Watch
 
 FOREIGN_BLOCK_BITS = 3  # of the other swarm on the link, unless ours has that
 
 
-class Simulation:
+Advance = Callable[[str, float], bool]  # runs a named phase up to an instant; false if the run is to stop
+
+
+class World:
     """The world of one run. Tests script it; :func:`~ddhcp.sim.simulation.run` lets the seed do so.
 
     ``faults``: instead of the setup's script, or of those that the seed would draw. ``client_numbers``: only these of
@@ -49,7 +52,7 @@ class Simulation:
         setup: Setup,
         seed: int = 0,
         *,
-        trace: TextIO | None = None,
+        trace: Sink | None = None,
         faults: Sequence[Fault] | None = None,
         client_numbers: Sequence[int] | None = None,
     ) -> None:
@@ -75,19 +78,25 @@ class Simulation:
         self._by_chaddr: dict[bytes, Client] = {}
         self._make_hosts()
         self.addresses = AddressChecker(self.watch)
-        self.promises = PromiseChecker(self.watch, self._classic)
-        self.owners = OwnerChecker(self.watch, self._classic)
-        self.healing = HealChecker(self.watch, setup.nodes)
-        self.idling = IdleChecker(self.watch)
-        self.leaks = LeakChecker(self.watch, setup.promise_s + setup.refresh_s)
-        self.offers = OfferChecker(self.watch, setup.nodes, 3.0 * setup.tentative_timeout_s + 75.0)
-        self.refusals = RefusalChecker(self.watch, self.network, self.addresses, self.hosts)
+        self.split_off: frozenset[int] = frozenset()  # the nodes on the far side of a split LAN
+        self.naks = 0  # for unexpired leases
+        self.unserved = 0
+        self.converged_s: float | None = None
+        self.idle: Idleness | None = None
         self._garbage_rng = self.stream("garbage")
         numbers = range(setup.clients) if client_numbers is None else client_numbers
         for number in numbers:
             rng = self.stream(f"client {number}")
             drawn = draw_habits(rng, setup.lease_s) if setup.is_lively else Habits()
             self.add_client(number, rng, setup.habits or drawn)
+
+    def schedule(self) -> None:
+        """Schedule the boots, client arrivals and faults."""
+        raise NotImplementedError
+
+    def recover(self, advance: Advance) -> None:
+        """Run the phase without faults and its checks."""
+        raise NotImplementedError
 
     def stream(self, purpose: str) -> random.Random:
         """A source of randomness of its own for each purpose: leaving one thing out does not change the others."""
@@ -121,14 +130,12 @@ class Simulation:
                     number, self.engine, self.network, self.watch, self, setup, node_id=node_id, order=order
                 )
             else:
+                its = foreign if is_foreign else setup
+                its_config = foreign.node_config() if is_foreign else config
+                host = OurHost(number, self.engine, self.network, self.watch, self, its, its_config, rng)
+                host.registry = registry
                 if number in self.older and setup.older is not None:
-                    release = older_release(setup.older)
-                    host = release.host(number, self.engine, self.network, self.watch, self, setup, rng)
-                else:
-                    its = foreign if is_foreign else setup
-                    its_config = foreign.node_config() if is_foreign else config
-                    host = OurHost(number, self.engine, self.network, self.watch, self, its, its_config, rng)
-                    host.registry = registry
+                    host.installed = older_release(setup.older)
                 if setup.same_ids:
                     host.mac_in_id = b"\x02\x01\0\0\0\0"
             host.clock.offset_s = rng.uniform(10.0, 1e6)
@@ -155,7 +162,7 @@ class Simulation:
 
     def our_hosts(self) -> list[OurHost]:
         """The machines of our swarm that run our node."""
-        return [host for host in self.hosts.values() if runs_our_node(host) and host.number < self.setup.nodes]
+        return [host for host in self.hosts.values() if isinstance(host, OurHost) and host.number < self.setup.nodes]
 
     def random_host(self, rng: random.Random, other_than: Host | None) -> Host:
         """A realm to move to: another one, whose machine is not gone for good, if there is such a one."""
@@ -168,11 +175,22 @@ class Simulation:
         """The hardware address of who answers for an IPv4 address in the realm of ``host``."""
         for binding in self.addresses.holders(address):
             client = self.clients[binding.client]
-            if client.host is host and client.state is not ClientState.OFF:
+            if self.reaches(client, host) and client.state is not ClientState.OFF:
                 return client.chaddr[:6]
         return None
 
     # --- what clients report --------------------------------------------------------------------
+
+    def transmit(self, client: Client, message: Message, destination: int) -> None:
+        """Deliver a client's message to the servers that it reaches."""
+        raise NotImplementedError
+
+    def reaches(self, client: Client, host: Host) -> bool:
+        """Return whether a client and a server can exchange packets."""
+        raise NotImplementedError
+
+    def expired(self, client: Client) -> None:
+        """Record that the lease of a running client expired."""
 
     def answer(self, host: Host, message: Message, granter: int) -> None:
         """A reply goes out on a host's client link."""
@@ -186,7 +204,6 @@ class Simulation:
 
     def offered(self, client: Client) -> None:
         """A client got an OFFER."""
-        self.offers.offered(client)
 
     def acknowledged(self, client: Client, host: Host, granter: int, why: str) -> None:
         """A client got what it asked for from ``host``, on the word of node ``granter``. ``why``: what it was doing."""
@@ -202,12 +219,11 @@ class Simulation:
 
     def declined(self, client: Client) -> None:
         """A client says that somebody else uses its address."""
-        self.refusals.declined(client.address)
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
         """A client got a NAK; ``is_valid``: for a lease that has not ended."""
-        if is_valid:
-            self.refusals.refused(client, address, host)
+        self.watch.trace.log(f"c{client.number} . NAK for {dotted(address)} from n{host.number}")
+        self.naks += is_valid
 
     # --- what befalls machines ------------------------------------------------------------------
 
@@ -215,18 +231,40 @@ class Simulation:
         """Boot every machine, within ``spread_s`` of each other."""
         rng = self.stream("boot")
         for host in self.hosts.values():
-            self.engine.after(rng.random() * spread_s, host.start)
+            self.engine.after(rng.random() * spread_s, self._boot, host)
+
+    def _boot(self, host: Host) -> None:
+        host.start()
+        self.connectivity_changed()
 
     def crash(self, number: int, *, wipe: bool = False) -> None:
         """A machine ends without a word, perhaps with its disk."""
+        host = self.hosts[number]
+        host.crash()
+        self.connectivity_changed()
         if wipe:
-            self.refusals.wiped_at[number] = self.engine.now
-        self.hosts[number].crash(wipe=wipe)
+            self.replace_disk(number, Disk())
+
+    def replace_disk(self, number: int, disk: Disk) -> None:
+        """Give a machine that is down an empty disk or a snapshot."""
+        host = self.hosts[number]
+        if isinstance(host, OurHost):
+            host.disk = disk
+        self.disk_lost(number)
+
+    def disk_lost(self, number: int) -> None:
+        """Notify the checks that a machine lost committed data."""
+
+    def connectivity_changed(self) -> None:
+        """Notify the checks that a machine or link may have failed or returned."""
+
+    def declare_down(self, number: int) -> None:
+        """Run the operator's peer-down command for a node on all others."""
 
     def kill_at_commit(self, number: int, how: str) -> None:
         """A machine ends ``"before"`` or ``"after"`` its next commit."""
         host = self.hosts[number]
-        if runs_our_node(host):
+        if isinstance(host, OurHost):
             host.kill_at_commit = how
         else:
             host.crash()
@@ -238,10 +276,10 @@ class Simulation:
     def restart(self, number: int) -> None:
         """A machine that is down boots, unless it is gone for good."""
         host = self.hosts[number]
-        if runs_our_node(host):
+        if isinstance(host, OurHost):
             host.kill_at_commit = None
         if number not in self.gone:
-            host.start()
+            self._boot(host)
 
     def send_garbage(self, numbers: Sequence[int]) -> None:
         """One datagram to each of these nodes: noise, a torn message, or one of a foreign swarm."""
@@ -279,8 +317,9 @@ class Simulation:
             digest=self.watch.trace.digest(), violations=list(self.watch.violations),
             duplicates=[duplicate.as_dict() for duplicate in addresses.duplicates],
             duplicate_seconds=total - by_classic, duplicate_seconds_by_classic=by_classic,
-            refusals=self.refusals.refusals, allocations=self.allocations, latencies_s=self.latencies_s,
+            refusals=self.naks, allocations=self.allocations, latencies_s=self.latencies_s,
             sent=dict(self.watch.sent), multicasts=self.network.multicasts, unicasts=self.network.unicasts,
             deliveries=self.network.deliveries, steps=self.engine.steps, faults=list(self.faults),
-            figures=self.gauge.figures(self.clients.values()),
+            figures=self.gauge.figures(self.clients.values()), converged_s=self.converged_s, idle=self.idle,
+            unserved=self.unserved,
         )  # fmt: skip

@@ -131,16 +131,16 @@ class AddressChecker:
 
     def _begin(self, duplicate: Duplicate) -> None:
         watch = self._watch
-        index = watch.setup.pool.index_of(duplicate.address)
         duplicate.context = [f"first: {duplicate.first.text()}", f"second: {duplicate.second.text()}"]
-        duplicate.context += watch.story_of(index)
+        if watch.setup.lan is None:
+            duplicate.context += watch.story_of(watch.setup.pool.index_of(duplicate.address))
         self.duplicates.append(duplicate)
         self._open.setdefault(duplicate.address, []).append(duplicate)
         text = f"{dotted(duplicate.address)} is held by c{duplicate.first.client} and c{duplicate.second.client}"
         if duplicate.is_by_classic:
-            watch.trace.say(f"!!! (a classic node's doing) {text}")
+            watch.trace.log(f"!!! (a classic node's doing) {text}")
         else:
-            watch.violation("I1", text, duplicate.context)
+            watch.violation("I1", text, duplicate.context, address=duplicate.address)
 
     def _settle(self, address: int) -> None:
         """Count the time of the duplicates of ``address`` up to now; close those of which a lease has ended."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from ...core.ownership.claim_lifetime import tells_of_leases
 from ..watch import Watch
 
 MESSAGES_PER_DISPUTE = 12  # c of I4: three inquiries and a claim, said and answered by two nodes, with room for losses
 MESSAGES_PER_CLAIM = 6  # three inquiries, the claim, and two more announcements in case that is lost
+MAX_CLAIM_S = 65535
 IDLE_TOLERANCE = 1.25
 ADOPTION_TURNS = 10  # tentative timeouts after which survivors that are not the first have had their turn to adopt
 
@@ -151,7 +151,7 @@ class IdleChecker:
         seconds = self._watch.engine.now - began_at
         allowed = 0.0
         for timeout_s in (self._shortest or {}).values():
-            has_leases = tells_of_leases(timeout_s, setup.block_timeout_s)
+            has_leases = timeout_s == MAX_CLAIM_S or (timeout_s > setup.block_timeout_s and timeout_s % 2 == 0)
             period_s = ((timeout_s - setup.lease_s if has_leases else timeout_s * 0.9) - 5) / 3
             allowed += 2 + seconds / (0.7 * max(1.0, period_s))
         owning_nothing = setup.nodes - len(self._shortest or {})

@@ -70,7 +70,6 @@ class RefusalChecker:
         self._network = network
         self._addresses = addresses
         self._hosts = hosts
-        self.refusals = 0
         self.wiped_at: dict[int, float] = {}
         self._declined_at: dict[int, float] = {}
 
@@ -80,7 +79,6 @@ class RefusalChecker:
 
     def refused(self, client: Client, address: int, host: Host) -> None:
         """``host`` refuses a client the address that it holds a valid lease of."""
-        self.refusals += 1
         if host.is_classic or address not in self._watch.setup.pool:
             return
         now = self._watch.engine.now
@@ -108,5 +106,5 @@ class RefusalChecker:
             self._watch.violation(
                 "I6", f"n{host.number} refuses c{client.number} the address {dotted(address)}, whose lease is valid "
                 f"and whose owner n{owner.number} is there",
-                [f"lease: {holders[0].text()}", *self._watch.story_of(index)],
+                [f"lease: {holders[0].text()}", *self._watch.story_of(index)], address=address,
             )  # fmt: skip

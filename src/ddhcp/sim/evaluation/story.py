@@ -116,7 +116,7 @@ def _lose_owner(simulation: Simulation) -> tuple[int, dict[int, int]]:
         return 0, {}
     owner, clients = max(granted.items(), key=lambda item: (len(item[1]), -item[0]))
     before = {client.number: client.address for client in clients}
-    refusals = simulation.refusals.refusals
+    refusals = simulation.naks
     simulation.crash(owner)
     simulation.gone.add(owner)
     rng = simulation.stream("after death")
@@ -124,7 +124,7 @@ def _lose_owner(simulation: Simulation) -> tuple[int, dict[int, int]]:
         if client in clients or (client.host is not None and client.host.number == owner):
             simulation.engine.after(1 + rng.random() * 10, client.join, simulation.random_host(rng, None))
     simulation.run_for(AFTER_DEATH_S)
-    return simulation.refusals.refusals - refusals, before
+    return simulation.naks - refusals, before
 
 
 def _kept(simulation: Simulation, addresses: dict[int, int]) -> float:

@@ -9,10 +9,27 @@ from ..draw import draw_setup
 from ..setup import Setup
 from .clients import draw_crowd, draw_full, draw_lend, draw_roam
 from .family import Family, Fixed
+from .lan import ANY, DISKS, MAINTENANCE, PARTITIONS, LanFamily
 from .links import draw_cuts, draw_rush, draw_sites
 from .machines import draw_adoption, draw_paused, draw_update
+from .outages import Script
 
 ORDINARY = "ordinary"
+
+LAN_FAMILIES = {
+    LanFamily("death", (MAINTENANCE,), death_share=1.0): "LAN: after a restart, a server fails permanently",
+    LanFamily("disks", (DISKS, DISKS)): "LAN: disks are lost, rolled back or full",
+    LanFamily("cable", ((Script.power_loss, Script.server_link_failure),) * 2, cable_share=1.0):
+        "LAN: a dedicated server link fails or loses its carrier",
+    LanFamily("peer-down", ((Script.peer_down,),), never_share=0.7):
+        "LAN: the operator declares a server down, and it returns",
+    LanFamily("never", (PARTITIONS, PARTITIONS), never_share=1.0): "LAN: long partitions without a peer-down timer",
+    LanFamily("outages", (ANY,) * 4): "LAN: four outages of any kind in a row",
+    LanFamily("relays", (ANY, ANY), relay_share=1.0): "LAN: outages with all clients behind a relay",
+    LanFamily("subnets", (ANY, ANY), relay_share=0.4, segments=3): "LAN: outages with three local or relayed subnets",
+    LanFamily("upgrade", ((Script.rolling_upgrade,),), relay_share=0.2):
+        "LAN: a rolling upgrade from the release given with --older",
+}  # fmt: skip
 
 FAMILIES = {
     family.name: family
@@ -37,6 +54,7 @@ FAMILIES = {
             "adoption", "a client wants the address it had long ago, from a block that its owner leases from out of "
             "hearing", draw_adoption,
         ),
+        *(Family(family.name, summary, family) for family, summary in LAN_FAMILIES.items()),
     )
 }  # fmt: skip
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import random
 
-from ..fault import FOR_GOOD, FREEZE, LEAVE, MOVE, RUSH, Fault
+from ..fault import FOR_GOOD, FREEZE, LEAVE, MOVE, RUSH, UPGRADE, Fault
 from ..habits import FORGETFUL
 from ..setup import Setup
 from .family import Fixed, chosen, prefix_len_for
@@ -71,6 +71,7 @@ def draw_update(seed: int, fixed: Fixed) -> Setup:
     for place, node in enumerate(rng.sample(range(nodes), nodes)):
         down_at = restarts_at + place * (pause_s + 5.0)
         kind = rng.choice(("stop", "crash"))
+        script.append(Fault(UPGRADE, down_at, down_at, (node,)))
         script.append(Fault(kind, down_at, end if node == gone else down_at + 3.0, (node,), FOR_GOOD * (node == gone)))
         script.append(Fault(MOVE, down_at + 4.0, down_at + 4.0 + pause_s))
     script.sort(key=lambda fault: fault.at)

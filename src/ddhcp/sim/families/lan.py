@@ -1,0 +1,107 @@
+"""Families of two or three servers on shared networks, with long leases and well-filled ranges."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import dataclass
+
+from ..habits import Habits
+from ..setup import Setup
+from ..topology import FIRST_SERVER, Lan, Segment
+from .family import Fixed, chosen
+from .outages import Outage, Script
+
+HOUR_S, DAY_S = 3600, 86400
+LEASES_S = (HOUR_S, HOUR_S, 2 * HOUR_S, 12 * HOUR_S, DAY_S, 7 * DAY_S)
+RANGE_SIZES = {10: 30, 16: 30, 25: 25, 50: 11, 100: 3, 250: 1}  # with weights: small ranges fail alike, and faster
+HEARTBEATS_PER_LEASE = 40  # heartbeats at the default interval would be nearly all events of a run
+MAX_SERVERS = 8
+PREFIXES = (0x0A000000, 0x0A000100, 0x0A000200)
+
+MAINTENANCE = (Script.restart, Script.power_loss, Script.blackout)
+DISKS = (Script.empty_disk, Script.rollback, Script.full_disk)
+PARTITIONS = (Script.server_link_failure, Script.split)
+ANY = (*MAINTENANCE, *DISKS, *PARTITIONS, Script.peer_down)
+
+
+@dataclass(frozen=True)
+class LanFamily:
+    """Draws setups with one outage out of each of ``steps``. The shares are probabilities per run."""
+
+    name: str
+    steps: tuple[tuple[Outage, ...], ...]
+    death_share: float = 0.3
+    relay_share: float = 0.0
+    cable_share: float = 0.2
+    never_share: float = 0.2
+    segments: int = 1
+
+    def __call__(self, seed: int, fixed: Fixed) -> Setup:
+        """Draw the setup of a seed. Raises ValueError."""
+        rng = random.Random(f"{seed}/{self.name}")
+        script = Script(self._draw_site(rng, fixed), rng)
+        for outages in self.steps:
+            script.calm()
+            rng.choice(outages)(script)
+        script.calm()
+        if rng.random() < self.death_share:
+            script.death()
+        return script.finish()
+
+    def _draw_site(self, rng: random.Random, fixed: Fixed) -> Setup:
+        nodes = chosen(fixed, "nodes", rng.choice((2, 2, 3)))
+        if not 2 <= nodes <= MAX_SERVERS or fixed.get("classic"):
+            raise ValueError(f"the family {self.name!r} needs 2 to {MAX_SERVERS} nodes, none of them classic")
+        # Older releases cap leases at 18 hours.
+        leases_s = [lease_s for lease_s in LEASES_S if lease_s < DAY_S or "older" not in fixed]
+        lease_s = chosen(fixed, "lease_s", rng.choice(leases_s))
+        segments: list[Segment] = []
+        for position in range(self.segments):
+            first_client = segments[-1].clients.stop if segments else 0
+            own_lease_s = max(1, lease_s // rng.choice((1, 2))) if segments else lease_s
+            segments.append(self._draw_segment(rng, fixed, position, nodes, first_client, own_lease_s))
+        lan = Lan(
+            tuple(segments),
+            has_sync_cable=rng.random() < self.cable_share,
+            answers_probes=rng.random() < 0.5,
+            has_peer_down_timer=rng.random() >= self.never_share,
+        )
+        habits = Habits(
+            sleep_s=3.0 * lease_s,
+            asleep_s=lease_s * rng.choice((0.3, 0.8)),
+            release_s=20.0 * lease_s,
+            away_s=0.5 * lease_s,
+            restart_share=rng.choice((0.0, 0.3)),
+            asks_for_old=rng.random() < 0.7,
+        )
+        return Setup(
+            nodes=nodes,
+            clients=segments[-1].clients.stop,
+            lan=lan,
+            lease_s=lease_s,
+            heartbeat_s=max(5.0, lease_s / HEARTBEATS_PER_LEASE),
+            pool_prefix_len=24 if self.segments == 1 else 22,
+            habits=habits,
+            commit_s=rng.choice((0.005, 0.005, 0.05)),
+            drift=rng.choice((0.0, 0.0001)),
+            older_share=1.0,
+        )
+
+    def _draw_segment(
+        self, rng: random.Random, fixed: Fixed, position: int, nodes: int, first_client: int, lease_s: int
+    ) -> Segment:
+        (size,) = rng.choices(list(RANGE_SIZES), list(RANGE_SIZES.values()))
+        size = max(10, size // self.segments)
+        fill = rng.uniform(0.5, 0.95)
+        count = round(size * fill)
+        if "clients" in fixed:
+            count = len(range(position, chosen(fixed, "clients", 0), self.segments))
+            size = max(10, round(count / fill))
+        prefix = PREFIXES[position]
+        usable = range(prefix + FIRST_SERVER + nodes, prefix + 255)
+        start = rng.randint(0, max(0, len(usable) - size))
+        addresses = usable[start : start + size]
+        clients = range(first_client, first_client + count)
+        reserved = rng.sample(rng.choice((addresses, usable)), min(count // 3, rng.choice((0, 2, 4))))
+        reservations = tuple(zip(clients, reserved, strict=False))
+        return Segment(prefix, addresses, lease_s, clients, reservations, rng.random() < self.relay_share)

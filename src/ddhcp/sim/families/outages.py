@@ -1,0 +1,159 @@
+"""Compose sequences of maintenance and failure for servers that share a LAN."""
+
+from __future__ import annotations
+
+import math
+import random
+from collections.abc import Callable
+from dataclasses import replace
+
+from ..fault import FOR_GOOD, MOVE, PEER_DOWN, ROLLBACK, RUSH, SNAPSHOT, SPLIT, STOP_S, UPGRADE, Fault
+from ..setup import Setup
+
+LONG = (0.2, 0.6, 1.2, 3.5)  # outage lengths in lease times
+BELOW_TIMER = (0.2, 0.6, 1.2)  # too short for the peer-down timer to declare a live server down
+
+
+class Script:
+    """Builds the faults of one run. Each public method appends one outage and advances ``at`` to its end."""
+
+    def __init__(self, setup: Setup, rng: random.Random) -> None:
+        assert setup.lan is not None
+        self._setup = setup
+        self._lan = setup.lan
+        self._rng = rng
+        self._faults: list[Fault] = []
+        self._calm_s = 60.0 + 5 * setup.heartbeat_s
+        self._reserved = tuple(number for segment in self._lan.segments for number, _ in segment.reservations)
+        self._dynamic = tuple(number for number in range(setup.clients) if number not in self._reserved)
+        self.at = setup.settled_s
+        # Every other reserved host boots for the first time during an outage.
+        arrival_s = rng.choice((60.0, 0.3 * setup.lease_s))
+        self._faults.append(Fault(MOVE, self.at, self.at + arrival_s, clients=self._dynamic + self._reserved[::2]))
+        self.at += arrival_s + 900.0
+
+    def finish(self) -> Setup:
+        """Return the setup with this script."""
+        end = max(self.at, *(fault.until for fault in self._faults if fault.until < math.inf))
+        faults = sorted(self._faults, key=lambda fault: fault.at)
+        return self._setup.replaced(
+            safety_s=end, script=tuple(replace(fault, until=min(fault.until, end)) for fault in faults)
+        )
+
+    def calm(self) -> None:
+        """Nothing fails for at least as long as the servers need to synchronise."""
+        self.at += self._calm_s + self._rng.choice((0.0, 900.0, self._setup.lease_s * self._rng.uniform(0.1, 0.6)))
+
+    def restart(self) -> None:
+        """A server is stopped cleanly and started again."""
+        self._outage("stop", self._server(), self._length())
+        self.at += STOP_S
+
+    def power_loss(self) -> None:
+        """A server loses power. Another one may restart while it is down."""
+        self._power_off(self._server(), self._length())
+
+    def blackout(self) -> None:
+        """All servers lose power at once."""
+        until = self.at + self._length(BELOW_TIMER)
+        self._faults.append(Fault("reboot-all", self.at, until, tuple(range(self._setup.nodes)), 20.0))
+        self.at = until + 20.0
+
+    def death(self) -> None:
+        """A server never returns. Of three, a second one may follow."""
+        servers = self._rng.sample(range(self._setup.nodes), self._rng.randint(1, max(1, self._setup.nodes - 1)))
+        for server in servers:
+            self._power_off(server, self._setup.lease_s * self._rng.choice((0.6, 2.5)), is_permanent=True)
+            self.calm()
+
+    def peer_down(self) -> None:
+        """A server loses power, the operator declares it down, and it returns later with its old disk."""
+        server = self._server()
+        length_s = 2 * self._calm_s + self._setup.lease_s * self._rng.choice((0.6, 1.5, 2.5))
+        self._add(PEER_DOWN, server, self.at + self._calm_s)
+        self._power_off(server, length_s)
+
+    def empty_disk(self) -> None:
+        """A server returns with an empty disk."""
+        self._outage("wipe", self._server(), self._length())
+
+    def rollback(self) -> None:
+        """A server returns with a snapshot of its disk from before some clients arrived."""
+        server = self._server()
+        self._add(SNAPSHOT, server, self.at)
+        self._pass(self._length(BELOW_TIMER))
+        self._outage(ROLLBACK, server, self._length(BELOW_TIMER))
+
+    def full_disk(self) -> None:
+        """A server keeps running but cannot commit."""
+        self._outage("disk-errors", self._server(), self._length())
+
+    def server_link_failure(self) -> None:
+        """A server cannot exchange messages with the others, while clients still reach all of them."""
+        server, length_s = self._server(), self._partition_length()
+        kind = self._rng.choice(("link-down", "partition") if self._lan.has_sync_cable else ("partition", "one-way"))
+        if kind == "link-down":
+            self._drop_peer_carrier(server, self.at + length_s)
+        self._maybe_restart(self._server(), length_s)
+        self._outage(kind, server, length_s)
+
+    def split(self) -> None:
+        """The LAN splits, with servers and clients on both sides."""
+        length_s = self._partition_length()
+        self._maybe_restart(self._server(), length_s)
+        self._outage(SPLIT, self._server(), length_s)
+
+    def rolling_upgrade(self) -> None:
+        """One server after the other is stopped and returns with the current release."""
+        for server in self._rng.sample(range(self._setup.nodes), self._setup.nodes):
+            self._add(UPGRADE, server, self.at)
+            self._outage("stop", server, self._rng.choice((1.0, 30.0)))
+            self.calm()
+
+    def _power_off(self, server: int, length_s: float, *, is_permanent: bool = False) -> None:
+        until = math.inf if is_permanent else self.at + length_s
+        self._faults.append(Fault("crash", self.at, until, (server,), FOR_GOOD if is_permanent else 0.0))
+        self._drop_peer_carrier(server, until)
+        self._maybe_restart((server + 1) % self._setup.nodes, length_s)
+        self._pass(length_s)
+
+    def _drop_peer_carrier(self, server: int, until: float) -> None:
+        """A direct cable loses its carrier at both ends."""
+        if self._lan.has_sync_cable and self._setup.nodes == 2:
+            self._faults.append(Fault("link-down", self.at, until, (1 - server,)))
+
+    def _maybe_restart(self, server: int, within_s: float) -> None:
+        if within_s > 3 * self._calm_s and self._rng.random() < 0.4:
+            at = self.at + self._rng.uniform(self._calm_s + 10.0, within_s - self._calm_s)
+            self._add(self._rng.choice(("stop", "crash")), server, at, 10.0)
+
+    def _outage(self, kind: str, server: int, length_s: float) -> None:
+        self._add(kind, server, self.at, length_s)
+        self._pass(length_s)
+
+    def _pass(self, length_s: float) -> None:
+        """Advance. New clients arrive at the start, in between or at the end, and the reserved hosts boot."""
+        rng = self._rng
+        for offset_s in (rng.choice((-1.0, length_s)), length_s * rng.random()):
+            count = math.ceil(len(self._dynamic) * rng.choice((0.03, 0.1, 0.2)))
+            at = self.at + offset_s
+            self._faults.append(Fault(RUSH, at, at + 2.0, clients=tuple(sorted(rng.sample(self._dynamic, count)))))
+        if self._reserved:
+            self._faults.append(Fault(MOVE, at, at + 2.0, clients=self._reserved))
+        self.at += length_s
+
+    def _add(self, kind: str, server: int, at: float, length_s: float = 0.0) -> None:
+        self._faults.append(Fault(kind, at, at + length_s, (server,)))
+
+    def _server(self) -> int:
+        return self._rng.randrange(self._setup.nodes)
+
+    def _length(self, leases: tuple[float, ...] = LONG) -> float:
+        lease_s = min(segment.lease_s for segment in self._lan.segments)
+        return self._rng.choice((5.0, min(400.0, lease_s), *(lease_s * factor for factor in leases)))
+
+    def _partition_length(self) -> float:
+        return self._length(BELOW_TIMER if self._lan.has_peer_down_timer else (*LONG, 5.0))
+
+
+Outage = Callable[[Script], None]

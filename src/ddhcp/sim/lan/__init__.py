@@ -1,0 +1,1 @@
+"""Two or three servers that share their client networks, checked from the clients' side."""

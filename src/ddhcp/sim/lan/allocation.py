@@ -1,0 +1,100 @@
+"""Check that reserved hosts get their addresses (I13) and that new clients are served (I14)."""
+
+from __future__ import annotations
+
+import math
+
+from ...core.pool import dotted
+from ..client import Client
+from ..topology import Segment
+from ..watch import Watch
+from .availability import Availability
+
+LEAD_TIME_S = 600.0
+PATIENCE_S = 100.0  # five DISCOVERs
+FAIR_SHARE = 0.5  # of an even split of the free addresses, which a survivor must be able to allocate
+SLACK = 2  # addresses that may be tied up in offers or lost to rounding
+
+
+class AllocationChecker:
+    """Counts the free addresses of one segment from the ACKs that clients received.
+
+    An address counts as free one lease time after its lease expired. Leases that expire during an outage do not count
+    until the outage is over, because a missing server may have renewed them.
+    """
+
+    def __init__(self, watch: Watch, availability: Availability, segment: Segment) -> None:
+        self._watch = watch
+        self._availability = availability
+        self._segment = segment
+        self._reserved = dict(segment.reservations)
+        self._free_at = {address: 0.0 for address in segment.addresses if address not in self._reserved.values()}
+        self._complete_at = 0.0  # when all servers were last connected and recovered
+        self._free_then = 0
+
+    def acknowledged(self, client: Client) -> None:
+        """Check and record an ACK."""
+        address = client.address
+        reserved = self._reserved.get(client.number)
+        if address in self._free_at:
+            self._free_at[address] = max(self._free_at[address], client.lease_ends_at + self._segment.lease_s)
+        if reserved is None and address not in self._free_at:
+            text = f"c{client.number} gets {dotted(address)}, which is reserved or outside its range"
+            self._watch.violation("I13", text, address=address)
+        elif reserved not in (None, address) and self._watch.setup.older is None:
+            text = f"c{client.number} gets {dotted(address)} instead of its reserved address"
+            self._watch.violation("I13", text, address=reserved)
+
+    def checkpoint(self) -> None:
+        """Record the free addresses if no outage is under way. Call before connectivity changes."""
+        availability, now = self._availability, self._watch.engine.now
+        if availability.is_complete and availability.stable_s >= availability.sync_s + LEAD_TIME_S:
+            if not self._is_recovering():
+                self._complete_at = now - availability.sync_s
+            self._free_then = self._free(self._complete_at)
+
+    def waiting(self, client: Client, servers: list[int]) -> None:
+        """Check a client that still has no address and can reach these servers."""
+        availability, now = self._availability, self._watch.engine.now
+        if client.waiting_since is None or now - client.waiting_since < PATIENCE_S:
+            return
+        if availability.stable_s < availability.sync_s + PATIENCE_S:
+            return
+        recovery_s = LEAD_TIME_S + availability.sync_s + PATIENCE_S
+        ready = [
+            number
+            for number in servers
+            if availability.is_ready(number) and now - availability.disk_lost_at.get(number, -math.inf) > recovery_s
+        ]
+        if not ready:
+            return
+        text = f"c{client.number} has waited {now - client.waiting_since:.0f} s"
+        if (reserved := self._reserved.get(client.number)) is not None:
+            self._watch.violation("I13", f"{text} for its reserved address {dotted(reserved)}", address=reserved)
+        elif (usable := self._usable(len(ready))) >= SLACK:
+            example = min(self._free_at, key=self._free_at.__getitem__)
+            text += f", although {usable:.0f} of {self._free(now)} free addresses should be usable"
+            self._watch.violation("I14", f"{text}; {dotted(example)} is free", address=example)
+
+    def _usable(self, ready: int) -> float:
+        """Return how many addresses ``ready`` servers must be able to allocate now."""
+        availability, now = self._availability, self._watch.engine.now
+        self.checkpoint()
+        free = self._free(self._complete_at)
+        declared = availability.declared_down_at.values()
+        if ready + len(declared) == len(availability.hosts) and availability.is_connected:
+            # A restart may begin the waiting periods again.
+            waited_s = min(availability.stable_s, now - max(declared, default=0.0)) - availability.sync_s - PATIENCE_S
+            if waited_s > LEAD_TIME_S + self._watch.setup.lease_s and not self._is_recovering():
+                return self._free(now - PATIENCE_S)
+            if waited_s > LEAD_TIME_S:
+                return free
+        return FAIR_SHARE * self._free_then * ready / len(availability.hosts) - (self._free_then - free)
+
+    def _is_recovering(self) -> bool:
+        """Return whether a server that lost its disk may still keep expired leases from being reused."""
+        lost_at = max(self._availability.disk_lost_at.values(), default=-math.inf)
+        return self._watch.engine.now - lost_at < self._watch.setup.lease_s + LEAD_TIME_S + self._availability.sync_s
+
+    def _free(self, since: float) -> int:
+        return sum(at <= since for at in self._free_at.values())

@@ -1,0 +1,71 @@
+"""Track which servers work and can reach each other, as seen from outside."""
+
+from __future__ import annotations
+
+import itertools
+import math
+
+from ..engine import Engine
+from ..host import OurHost
+from ..network import Network
+
+STARTUP_S = 30.0  # for a server to resume service, and for two connected servers to synchronise
+
+
+class Availability:
+    """The ground truth from which the checks derive what clients may expect.
+
+    ``working_since`` holds the servers that run and can commit, ``connected_since`` the pairs of those that can
+    exchange messages. ``sync_s`` is the time that they get to notice a change and synchronise.
+    """
+
+    def __init__(self, engine: Engine, network: Network, hosts: list[OurHost], heartbeat_s: float) -> None:
+        self._engine = engine
+        self._network = network
+        self.hosts = hosts
+        self.sync_s = STARTUP_S + 4 * heartbeat_s
+        self.working_since: dict[int, float] = {}
+        self.connected_since: dict[tuple[int, int], float] = {}
+        self.changed_at = 0.0
+        self.disk_lost_at: dict[int, float] = {}
+        self.declared_down_at: dict[int, float] = {}
+
+    def update(self) -> None:
+        """Take note of the servers' and links' present state."""
+        now = self._engine.now
+        working = [
+            host for host in self.hosts if host.is_up and not (host.is_stopping or host.is_paused or host.disk_fails)
+        ]
+        pairs = [(a.number, b.number) for a, b in itertools.permutations(working, 2) if self._can_replicate(a, b)]
+        before = self.working_since, self.connected_since
+        self.working_since = {host.number: self.working_since.get(host.number, now) for host in working}
+        self.connected_since = {pair: self.connected_since.get(pair, now) for pair in pairs}
+        if before != (self.working_since, self.connected_since):
+            self.changed_at = now
+        for host in working:
+            self.declared_down_at.pop(host.number, None)
+
+    def _can_replicate(self, a: OurHost, b: OurHost) -> bool:
+        is_cut = self._network.is_cut(a.number, b.number) or self._network.is_cut(b.number, a.number)
+        return a.link_is_up and b.link_is_up and not is_cut and a.release is None and b.release is None
+
+    def is_ready(self, number: int) -> bool:
+        """Return whether a server runs the current release and has been working long enough to answer."""
+        since = self.working_since.get(number, math.inf)
+        return self._engine.now - since >= STARTUP_S and self.hosts[number].release is None
+
+    @property
+    def stable_s(self) -> float:
+        """The time since a server or link last failed or returned."""
+        return self._engine.now - self.changed_at
+
+    @property
+    def is_connected(self) -> bool:
+        """Whether all working servers can reach each other."""
+        working = len(self.working_since)
+        return len(self.connected_since) == working * (working - 1)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether all servers work and can reach each other."""
+        return len(self.working_since) == len(self.hosts) and self.is_connected

@@ -1,0 +1,113 @@
+"""Check that clients keep their leases (I12), that these are replicated (I15) and renewed in full (I16)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from ...core.pool import dotted
+from ..client import Client
+from ..watch import Watch
+from .availability import Availability
+
+IGNORED_REQUESTS = 2  # before an expiry counts; a single one may coincide with a fault
+FULL_LENGTH = 0.95  # of the configured lease time
+
+
+@dataclass(slots=True)
+class _Grant:
+    """A client's latest ACK. ``known_since`` holds the servers that sent it or have had time to replicate it."""
+
+    address: int
+    chaddr: bytes
+    until: float
+    is_full_length: bool
+    known_since: dict[int, float]
+    ignored: int = 0
+
+
+class ContinuityChecker:
+    """Derives which servers must know a lease from their connectivity, so a missing replica is no excuse."""
+
+    def __init__(self, watch: Watch, availability: Availability) -> None:
+        self._watch = watch
+        self._availability = availability
+        self._grants: dict[int, _Grant] = {}
+
+    def requested(self, client: Client, servers: list[int]) -> None:
+        """Count a request that reaches these servers."""
+        if self._responsible(client, servers):
+            self._grants[client.number].ignored += 1
+
+    def acknowledged(self, client: Client, granter: int, servers: list[int], share: float) -> None:
+        """Check and record an ACK for ``share`` of the configured lease time."""
+        now = self._watch.engine.now
+        last = self._grants.get(client.number)
+        if last is not None and last.until > now and (responsible := self._responsible(client, servers)):
+            if last.address != client.address:
+                self._lost(client, f"is moved to {dotted(client.address)} by n{granter}", responsible)
+            elif last.is_full_length and share < FULL_LENGTH and granter in responsible:
+                text = f"n{granter} renews {dotted(last.address)} for only {share:.1%} of the lease time"
+                self._watch.violation("I16", text, address=last.address)
+        self._grants[client.number] = _Grant(
+            client.address, client.chaddr, client.lease_ends_at, share >= FULL_LENGTH, {granter: now}
+        )
+
+    def refused(self, client: Client, sender: int, servers: list[int]) -> None:
+        """Check a NAK for an unexpired lease."""
+        if responsible := self._responsible(client, servers):
+            self._lost(client, f"gets a NAK from n{sender}", responsible)
+        self.released(client)
+
+    def expired(self, client: Client, servers: list[int]) -> None:
+        """Check a lease that expired while its client was trying to renew it."""
+        grant = self._grants.get(client.number)
+        if grant is not None and grant.ignored >= IGNORED_REQUESTS:
+            self._lost(client, f"sees it expire after {grant.ignored} requests", self._responsible(client, servers))
+        self.released(client)
+
+    def released(self, client: Client) -> None:
+        """Forget a client's lease."""
+        self._grants.pop(client.number, None)
+
+    def disk_lost(self, number: int) -> None:
+        """Expect nothing of a server until it has synchronised again."""
+        for grant in self._grants.values():
+            grant.known_since.pop(number, None)
+
+    def check_replicas(self) -> None:
+        """Check that each lease is on every disk that it has had time to reach. Call before connectivity changes."""
+        hosts = self._availability.hosts
+        for number, grant in self._grants.items():
+            self._propagate(grant)
+            if grant.until <= self._watch.engine.now:
+                continue
+            stored = [host.number for host in hosts if host.disk.has_lease(grant.address, grant.chaddr)]
+            expected = [n for n in grant.known_since if self._availability.is_ready(n)]
+            if len(stored) < min(len(expected), 1 + hosts[0].config.replicas):
+                text = f"the lease of {dotted(grant.address)} to c{number} is stored by {_names(stored)}"
+                self._watch.violation("I15", f"{text}, but should be by {_names(expected)}", address=grant.address)
+
+    def _propagate(self, grant: _Grant) -> None:
+        known = grant.known_since
+        for (source, target), since in self._availability.connected_since.items():
+            if source in known and target not in known:
+                at = max(since, known[source]) + self._availability.sync_s
+                if at <= self._watch.engine.now:
+                    known[target] = at
+
+    def _responsible(self, client: Client, servers: list[int]) -> list[int]:
+        """Return those of the servers that must be able to renew the client's lease."""
+        grant = self._grants.get(client.number)
+        if grant is None or grant.chaddr != client.chaddr:
+            return []
+        self._propagate(grant)
+        return [number for number in servers if number in grant.known_since and self._availability.is_ready(number)]
+
+    def _lost(self, client: Client, how: str, responsible: list[int]) -> None:
+        address = self._grants[client.number].address
+        text = f"c{client.number} holds {dotted(address)} and {how}; {_names(responsible)} should know the lease"
+        self._watch.violation("I12", text, address=address)
+
+
+def _names(servers: list[int]) -> str:
+    return ", ".join(f"n{number}" for number in sorted(servers)) or "no server"

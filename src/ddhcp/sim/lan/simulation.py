@@ -1,0 +1,133 @@
+"""Connect every client to every server, directly or through a relay, and feed the client-side checks."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ...client import ClientState
+from ...dhcp import Message
+from ...dhcp import constants as c
+from ..client import CLIENT_DELAY_S, Client
+from ..fault import Fault
+from ..injector import FaultInjector
+from ..machine import Host
+from ..setup import Setup
+from ..trace import Sink
+from ..world import Advance, World
+from .allocation import AllocationChecker
+from .availability import Availability
+from .continuity import ContinuityChecker
+
+GIVE_UP_S = 180.0  # a client without an address then pauses, so that a full range does not dominate the run time
+
+
+class LanSimulation(World):
+    """A run whose setup has a ``lan``. A client's ``host`` is the server whose side it is on when the LAN splits."""
+
+    def __init__(
+        self,
+        setup: Setup,
+        seed: int = 0,
+        *,
+        trace: Sink | None = None,
+        faults: Sequence[Fault] | None = None,
+        client_numbers: Sequence[int] | None = None,
+    ) -> None:
+        super().__init__(setup, seed, trace=trace, faults=faults, client_numbers=client_numbers)
+        assert setup.lan is not None
+        self._lan = setup.lan
+        self._servers = self.our_hosts()
+        self._segments = {number: segment for segment in self._lan.segments for number in segment.clients}
+        self._availability = Availability(self.engine, self.network, self._servers, setup.heartbeat_s)
+        self._continuity = ContinuityChecker(self.watch, self._availability)
+        self._allocation = {
+            segment: AllocationChecker(self.watch, self._availability, segment) for segment in self._lan.segments
+        }
+        self._lost_disks: set[int] = set()
+
+    def schedule(self) -> None:
+        self.start_all(self.setup.boot_spread_s)
+        FaultInjector(self).schedule(self.faults)
+
+    def recover(self, advance: Advance) -> None:
+        """Run until every lease must have been renewed, then check the replicas once more."""
+        for client in self.clients.values():
+            client.calm_down()
+        if advance("liveness", self.now + self.setup.lease_s + self._availability.sync_s):
+            self._continuity.check_replicas()
+            self.unserved = sum(client.waiting_since is not None for client in self.clients.values())
+
+    # --- servers --------------------------------------------------------------------------------
+
+    def connectivity_changed(self) -> None:
+        self._continuity.check_replicas()
+        for checker in self._allocation.values():
+            checker.checkpoint()
+        self._availability.update()
+        for number in self._lost_disks.intersection(self._availability.working_since):
+            self._availability.disk_lost_at[number] = self.now
+            self._lost_disks.remove(number)
+
+    def disk_lost(self, number: int) -> None:
+        self._continuity.disk_lost(number)
+        self._lost_disks.add(number)
+
+    def declare_down(self, number: int) -> None:
+        if not self.hosts[number].is_up:
+            super().declare_down(number)
+            self._availability.declared_down_at[number] = self.now
+
+    # --- the client networks --------------------------------------------------------------------
+
+    def reaches(self, client: Client, host: Host) -> bool:
+        return client.host is not None and (client.host.number in self.split_off) == (host.number in self.split_off)
+
+    def _reachable(self, client: Client) -> list[int]:
+        return [host.number for host in self._servers if self.reaches(client, host)]
+
+    def who_has(self, host: Host, address: int) -> bytes | None:
+        return super().who_has(host, address) if self._lan.answers_probes else None
+
+    def transmit(self, client: Client, message: Message, destination: int) -> None:
+        segment, servers = self._segments[client.number], self._reachable(client)
+        source = message.ciaddr
+        if destination != c.BROADCAST_ADDRESS:
+            servers = [number for number in servers if segment.server_address(number) == destination]
+        elif segment.is_relayed:
+            source = message.giaddr = segment.router
+            message.hops = 1
+        self.watch.client_sent(client.number, servers, message)
+        data = message.encode()
+        for number in servers:
+            target = segment.server_address(number) if message.giaddr else destination
+            delay_s = CLIENT_DELAY_S * (1 + client.rng.random())  # any server may be first
+            self.engine.after(delay_s, self._servers[number].receive_on, segment.interface, data, source, target)
+        if message.message_type in (c.RELEASE, c.DECLINE):
+            self._continuity.released(client)
+        elif client.holds_address:
+            self._continuity.requested(client, servers)
+        elif client.waiting_since is not None:
+            self._allocation[segment].waiting(client, servers)
+            if self.now - client.waiting_since > GIVE_UP_S:
+                self.engine.after(2.0, self._pause_unserved, client)
+
+    def _pause_unserved(self, client: Client) -> None:
+        if not client.is_served and client.state is not ClientState.OFF:
+            client.sleep(self.setup.lease_s * client.rng.uniform(0.3, 1.0))
+
+    # --- client events --------------------------------------------------------------------------
+
+    def acknowledged(self, client: Client, host: Host, granter: int, why: str) -> None:
+        super().acknowledged(client, host, granter, why)
+        segment = self._segments[client.number]
+        share = (client.lease_ends_at - self.now) / segment.lease_s
+        self._continuity.acknowledged(client, granter, self._reachable(client), share)
+        self._allocation[segment].acknowledged(client)
+
+    def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
+        super().refused(client, address, host, is_valid)
+        if is_valid:
+            self._continuity.refused(client, host.number, self._reachable(client))
+
+    def expired(self, client: Client) -> None:
+        self._continuity.expired(client, self._reachable(client))

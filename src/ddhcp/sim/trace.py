@@ -1,0 +1,82 @@
+"""Record a run: always as a hash, and on request as text."""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+import hashlib
+import re
+import struct
+from typing import Protocol
+
+from ..core.pool import dotted
+from .engine import Engine
+
+_STAMP = struct.Struct("!dH")
+_ADDRESS_FIELDS = frozenset(("address", "addresses", "first", "last"))
+_NODE_PREFIX = b"\xfe\x80" + bytes(10)
+
+
+class Sink(Protocol):
+    """Receives the text of a trace, one line per call."""
+
+    def write(self, line: str, /) -> object:
+        """Write one line."""
+
+
+class Trace:
+    """A hash over all packets of a run, and a line for each event if there is a sink."""
+
+    def __init__(self, engine: Engine, sink: Sink | None) -> None:
+        self._engine = engine
+        self._sink = sink
+        self._hash = hashlib.blake2b(digest_size=16)
+        self.is_text = sink is not None
+
+    def add(self, number: int, data: bytes) -> None:
+        """Hash a packet that a node or client sent."""
+        self._hash.update(_STAMP.pack(self._engine.now, number & 0xFFFF) + data)
+
+    def log(self, text: str) -> None:
+        """Write one line with the virtual time."""
+        if self._sink is not None:
+            self._sink.write(f"{self._engine.now:12.3f} {text}\n")
+
+    def digest(self) -> str:
+        """Return the hash so far, in hexadecimal."""
+        return self._hash.hexdigest()
+
+
+class AddressFilter:
+    """Passes the lines about one address, and those about faults, restarts and peers."""
+
+    def __init__(self, sink: Sink, address: str) -> None:
+        self._sink = sink
+        self._address = re.compile(rf"\b{re.escape(address)}\b")
+
+    def write(self, line: str, /) -> None:
+        """Write the line if it matches, without the records of other addresses."""
+        if self._address.search(line) or " ### " in line or " . peer-" in line:
+            self._sink.write(re.sub(r"\w+\(address=\d[^()]*\) ?", self._own_record, line))
+
+    def _own_record(self, match: re.Match[str]) -> str:
+        return match[0] if self._address.search(match[0]) else ""
+
+
+def describe(value: object, name: str = "", clock_offset_s: float = 0.0) -> str:
+    """Format a message or stored record compactly. Empty fields are omitted, instants shown in virtual time."""
+    if dataclasses.is_dataclass(value):
+        fields = ((field.name, getattr(value, field.name)) for field in dataclasses.fields(value))
+        text = " ".join(f"{key}={describe(item, key, clock_offset_s)}" for key, item in fields if item)
+        return f"{type(value).__name__}({text})"
+    if isinstance(value, (tuple, list, frozenset)):
+        return f"[{' '.join(describe(item, name, clock_offset_s) for item in value)}]"
+    if isinstance(value, enum.Enum):
+        return value.name
+    if isinstance(value, bytes):
+        if value.startswith(_NODE_PREFIX):
+            return f"n{int.from_bytes(value[len(_NODE_PREFIX) :], 'big') - 1}"
+        return value.removesuffix(bytes(10)).hex()
+    if isinstance(value, float):
+        return f"{value - clock_offset_s if name.endswith(('_at', '_until')) else value:.1f}"
+    return dotted(value) if isinstance(value, int) and name in _ADDRESS_FIELDS else str(value)
