@@ -334,7 +334,8 @@ class OurHost(Host):
     def send(self, effect: f.Effect) -> None:
         """Carry out an effect that goes to the network."""
         if isinstance(effect, f.SendDhcp):
-            self.reply(effect.payload)
+            if not self.realm.send_to_server(self, effect):
+                self.reply(effect.payload)
         elif isinstance(effect, f.ProbeAddress):
             mac = self.realm.who_has(self, effect.address)
             if mac is not None:

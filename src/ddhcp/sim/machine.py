@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Protocol
 
 from ..core import events as e
+from ..core.effects import SendDhcp
 from ..dhcp import Message
 from .clock import HostClock
 from .engine import Engine
@@ -21,6 +22,9 @@ class Realm(Protocol):
 
     def answer(self, host: Host, message: Message, granter: int) -> None:
         """A reply goes out on the host's client link."""
+
+    def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
+        """Deliver a datagram on a client network if it is addressed to another server; return whether it is."""
 
     def who_has(self, host: Host, address: int) -> bytes | None:
         """The hardware address of who answers for an IPv4 address in the host's realm, if anybody does."""

@@ -21,6 +21,7 @@ from ..core.effects import Effect
 from ..core.events import Event
 
 _PUBLIC_MODULES = ("config", "effects", "events", "node", "policy", "pool", "records")
+_NO_ARGUMENTS = frozenset(("is_astray",))  # fields that a hand-written constructor does not take
 
 
 class _Api:
@@ -43,7 +44,7 @@ class _Api:
         if isinstance(value, enum.Enum):
             return target.__members__.get(value.name)
         names = (field.name for field in dataclasses.fields(target) if field.init and hasattr(value, field.name))
-        return target(**{name: self.convert(getattr(value, name)) for name in names})
+        return target(**{name: self.convert(getattr(value, name)) for name in names if name not in _NO_ARGUMENTS})
 
 
 class OlderRelease:

@@ -10,6 +10,7 @@ import random
 from collections.abc import Callable, Sequence
 
 from ..client import ClientState
+from ..core.effects import SendDhcp
 from ..core.events import SwarmReceived
 from ..core.pool import dotted
 from ..dhcp import Message
@@ -188,6 +189,10 @@ class World:
     def reaches(self, client: Client, host: Host) -> bool:
         """Return whether a client and a server can exchange packets."""
         raise NotImplementedError
+
+    def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
+        """Deliver a datagram on a client network if it is addressed to another server; return whether it is."""
+        return False
 
     def expired(self, client: Client) -> None:
         """Record that the lease of a running client expired."""

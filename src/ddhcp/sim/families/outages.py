@@ -90,7 +90,7 @@ class Script:
 
     def server_link_failure(self) -> None:
         """A server cannot exchange messages with the others, while clients still reach all of them."""
-        server, length_s = self._server(), self._partition_length()
+        server, length_s = self._server(), self._length()
         kind = self._rng.choice(("link-down", "partition") if self._lan.has_sync_cable else ("partition", "one-way"))
         if kind == "link-down":
             self._drop_peer_carrier(server, self.at + length_s)
@@ -99,7 +99,7 @@ class Script:
 
     def split(self) -> None:
         """The LAN splits, with servers and clients on both sides."""
-        length_s = self._partition_length()
+        length_s = self._length(BELOW_TIMER if self._lan.has_peer_down_timer else (*LONG, 5.0))
         self._maybe_restart(self._server(), length_s)
         self._outage(SPLIT, self._server(), length_s)
 
@@ -151,9 +151,6 @@ class Script:
     def _length(self, leases: tuple[float, ...] = LONG) -> float:
         lease_s = min(segment.lease_s for segment in self._lan.segments)
         return self._rng.choice((5.0, min(400.0, lease_s), *(lease_s * factor for factor in leases)))
-
-    def _partition_length(self) -> float:
-        return self._length(BELOW_TIMER if self._lan.has_peer_down_timer else (*LONG, 5.0))
 
 
 Outage = Callable[[Script], None]

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import math
 
+from ...core.config import DEFAULT_LEAD_TIME_S as LEAD_TIME_S
 from ...core.pool import dotted
 from ..client import Client
 from ..topology import Segment
 from ..watch import Watch
 from .availability import Availability
 
-LEAD_TIME_S = 600.0
 PATIENCE_S = 100.0  # five DISCOVERs
 FAIR_SHARE = 0.5  # of an even split of the free addresses, which a survivor must be able to allocate
 SLACK = 2  # addresses that may be tied up in offers or lost to rounding

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...client import ClientState
+from ...core.effects import SendDhcp
 from ...dhcp import Message
 from ...dhcp import constants as c
 from ..client import CLIENT_DELAY_S, Client
@@ -42,6 +43,9 @@ class LanSimulation(World):
         self._continuity = ContinuityChecker(self.watch, self._availability)
         self._allocation = {
             segment: AllocationChecker(self.watch, self._availability, segment) for segment in self._lan.segments
+        }
+        self._by_address = {
+            segment.server_address(host.number): host for segment in self._lan.segments for host in self._servers
         }
         self._lost_disks: set[int] = set()
 
@@ -87,6 +91,15 @@ class LanSimulation(World):
 
     def who_has(self, host: Host, address: int) -> bytes | None:
         return super().who_has(host, address) if self._lan.answers_probes else None
+
+    def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
+        peer = self._by_address.get(datagram.address)
+        if peer is not None and (peer.number in self.split_off) == (host.number in self.split_off):
+            self.watch.trace.log(f"n{host.number} > n{peer.number} beacon on {datagram.link}")
+            self.engine.after(
+                CLIENT_DELAY_S, peer.receive_on, datagram.link, datagram.payload, datagram.source, datagram.address
+            )
+        return peer is not None
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
         segment, servers = self._segments[client.number], self._reachable(client)
