@@ -1,28 +1,25 @@
-# `make help` lists what there is to do. A Debian 12 with python3 and make is enough to start from.
+# `make help` lists the targets. A Debian 12 with python3 and make is enough to start from.
 
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
-PYTEST_ARGS ?= -n 2 --dist worksteal
+# Namespace tests mostly wait for protocol timers, so they get more workers than there are cores.
+JOBS ?= $(shell nproc)
+NETNS_JOBS ?= 4
+PYTEST_ARGS ?=
+PYTEST := $(BIN)/python -m pytest --dist worksteal
 SOAK_ARGS ?=
 EVALUATION_ARGS ?=
 SIM_ARGS ?= --seeds 20 --nodes 5 --clients 12
-
-# The programs that the tests drive and judge by, each with Debian's package.
-TEST_TOOLS := dhclient=isc-dhcp-client udhcpc=udhcpc dhcpcd=dhcpcd-base ip=iproute2 nft=nftables \
-	tshark=tshark setpriv=util-linux chromium=chromium promtool=prometheus prometheus=prometheus systemd-analyze=systemd sqlite3=sqlite3 \
-	etcd=etcd-server etcd3gw=python3-etcd3gw perfdhcp=kea-admin curl=curl openssl=openssl dnsmasq=dnsmasq-base ping=iputils-ping script=bsdutils man=man-db \
-	kea-dhcp4=kea-dhcp4-server dhcpd=isc-dhcp-server ufw=ufw systemd-nspawn=systemd-container zsh=zsh fish=fish mandoc=mandoc
-EMULATORS := qemu-arm-static=qemu-user-static
-DEB_TOOLS := dpkg-buildpackage=dpkg-dev dh=debhelper fakeroot=fakeroot
-# The servers that the benchmark compares with; whichever is missing it does without.
-BENCH_PEERS := kea-dhcp4=kea-dhcp4-server dhcpd=isc-dhcp-server dnsmasq=dnsmasq-base
 BENCH_ARGS ?=
 SOURCES := $(shell find src/ddhcp -name '*.py')
 
+# tools/unpack puts the programs that tests and builds need here. Nothing is installed on the host.
+export PATH := $(CURDIR)/build/programs/bin:$(PATH):/usr/sbin:/sbin
+
 .PHONY: evaluation flood fuzz kill-test performance
 .PHONY: help venv venv-dev demo test check format lint types docs site sim scenarios bench soak lock wheel pages deb clean
-.PHONY: compiled test-compiled
+.PHONY: compiled test-all test-slow test-compiled
 .DEFAULT_GOAL := help
 
 help: ## list the targets
@@ -65,6 +62,13 @@ build/pythons.stamp: packaging/pythons tools/debian-root $(VENV)/dev.stamp
 	@packaging/pythons $(CURDIR)/$(BIN)/python build/pythons
 	@touch $@
 
+# conda-forge's Python is the newest, and lacks some wrappers of system calls. Without micromamba, Debian 13's is used.
+build/newest-python: | build/pythons.stamp
+	@if command -v micromamba >/dev/null; then \
+		micromamba create --quiet --yes --root-prefix $(CURDIR)/build/conda --name newest -c conda-forge 'python>=3.14' && \
+		ln -sf conda/envs/newest/bin/python3 $@; \
+	else ln -sf pythons/python3.13 $@; fi
+
 build/packages.stamp: setup.py pyproject.toml packaging/wheels build/pythons.stamp $(SOURCES) | pages
 	@tools/need cc=gcc
 	@rm -f dist/*.whl
@@ -79,21 +83,30 @@ build/compiled.stamp: build/packages.stamp
 compiled: build/compiled.stamp ## build the wheels, and unpack the compiled one in build/compiled
 
 demo: venv ## watch a client keep its address while it moves through a mesh of three realms
-	@tools/need-client
+	@tools/unpack demo || echo "Using the built-in DHCP client."
 	@$(BIN)/network-test demo
 
-test: venv-dev deb compiled build/wheels.stamp build/roots.stamp ## run all tests, real DHCP clients included (as root: in network namespaces)
-	@tools/need $(TEST_TOOLS) $(EMULATORS)
-	@$(BIN)/python -m pytest $(PYTEST_ARGS)
+test: venv-dev ## run the quick tests, with real DHCP clients in network namespaces
+	@tools/unpack test
+	@$(PYTEST) -n $(JOBS) -m "not slow and not netns" $(PYTEST_ARGS)
+	@$(PYTEST) -n $(NETNS_JOBS) -m "not slow and netns" $(PYTEST_ARGS)
+
+test-all: test test-slow test-compiled ## run all tests: also packages, browser, emulators, other servers (as root)
+
+test-slow: venv-dev deb pages compiled build/wheels.stamp build/roots.stamp build/newest-python ## run only the tests marked slow (as root)
+	@tools/unpack test slow
+	@$(PYTEST) -n $(JOBS) -m "slow and not netns" $(PYTEST_ARGS)
+	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" $(PYTEST_ARGS)
 
 test-compiled: compiled ## run the tests of the core, the codecs and the daemon with the compiled package
+	@tools/unpack test slow
 	@# No interpreted class may derive from a compiled one, as the outbox's tests do; the performer's go through it as well.
-	@$(BIN)/python -m pytest -o pythonpath="build/compiled tests" $(PYTEST_ARGS) --ignore tests/core/test_outbox.py \
+	@$(PYTEST) -n $(JOBS) -o pythonpath="build/compiled tests" $(PYTEST_ARGS) --ignore tests/core/test_outbox.py \
 		tests/core tests/dhcp tests/swarm tests/daemon tests/scenarios
 
-check: lint types site test sim ## format, lint, strict types, documents, tests, a short simulation
+check: lint types site test sim ## format, lint, strict types, manual, quick tests, a short simulation
 
-scenarios: venv-dev ## write down anew what the scripts in tests/scenarios lead to (then look at the difference)
+scenarios: venv-dev ## regenerate the expected output in tests/scenarios (then review the diff)
 	@$(BIN)/python -m pytest -q tests/scenarios --rewrite-scenarios
 
 format: venv-dev ## format the code
@@ -107,7 +120,7 @@ lint: venv-dev ## check format and style
 types: venv-dev ## check types
 	@$(BIN)/mypy
 
-docs: venv-dev ## bring the documents up to date that are made from the code
+docs: venv-dev ## regenerate the reference pages
 	@$(BIN)/python tools/documents.py
 
 evaluation: venv-dev ## measure simulated swarms, write docs/evaluation.md (EVALUATION_ARGS="--sizes 10 --seeds 1" for less)
@@ -118,8 +131,7 @@ sim: venv-dev ## simulate small swarms for a while (SIM_ARGS="--seeds 1000 --job
 	@$(BIN)/ddhcp-sim $(SIM_ARGS)
 
 bench: compiled ## measure this server and its peers side by side (as root)
-	@tools/need ip=iproute2
-	@tools/need $(BENCH_PEERS) || echo "Measuring without what is missing."
+	@tools/unpack bench
 	@$(BIN)/python -m bench $(BENCH_ARGS)
 
 performance: venv-dev ## write what the latest `make bench` measured into docs/performance.md
@@ -130,7 +142,7 @@ kill-test: venv-dev ## kill the daemon under load, KILLS=1000 times; is every ac
 	@$(BIN)/python -m bench.kills --kills $(KILLS)
 
 FUZZ_ARGS ?=
-fuzz: venv-dev ## fuzz every reader of bytes from outside, guided by coverage (FUZZ_ARGS="--minutes 30 session")
+fuzz: venv-dev ## fuzz every parser, guided by coverage (FUZZ_ARGS="--minutes 30 session")
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements-fuzz.lock
 	@$(BIN)/python tests/fuzz/guided.py $(FUZZ_ARGS)
 
@@ -139,7 +151,7 @@ flood: venv-dev ## a million malformed packets (PACKETS=20000 for fewer) on both
 	@$(BIN)/python -m bench.flood --debug --packets $(PACKETS)
 
 soak: venv-dev ## an hour of a mesh at work (SOAK_ARGS="--minutes 5" for a short one)
-	@tools/need $(TEST_TOOLS)
+	@tools/unpack test
 	@$(BIN)/python -m ddhcp.testbed.soak $(SOAK_ARGS)
 
 $(VENV)/docs.stamp: requirements-docs.lock $(VENV)/dev.stamp
@@ -150,16 +162,20 @@ site: $(VENV)/docs.stamp ## build the documents as a site, in site/
 	@mkdir -p build
 	@NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict >build/site.log 2>&1 || { cat build/site.log >&2; exit 1; }
 
-wheel: build/packages.stamp ## build the Python package, dist/ddhcp-*.whl: compiled for this kind of machine, and for all others
+wheel: build/packages.stamp ## build the wheels in dist/: compiled for this architecture, and pure Python
 	@ls dist/*.whl
 
 pages: venv-dev ## write the man pages and shell completions to build/pages
 	@$(BIN)/python packaging/pages.py build/pages
 
-deb: build/packages.stamp ## build the Debian package, dist/ddhcp_*.deb: compiled for this kind of machine, and for all others
-	@tools/need $(DEB_TOOLS)
+build/deb.stamp: build/packages.stamp packaging/deb packaging/launcher README.md CHANGELOG.md \
+		$(shell find docs $(addprefix packaging/,debian examples grafana prometheus systemd) -type f)
+	@tools/unpack deb
 	@rm -f dist/*.deb
-	@for wheel in dist/*.whl; do packaging/deb $$wheel build/pages build/pythons dist; done
+	@for wheel in dist/*.whl; do packaging/deb $$wheel build/pages build/pythons dist || exit; done
+	@touch $@
+
+deb: build/deb.stamp ## build the Debian packages in dist/: compiled for this architecture, and pure Python
 
 lock: venv-dev ## bring the lock files up to date with pyproject.toml
 	@printf 'setuptools\nwheel\n' | $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
