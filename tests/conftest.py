@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -11,6 +12,9 @@ import pytest
 from ddhcp.testbed import kernel
 from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.mesh import Mesh
+
+PROGRAMS = Path(__file__).resolve().parents[1] / "build" / "programs" / "bin"  # filled by tools/unpack
+os.environ["PATH"] = f"{PROGRAMS}:{os.environ['PATH']}:/usr/sbin:/sbin"
 
 hypothesis.settings.register_profile("busy-machine", deadline=None)  # how long an example takes is not what is tested
 hypothesis.settings.load_profile("busy-machine")
@@ -27,8 +31,8 @@ def isolated() -> None:
     """The test process has a network and a /run of its own, so nothing that a test does is seen outside, and nothing
     outside disturbs it. It stays so to the end of the session."""
     kernel.isolate()
-    if Path("/var/lib/dhcp").is_dir():
-        kernel.mount("tmpfs", "/var/lib/dhcp", "tmpfs", 0)  # where dhclient keeps leases unless told otherwise
+    kernel.make_mount_points("/var/lib", ("dhcp", "dhcpcd"))
+    kernel.mount("tmpfs", "/var/lib/dhcp", "tmpfs", 0)  # where dhclient keeps leases unless told otherwise
     with Netlink() as netlink:
         netlink.set_up(netlink.links()["lo"].index)
 

@@ -10,6 +10,7 @@ import os
 import pty
 import random
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -121,7 +122,7 @@ def dashboard(url: str) -> None:
     """The page in light and dark, and as a phone shows it."""
     flags = ["--headless", "--no-sandbox", "--disable-gpu", "--no-first-run"]
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path="/usr/bin/chromium", args=flags)
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=flags)
         for name, scheme, width, height in (
             ("dashboard-light", "light", 1280, 860), ("dashboard-dark", "dark", 1280, 860),
             ("dashboard-phone", "light", 390, 1100),

@@ -7,6 +7,14 @@
 set -eu
 cd "$ROOT"
 mount --make-rprivate /
+# Writes to /etc and /var/lib, mount points included, must not reach the host.
+mkdir "$WORK/layers"
+mount -t tmpfs tmpfs "$WORK/layers"
+for directory in /etc /var/lib; do
+    layer=$WORK/layers$directory
+    mkdir -p "$layer/upper" "$layer/work"
+    mount -t overlay overlay -o "lowerdir=$directory,upperdir=$layer/upper,workdir=$layer/work" "$directory"
+done
 for directory in /run /tmp/ddhcp-docs /etc/ddhcp /etc/prometheus /var/lib/ddhcp /var/lib/dhcp; do
     mkdir -p "$directory"
     mount -t tmpfs tmpfs "$directory"
@@ -29,7 +37,7 @@ STUB
 cat >"$WORK/bin/ip" <<'STUB'
 #!/bin/bash
 # ip link add link PORT name NAME type vlan id N
-real=$(PATH=/usr/sbin:/sbin:/usr/bin:/bin command -v ip)
+real=$(PATH=/usr/sbin:/sbin:/usr/bin:/bin:$ROOT/build/programs/bin command -v ip)
 if [[ "$*" =~ ^link\ add\ link\ ([a-z0-9]+)\ name\ ([a-z0-9]+)\ type\ vlan\ id\ [0-9]+$ ]]; then
     "$real" link add "${BASH_REMATCH[2]}" type bridge
     exec "$real" link set "${BASH_REMATCH[1]}" master "${BASH_REMATCH[2]}"

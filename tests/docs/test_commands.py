@@ -59,6 +59,7 @@ WITH_COMMANDS = [page for page in PAGES if script(page).strip()]
 
 
 @pytest.mark.netns
+@pytest.mark.slow
 @pytest.mark.parametrize("page", WITH_COMMANDS, ids=pages.name)
 def test_the_commands_of_a_page_work(page: Path, tmp_path: Path) -> None:
     """In namespaces of its own, on the machine that ``machine.sh`` makes: with the interfaces that the pages name, and

@@ -19,7 +19,7 @@ from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.testbed.layout import node_namespace
 from ddhcp.testbed.waiting import wait_until
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 SERVER, RELAY = "192.0.2.1", "192.0.2.2"
 SUBNET = "10.77.128.0/17"

@@ -22,7 +22,7 @@ from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
 from support.forwarder import Forwarder
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 PACKAGING = Path(__file__).resolve().parents[2] / "packaging"
 PATIENCE_S = 30

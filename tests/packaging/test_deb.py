@@ -23,7 +23,7 @@ from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
 from ddhcp.testbed.waiting import wait_until
 from support.machine import Machine, NoInit, run
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 ROOT = Path(__file__).resolve().parents[2]
 UNIT = "/lib/systemd/system/ddhcp@.service"

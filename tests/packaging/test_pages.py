@@ -11,13 +11,19 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
 PAGES = Path(__file__).resolve().parents[2] / "build" / "pages"
 DIRECTORY = PAGES / "completions"
+ZSH_MODULES = PAGES.parent / "programs/root/usr/lib/*/zsh/*(N)"  # of a zsh that is unpacked, not installed
 PATIENCE_S = 30
 READY = "it-is-ready"
 SHELLS = {
     "bash": (["bash", "--norc", "-i"], "for f in {0}/bash/*; do . $f; done"),
-    "zsh": (["zsh", "-f", "-i"], "fpath=({0}/zsh $fpath); autoload -Uz compinit; compinit -u -D"),
+    "zsh": (
+        ["zsh", "-f", "-i"],
+        f"module_path+=({ZSH_MODULES}); zmodload zsh/zle; fpath=({{0}}/zsh $fpath); autoload -Uz compinit; compinit -u -D",
+    ),
 }
 PROGRAMS = ("ddhcp", "ddhcpctl", "ddhcp-plan", "ddhcp-sim", "network-test")
 TYPED = [

@@ -18,7 +18,7 @@ from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
 from ddhcp.testbed.waiting import wait_until
 from support.machine import run
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 ROOT = Path(__file__).resolve().parents[2]
 PATIENCE_S = 120  # emulated, and compiled at its first start

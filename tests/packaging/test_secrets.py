@@ -18,7 +18,7 @@ from ddhcp.errors import StartError
 ROOT = Path(__file__).resolve().parents[2]
 SERVICE, STRANGER = 12345, 12346  # a user, and the group of the same number
 
-pytestmark = pytest.mark.netns  # only root makes files for others
+pytestmark = [pytest.mark.netns, pytest.mark.slow]  # only root makes files for others
 
 
 @pytest.fixture

@@ -23,7 +23,7 @@ BOOT_PATIENCE_S = 60
 BOOT_POLL_S = 0.1
 CGROUP_PATIENCE_S = 5
 NO_INIT = 125
-PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+PATH = f"/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:{ROOT}/build/programs/bin"
 NSPAWN = (
     "systemd-nspawn", "--boot", "--register=no", "--keep-unit", "--link-journal=no", "--resolv-conf=off",
     "--timezone=off", "--console=pipe", "--capability=CAP_NET_ADMIN,CAP_SYS_ADMIN", "--system-call-filter=@mount",

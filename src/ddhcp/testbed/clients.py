@@ -21,7 +21,7 @@ from .waiting import wait_until
 
 _CARRIER_DEADLINE_S = 5.0
 _PACKAGE_ROOT = str(Path(__file__).resolve().parents[2])  # where the testbed's own client is imported from
-_PRIVATE_DIRECTORIES = ("/var/lib/dhcpcd", "/var/lib/dhcp")  # where programs keep leases, by interface name
+_LEASE_DIRECTORIES = ("dhcpcd", "dhcp")  # in /var/lib, where the programs keep leases by interface name
 
 
 @dataclass(frozen=True, slots=True)
@@ -276,10 +276,8 @@ def _enter_client(namespace: Path, state: Path, directory: Path, tied: bool) -> 
     The programs keep leases and process ids in fixed places, by interface name; on machines of their own these are
     not shared, so each client gets its own /run and its own lease directories.
     """
-    private = {}
-    for place in filter(os.path.isdir, _PRIVATE_DIRECTORIES):
-        private[place] = directory / Path(place).name
-        private[place].mkdir(mode=0o755, exist_ok=True)
+    for name in _LEASE_DIRECTORIES:
+        (directory / name).mkdir(mode=0o755, exist_ok=True)
 
     def enter() -> None:
         if tied:
@@ -287,8 +285,9 @@ def _enter_client(namespace: Path, state: Path, directory: Path, tied: bool) -> 
         kernel.join(namespace)
         kernel.unshare(kernel.CLONE_NEWNS)
         kernel.keep_mounts_private()
-        for place, own in private.items():
-            kernel.mount(str(own), place, "none", kernel.MS_BIND)
+        kernel.make_mount_points("/var/lib", _LEASE_DIRECTORIES)
+        for name in _LEASE_DIRECTORIES:
+            kernel.mount(str(directory / name), f"/var/lib/{name}", "none", kernel.MS_BIND)
         fd = os.open(state, os.O_PATH | os.O_DIRECTORY)
         kernel.mount(processes.MOUNT_MARK, "/run", "tmpfs", 0, "mode=0755")
         with contextlib.suppress(FileExistsError):  # a state directory elsewhere is still in sight

@@ -169,6 +169,22 @@ def keep_mounts_private() -> None:
                 mount("none", target, "none", MS_PRIVATE)
 
 
+def make_mount_points(parent: str, names: tuple[str, ...]) -> None:
+    """Create missing subdirectories of ``parent`` in the caller's private mount namespace only, not on disk."""
+    if all(Path(parent, name).is_dir() for name in names):
+        return
+    existing = [entry.name for entry in Path(parent).iterdir() if entry.is_dir()]
+    covered = os.open(parent, os.O_PATH | os.O_DIRECTORY)
+    try:
+        mount("tmpfs", parent, "tmpfs", 0, "mode=0755")
+        for name in {*existing, *names}:
+            Path(parent, name).mkdir()
+        for name in existing:
+            mount(f"/proc/self/fd/{covered}/{name}", f"{parent}/{name}", "none", MS_BIND | MS_REC)
+    finally:
+        os.close(covered)
+
+
 def disable_checksum_offload(interface: str) -> None:
     """Have the interface (of the calling thread's network namespace) send finished checksums.
 

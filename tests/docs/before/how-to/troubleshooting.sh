@@ -1,6 +1,14 @@
 # A server behind a firewall that does not know of it, and another one on the same Ethernet.
-cp -a /etc /tmp/ddhcp-docs
-mount --bind /tmp/ddhcp-docs/etc /etc
+if [ ! -x /usr/sbin/ufw ]; then # unpacked only, and it looks for its files in fixed places
+    unpacked=$ROOT/build/programs/root
+    mount -t overlay overlay -o "lowerdir=/usr:$unpacked/usr:$(
+        mkdir -p "$WORK/alternatives/sbin"
+        for name in ip{,6}tables{,-restore,-save}; do ln -s xtables-nft-multi "$WORK/alternatives/sbin/$name"; done
+        echo "$WORK/alternatives"
+    )" /usr
+    cp -r "$unpacked/etc/ufw" "$unpacked/etc/default" /etc
+    cp /usr/share/ufw/ufw.conf /usr/share/ufw/iptables/*.rules /etc/ufw
+fi
 ip link set lan0 name eth0
 ip address add 192.168.1.2/24 dev eth0
 ip link set eth0 up
