@@ -37,7 +37,7 @@ AT_ONCE_S = 1.5  # in which a client is served that does not notice anything
 PATIENCE_S = 300.0
 SETTLED_S = 3.0  # for the servers to tell each other of the leases
 _LEASE_S = 300
-_HOOKS = Path("/usr/lib")
+_LIBRARIES = (Path("/usr/lib"), Path(__file__).resolve().parents[1] / "build/programs/root/usr/lib")
 
 
 class Client(DhcpClient):
@@ -83,7 +83,7 @@ def _start_ddhcp(lan: Lan, directory: Path) -> Sequence[Popen[bytes]]:
 
 
 def _library(name: str) -> str:
-    return next((str(path) for path in _HOOKS.glob(f"*/kea/hooks/{name}")), name)
+    return next((str(path) for root in _LIBRARIES for path in root.glob(f"*/kea/hooks/{name}")), name)
 
 
 def _ha_hooks(mode: str, own: str) -> list[dict[str, object]]:

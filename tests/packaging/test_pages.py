@@ -22,7 +22,8 @@ SHELLS = {
     "bash": (["bash", "--norc", "-i"], "for f in {0}/bash/*; do . $f; done"),
     "zsh": (
         ["zsh", "-f", "-i"],
-        f"module_path+=({ZSH_MODULES}); zmodload zsh/zle; fpath=({{0}}/zsh $fpath); autoload -Uz compinit; compinit -u -D",
+        f"module_path+=({ZSH_MODULES}); zmodload zsh/zle; "
+        "fpath=({0}/zsh $fpath); autoload -Uz compinit; compinit -u -D",
     ),
 }
 PROGRAMS = ("ddhcp", "ddhcpctl", "ddhcp-plan", "ddhcp-sim", "network-test")
