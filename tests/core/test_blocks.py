@@ -42,7 +42,7 @@ def test_any_claim_is_an_objection_to_an_inquiry_of_ours() -> None:
 
 @given(st.lists(st.tuples(st.booleans(), st.integers(0, 19)), max_size=200), st.randoms(use_true_random=False))
 def test_free_blocks_are_a_set(steps: list[tuple[bool, int]], rng: random.Random) -> None:
-    free, model = FreeBlocks(20), set(range(20))
+    free, model = FreeBlocks(Pool(0x0A000000, 28, 1, ((0x0A000010, 0x0A000013),))), set(range(20))
     for is_add, index in steps:
         if is_add:
             free.add(index)
@@ -52,8 +52,8 @@ def test_free_blocks_are_a_set(steps: list[tuple[bool, int]], rng: random.Random
             model.discard(index)
         assert len(free) == len(model)
         assert {i for i in range(20) if i in free} == model
-        assert set(free.sample(rng, 20)) == model
-        drawn = free.sample(rng, 3)
+        assert set(free.sample(rng, 20, [range(20)])) == model
+        drawn = free.sample(rng, 3, [range(20)])
         assert len(drawn) == len(set(drawn)) == min(3, len(model))
         assert set(drawn) <= model
 

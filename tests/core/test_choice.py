@@ -64,7 +64,7 @@ def test_nodes_that_do_not_know_of_each_other_seldom_want_the_same() -> None:
 def test_the_share_is_found_in_a_pool_of_millions_with_hundreds_of_nodes() -> None:
     chooser = Chooser(0, 500, LARGE)
     (index,) = chooser.choice.choose(1, 0.0)
-    assert chooser.table.free.sample(random.Random(1), 1), "nothing was taken by choosing"
+    assert len(chooser.table.free), "nothing was taken by choosing"
     assert 0 <= index < LARGE.block_count
     assert LARGE.block_count > MAX_CANDIDATES
 
@@ -75,7 +75,7 @@ def test_when_the_own_share_is_used_up_others_are_taken_unless_a_keeper_of_their
     assert sorted(everything) == list(range(16))
     chooser.miss(2)
     fewer = chooser.choice.choose(16, 40.0)
-    own = [index for index in range(16) if chooser.choice._share.is_ours(index, 0.0)]
+    own = [index for index in range(16) if chooser.choice._placement.is_ours(index, 0.0)]
     assert set(own) < set(fewer) < set(everything)
 
 

@@ -247,9 +247,9 @@ def test_what_the_operator_set_stays_unless_the_configuration_changed_there(mach
     assert machine.node.lease_time_s == 600
 
 
-def test_the_pool_of_a_running_node_cannot_change(machine: Machine) -> None:
-    with pytest.raises(ConfigError, match="pool"):
-        machine.feed(e.Reconfigure(replace(machine.config, pool=Pool(0x0A000000, 16, 32))))
+def test_the_block_size_of_a_running_node_cannot_change(machine: Machine) -> None:
+    with pytest.raises(ConfigError, match="block size"):
+        machine.feed(e.Reconfigure(replace(machine.config, pool=Pool(0x0A000000, 16, 64))))
 
 
 def test_a_stop_while_the_link_is_away_promises_nothing_more() -> None:

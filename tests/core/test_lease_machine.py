@@ -57,6 +57,8 @@ class LeaseTableMachine(RuleBasedStateMachine):
         return list(range(first, first + POOL.block_size))
 
     def is_free(self, address: int) -> bool:
+        if address in (POOL.prefix, POOL.broadcast):
+            return False
         if not self.blocks.get(POOL.index_of(address)) or address in self.reserved | self.planned:
             return False
         binding = self.bindings.get(address)

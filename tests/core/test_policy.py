@@ -23,7 +23,7 @@ HOST = p.Reservation((MAC,), address=0x0A000005)
         (lambda: p.Profile({54: b"1234"}), "option 54 is set by the server"),
         (lambda: p.Profile(forced=frozenset((51,))), "option 51"),
         (lambda: p.Profile(lease_time_s=0), "lease time 0 s"),
-        (lambda: p.Profile(max_lease_s=0xFFFFFFFF), "max lease 4294967295 s"),
+        (lambda: p.Profile(max_lease_s=1 << 32), "max lease 4294967296 s"),
         (lambda: p.Profile(min_lease_s=100, max_lease_s=60), "min lease 100 s is longer"),
         (lambda: p.Profile(lease_time_s=30, min_lease_s=60), "lease time 30 s is not between"),
         (lambda: p.Profile(boot_file=b"x" * 255), "boot file"),
@@ -58,8 +58,8 @@ def test_what_cannot_work_is_refused_in_one_line(make: Callable[[], object], wor
     [
         (p.Policy(reservations=(p.Reservation((MAC,), address=0x0B000001),)), "11.0.0.1 is not an address of the pool"),
         (p.Policy(reservations=(p.Reservation((MAC,), address=0x0A0000FF),)), "10.0.0.255"),
-        (p.Policy(subnets=(p.Subnet(p.Network(0x0A000100, 25)),)), "10.0.1.0/25 is not inside the pool"),
-        (p.Policy(subnets=(p.Subnet(p.Network(0x0A000000, 28)),)), "smaller than a block"),
+        (p.Policy(subnets=(p.Subnet(p.Network(0xE0000100, 25)),)), "224.0.1.0/25 has no addresses"),
+        (p.Policy(subnets=(p.Subnet(p.Network(0x0A000000, 7)),)), "larger than a /8"),
         (
             p.Policy(subnets=(p.Subnet(p.Network(0x0A000000, 25)), p.Subnet(p.Network(0x0A000040, 26)))),
             "subnet 10.0.0.64/26 overlaps subnet 10.0.0.0/25",

@@ -530,7 +530,7 @@ def test_in_order_misses_and_repeats_nothing(indices: set[int], first: int, end:
     found: list[int] = []
     following = first
     while following < end:
-        page, following = in_order(indices, following, end, budget)
+        page, following = in_order(indices, Pool(0x0A000000, 8, 1), following, end, budget)
         found += page
     assert found == sorted(i for i in indices if first <= i < end)
 

@@ -234,7 +234,7 @@ name = "hall"
         'f.toml:6: claiming.block-timeout: "5x" is not a time; give a whole number of seconds, or text such as "5m"',
         "f.toml:7: claiming.spare-lease: unknown key; did you mean spare-leases?",
         'f.toml:8: claiming.learning-phase: "maybe" is neither true nor false',
-        "f.toml:10: dhcp.lease-time: 0 s is out of range; give 1 to 4294967294 seconds",
+        "f.toml:10: dhcp.lease-time: 0 s is out of range; give 1 to 4294967295 seconds",
         'f.toml:11: dhcp.deny[2]: "zz" is not a hardware address; write it as 02:00:5e:10:00:01',
         "f.toml:15: nothing: unknown key",
         "f.toml:18: options.dns-servers: option dns-servers (6) takes a list of IPv4 addresses: "
@@ -311,7 +311,7 @@ def test_what_is_no_text_is_refused() -> None:
             "[[reservation]]\ncalled = 'a'\naddress = '10.0.0.9'\n[[reservation]]\ncalled = 'b'\naddress = '10.9.0.9'",
             "f.toml:4: reservation[2]: host 10.9.0.9: 10.9.0.9 is not an address of the pool",
         ),
-        ("[[subnet]]\nnetwork = '10.9.0.0/24'", "f.toml:1: subnet[1]: subnet 10.9.0.0/24"),
+        ("[[subnet]]\nnetwork = '127.9.0.0/24'", "f.toml:1: subnet[1]: subnet 127.9.0.0/24"),
         (
             "[[subnet]]\nnetwork = '10.0.5.0/24'\n[[subnet]]\nnetwork = '10.0.5.128/25'",
             "f.toml:4: subnet[2].network: 10.0.5.128/25 overlaps 10.0.5.0/24 of subnet[1]",

@@ -26,6 +26,7 @@ from ..swarm import (
     read_extension,
 )
 from .effects import HeardMemo
+from .pool_migration import rebase_extension
 from .state.peers import Peer
 from .unauthenticated_peers import UnauthenticatedPeers
 from .wiring import Components
@@ -58,10 +59,13 @@ class ExtensionDispatcher:
         """An extension arrived, told to this node alone or to all. What this version cannot read is counted and
         dropped, and what is ``is_stale``, but for what is worth something however late it is read."""
         try:
-            message = self._unauthenticated.heed(read_extension(extension), peer)
+            message: object = read_extension(extension)
         except DecodeError as error:
             self._context.count(f"swarm.drop.{error.reason}")
             return
+        if peer.home is not None:
+            message = rebase_extension(message, peer.home, self._context.pool)
+        message = self._unauthenticated.heed(message, peer)
         if message is None:
             return
         if is_stale and not isinstance(message, (Hello, Hearsay)):

@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Iterator
 
 from ..swarm import CAN_TELL
 from .ownership.inquirer import INQUIRIES
+from .pool import Pool
 from .records import StoredLease
 from .state.blocks import Block, BlockState
 from .state.component import Component
@@ -24,13 +25,21 @@ LATE_S = 1.0  # by which a node may speak late without being called silent
 MAX_LEASES_LOOKED_AT = 1024  # leases compared with a search for one page: the same
 
 
-def in_order(indices: Collection[int], first: int, end: int, budget: int) -> tuple[list[int], int]:
-    """Those of ``indices`` from ``first`` to below ``end``, ascending, as far as ``budget`` steps reach, and the index
-    to go on with (``end`` when there are no more)."""
+def in_order(indices: Collection[int], pool: Pool, first: int, end: int, budget: int) -> tuple[list[int], int]:
+    """Return the pool's blocks among ``indices`` from ``first`` to below ``end``, ascending, in about ``budget`` steps.
+
+    The second result is the index to continue with, ``end`` when there are no more.
+    """
     if len(indices) <= budget:
-        return sorted(index for index in indices if first <= index < end), end
-    stop = min(end, first + budget)
-    return [index for index in range(first, stop) if index in indices], stop
+        return sorted(index for index in indices if first <= index < end and pool.has_block(index)), end
+    found: list[int] = []
+    for extent in pool.blocks_in(pool.spans):
+        blocks = range(max(first, extent.start), min(end, extent.stop))
+        found += [index for index in blocks[:budget] if index in indices]
+        if len(blocks) > budget:
+            return found, blocks[budget]
+        budget -= len(blocks)
+    return found, end
 
 
 class Inspection(Component):
@@ -112,8 +121,8 @@ class Inspection(Component):
 
     def blocks(self, first: int, limit: int, now: float) -> tuple[list[BlockView], int | None]:
         """Up to ``limit`` blocks that are not free, from index ``first`` on, and where to go on (None: all seen)."""
-        known, end = self._table.known, self._context.pool.block_count
-        indices, following = in_order(known.keys(), first, end, MAX_LOOKED_AT)
+        known, end = self._table.known, self._context.pool.index_limit
+        indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_LOOKED_AT)
         if len(indices) > limit:
             following = indices[limit]
         views = [self.view_of(known[index], now) for index in indices[:limit]]
@@ -122,8 +131,8 @@ class Inspection(Component):
     def census(self, first: int, end: int, cell_size: int) -> Census:
         """Count owners in cells of ``cell_size`` blocks (cell 0 begins with the pool's first block), from block
         ``first`` to below ``end``."""
-        known, end = self._table.known, min(end, self._context.pool.block_count)
-        indices, following = in_order(known.keys(), first, end, MAX_LOOKED_AT)
+        known, end = self._table.known, min(end, self._context.pool.index_limit)
+        indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_LOOKED_AT)
         cells: dict[int, dict[tuple[bytes, int], int]] = {}
         node_ids: dict[bytes, bytes] = {}
         for index in indices:
@@ -208,9 +217,8 @@ class Inspection(Component):
         on (None: that was all). ``copies``: those of other nodes' blocks that are kept here in case their owner fails,
         instead of our own."""
         pool = self._context.pool
-        start = 0 if first <= pool.prefix else pool.index_of(first) if first in pool else pool.block_count
         blocks = self._copies.blocks.keys() if copies else self._leases.block_indices
-        indices, following = in_order(blocks, start, pool.block_count, MAX_LOOKED_AT)
+        indices, following = self._by_address(blocks, first)
         found: list[StoredLease] = []
         looked_at = 0
         for index in indices:
@@ -225,7 +233,21 @@ class Inspection(Component):
                 if len(found) >= limit:
                     return found, row.address
                 found.append(row)
-        return found, pool.first_address(following) if following < pool.block_count else None
+        return found, following
+
+    def _by_address(self, blocks: Collection[int], first: int) -> tuple[list[int], int | None]:
+        """Return some of ``blocks`` in the order of their addresses from ``first`` on, and where to continue."""
+        pool = self._context.pool
+        indices: list[int] = []
+        # Indices wrap around: blocks below the home prefix have the highest.
+        for low, high in ((first, pool.prefix - 1), (max(first, pool.prefix), 0xFFFFFFFF)):
+            if low <= high:
+                end = pool.index_of(high) + 1
+                found, following = in_order(blocks, pool, pool.index_of(low), end, MAX_LOOKED_AT)
+                indices += found
+                if following < end:
+                    return indices, pool.first_address(following)
+        return indices, None
 
     def _own_in(self, index: int) -> Iterator[StoredLease]:
         return (lease.stored() for lease in self._leases.in_block(index))

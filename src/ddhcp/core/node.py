@@ -160,6 +160,7 @@ class Node:
     # --- life -----------------------------------------------------------------------------------
 
     def _on_start(self, event: e.Start, now: float) -> None:
+        self._components.served_links.include_stored(lease.address for lease in event.leases)
         self._block_out_unusable()
         # Even if the store knows of nothing: a disk gets lost.
         self._context.past_until = now + self._ownership.longest_promise_s
@@ -170,7 +171,7 @@ class Node:
         for block in event.blocks:
             index, end = block.index, ends.get(block.index, -math.inf)
             promised_until = max(block.promised_until, end + PROMISE_MARGIN_S)
-            if index >= self._context.pool.block_count:
+            if not self._context.pool.has_block(index):
                 continue
             is_kept = restoring.is_kept(end, now)
             if self._own_blocks.resume(StoredBlock(index, promised_until), now, are_addresses_kept=is_kept):
@@ -187,7 +188,7 @@ class Node:
         """Blocks in which no address can ever be leased are never claimed."""
         pool = self._context.pool
         if pool.block_size == 1:
-            for index in (0, pool.block_count - 1):
+            for index in (0, pool.home_blocks - 1):
                 self._components.table.block_out(index)
 
     def _on_stop(self, event: e.Stop, now: float) -> None:
@@ -284,8 +285,8 @@ class Node:
 
     def _on_reconfigure(self, event: e.Reconfigure, now: float) -> None:
         before, config = self._context.config, event.config
-        if config.pool != self._context.pool:
-            raise ConfigError("the pool of a running node cannot change")
+        if config.pool.block_size != self._context.pool.block_size:
+            raise ConfigError("the block size of a running node cannot change")
         plan = self._leases.plan.digest
         self._context.reconfigure(config)
         self._components.served_links.reconfigure(before, config)
@@ -357,7 +358,9 @@ class Node:
         return [
             self.inspect.view_of(block, now)
             for _, block in sorted(self._components.table.known.items())
-            if block.state is not BlockState.BLOCKED and (block.expires_at > now or block.state is BlockState.CLAIMING)
+            if self._context.pool.has_block(block.index)
+            and block.state is not BlockState.BLOCKED
+            and (block.expires_at > now or block.state is BlockState.CLAIMING)
         ]
 
     def held(self) -> list[int]:

@@ -7,6 +7,7 @@ from typing import Final
 from ..swarm import Claim, DecodeError, Extension, Inquire, LeaseMessage, UpdateClaim
 from .events import STALE_AFTER_S, SwarmReceived
 from .extension_dispatch import ExtensionDispatcher
+from .pool import Pool
 from .pool_migration import PoolMigration
 from .state.component import Component
 from .unauthenticated_peers import UnauthenticatedPeers
@@ -53,13 +54,16 @@ class PeerDispatcher(Component):
     def _on_message(self, data: bytes, source: bytes, is_multicast: bool, waited_s: float, now: float) -> None:
         """A message that may be believed to come from the node at ``source``."""
         context = self._context
+        home: Pool | None = None
         try:
             node_id, message = context.codec.decode(data)
         except DecodeError as error:
-            context.count(f"swarm.drop.{error.reason}")
-            if error.reason == "foreign-swarm" and is_multicast:
-                self._other_pools.hear(data, source, now)
-            return
+            is_foreign = error.reason == "foreign-swarm"
+            translated = self._other_pools.receive(data, source, is_multicast, now) if is_foreign else None
+            if translated is None:
+                context.count(f"swarm.drop.{error.reason}")
+                return
+            node_id, message, home = translated
         if is_multicast != isinstance(message, _BY_MULTICAST) and not isinstance(message, Extension):
             context.count("swarm.drop.wrong-channel")
             return
@@ -68,6 +72,8 @@ class PeerDispatcher(Component):
             context.count("swarm.drop.stale")
             return
         peer = self._peers.hear(source, node_id, now - waited_s)
+        if home is not peer.home:
+            self._peers.set_home(peer, home)
         if context.config.has_registry and source not in context.nodes:
             context.nodes |= {source}  # it has just come
         if not peer.is_up:

@@ -12,14 +12,16 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, fields
 
+from .address_set import Span
 from .errors import ConfigError
-from .pool import Pool, dotted
+from .pool import MIN_PREFIX_LEN, Pool, dotted, is_host_address
 
 DEFAULT_MIN_LEASE_S = 60  # clients exist that refuse shorter ones (rule C9)
 DEFAULT_DECLINE_PROBATION_S = 600  # minutes, not a day: a client that declines in a loop must not empty the pool (F4)
 DEFAULT_PROBE_TIMEOUT_S = 0.2
 MAX_PROBE_TIMEOUT_S = 1.0  # clients ask again after that, and some give up (B8)
-MAX_LEASE_S = 0xFFFFFFFE  # that may be configured; 0xFFFFFFFF would be for ever
+INFINITE_LEASE_S = 0xFFFFFFFF  # RFC 2131 3.3
+MAX_LEASE_S = INFINITE_LEASE_S
 LONGEST_GRANT_S = 65530  # that is given: a claim promises a block for 65535 s at most, of which 5 s are margin
 MAX_CLIENT_ID = 255
 _MAC_SIZE = 6
@@ -74,6 +76,11 @@ class Network:
     def last(self) -> int:
         """The last address."""
         return self.prefix | 0xFFFFFFFF >> self.prefix_len
+
+    @property
+    def span(self) -> Span:
+        """The first and the last address."""
+        return self.prefix, self.last
 
     def __str__(self) -> str:
         return _prefix_text(self.prefix, self.prefix_len)
@@ -256,13 +263,13 @@ class ClientClass:
 
 @dataclass(frozen=True, slots=True)
 class Subnet:
-    """A part of the pool for clients of one network: those behind ``relays`` (giaddr), on a client interface whose
-    address lies in ``network``, or whose relay selects it (RFC 3527, RFC 3011).
+    """An IPv4 network with clients: on an interface with an address in it, behind ``relays`` (giaddr), or selected by
+    a relay (RFC 3527, RFC 3011).
 
-    ``network``: at least one block in size, inside the pool. ``ranges``: where addresses are given out freely; empty
-    for everywhere. ``routers``: option 3, and never leased. ``relays``: accepted for this subnet. ``only``: the classes
-    of clients that it is for; empty for all. ``interface``: the client interface that it is on, if that has no address
-    in it. A client that several subnets are for gets an address from the first that has one.
+    ``ranges``: the dynamic addresses; empty for all. ``is_dynamic``: false if only reservations and class ranges are
+    served. ``routers``: option 3; never leased. ``only``: the classes that get dynamic addresses; empty for all.
+    ``interface``: the client interface, if that has no address in ``network``. Where several subnets share a link, a
+    client gets an address from the first that has one.
     """
 
     network: Network
@@ -273,6 +280,7 @@ class Subnet:
     profile: Profile = field(default_factory=Profile)
     only: tuple[str, ...] = ()
     interface: str = ""
+    is_dynamic: bool = True
 
     def __post_init__(self) -> None:
         if not self.name:
@@ -349,7 +357,9 @@ class Policy:
     swarm is the only server of its networks: a client that asks to keep an address of another network is refused at
     once, and one that nobody remembers may keep a free address (D5, D7). ``rapid_commit``: RFC 4039 (C17).
     ``leasequery_sources``: who may ask DHCPLEASEQUERY (F8). ``subnet_selection``: any host may name the subnet that it
-    wants an address of (RFC 3011).
+    wants an address of (RFC 3011). ``serves_prefix``: the addresses of the pool's prefix that are in no subnet are
+    leased too. ``serves_links``: a client link that is in no subnet and outside that prefix is served from its own
+    network.
     """
 
     everyone: Profile = field(default_factory=Profile)
@@ -366,6 +376,8 @@ class Policy:
     conflicts: Conflicts = field(default_factory=Conflicts)
     limits: Limits = field(default_factory=Limits)
     subnet_selection: bool = False
+    serves_prefix: bool = True
+    serves_links: bool = False
 
     def __post_init__(self) -> None:
         if self.everyone.options or self.everyone.lease_time_s is not None:
@@ -403,6 +415,11 @@ class Policy:
             found.append((reservation, f" in subnet {self.subnets[number].name}" if number is not None else ""))
         return found
 
+    def spans(self) -> list[Span]:
+        """The addresses of all subnets and reservations."""
+        reserved = [(host.address, host.address) for host in self.reservations if host.address is not None]
+        return [*(subnet.network.span for subnet in self.subnets), *reserved]
+
     def check_against(self, pool: Pool) -> None:
         """Raise :class:`ConfigError` when reservations, subnets or ranges do not fit the pool."""
         for _, _, reason in self.misfits(pool):
@@ -410,9 +427,11 @@ class Policy:
 
     def misfits(self, pool: Pool) -> Iterator[tuple[str, int, str]]:
         """What does not fit the pool: the field, the position in it, and why."""
+        subnet_at = finder([subnet.network for subnet in self.subnets])
         for number, reservation in enumerate(self.reservations):
             address = reservation.address
-            if address is not None and (address not in pool or address in (pool.prefix, pool.broadcast)):
+            is_known = address is not None and (address in pool or subnet_at(address) is not None)
+            if address is not None and (not is_known or address in (pool.prefix, pool.broadcast)):
                 yield (
                     "reservations", number, f"host {reservation.name}: {dotted(address)} is not an address of the pool "
                     f"{pool}; only those are the swarm's to give",
@@ -420,18 +439,15 @@ class Policy:
         outer: Subnet | None = None
         for number, subnet in sorted(enumerate(self.subnets), key=lambda each: _outer_first(each[1].network)):
             network = subnet.network
-            if network.prefix not in pool or network.last not in pool:
-                yield "subnets", number, f"subnet {subnet.name}: {network} is not inside the pool {pool}"
-            elif 1 << (32 - network.prefix_len) < pool.block_size:
-                yield (
-                    "subnets", number, f"subnet {subnet.name}: {network} is smaller than a block of {pool.block_size} "
-                    "addresses; use a larger subnet or smaller blocks (-b)",
-                )  # fmt: skip
+            if network.prefix_len < MIN_PREFIX_LEN:
+                yield "subnets", number, f"subnet {subnet.name}: {network} is larger than a /{MIN_PREFIX_LEN}"
+            elif not is_host_address(network.prefix):
+                yield "subnets", number, f"subnet {subnet.name}: {network} has no addresses that a host may use"
             if outer is not None and network.prefix in outer.network:
                 yield "subnets", number, f"subnet {subnet.name} overlaps subnet {outer.name}"
             else:
                 outer = subnet
-        yield from self._ranges_that_do_not_fit(pool)
+        yield from self._ranges_that_do_not_fit(pool.including(self.spans()))
 
     def _ranges_that_do_not_fit(self, pool: Pool) -> Iterator[tuple[str, int, str]]:
         """The ranges of classes take whole blocks."""
@@ -450,6 +466,11 @@ class Policy:
                         reason = f"{where} shares the block from {dotted(pool.first_address(index))} with class "
                         size = f"blocks have {pool.block_size} addresses, use smaller ones (-b)"
                         yield "classes", number, f"{reason}{owners[index]}; {size}"
+
+
+def network_of(address: int, prefix_len: int) -> Network:
+    """The network of an interface address."""
+    return Network(address >> (32 - prefix_len) << (32 - prefix_len), prefix_len)
 
 
 def _outer_first(network: Network) -> tuple[int, int]:

@@ -1,16 +1,20 @@
-"""The address pool: a prefix cut into equal blocks."""
+"""The address pool: the parts of the IPv4 address space that a node manages, divided into equal blocks."""
 
 from __future__ import annotations
 
+from bisect import bisect_right
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
+
+from .address_set import AddressSet, Span, merge_spans
 
 MIN_PREFIX_LEN = 8  # a shorter prefix would be more than a private network can hold
 MAX_PREFIX_LEN = 30  # a longer one has no address left beside network and broadcast
 MAX_BLOCK_SIZE = 128  # the wire carries the block size in one byte and classic nodes stop at 2^7
 
 
-_NOBODYS = (0, 127)  # first octets: "this network", and loopback (RFC 6890)
+_UNUSABLE = (0, 127)  # first octets: "this network", and loopback (RFC 6890)
 _MULTICAST = 224  # and all above, which are reserved
 _OCTETS: Final = tuple(map(str, range(256)))  # a log line for each lease has an address in it
 
@@ -26,20 +30,33 @@ def dotted(address: int) -> str:
     return f"{high}.{octets[address >> 8 & 255]}.{octets[address & 255]}"
 
 
+def is_host_address(address: int) -> bool:
+    """Whether the address is ordinary unicast, and so may be assigned to a host."""
+    return address >> 24 not in _UNUSABLE and address >> 24 < _MULTICAST
+
+
 @dataclass(frozen=True, slots=True)
 class Pool:
-    """A prefix and the size of the blocks it is cut into.
+    """A home prefix, any further addresses, and the size of the blocks that both are divided into.
 
-    ``prefix`` is the network address as an integer, ``prefix_len`` in bits, ``block_size`` in addresses
-    (a power of two). Raises :class:`PoolError` when these do not fit together.
+    ``prefix`` (an integer) and ``prefix_len``: the home prefix, which message headers carry and classic nodes share.
+    ``block_size``: in addresses, a power of two. ``more``: (first, last) spans of further addresses, widened to whole
+    blocks. Raises :class:`PoolError` when these do not fit together.
+
+    A block's index is its offset from the home prefix, modulo the address space. Home blocks thus have their classic
+    indices, and adding addresses renumbers nothing. ``address_count`` and ``block_count`` cover the whole pool; with
+    ``more``, indices are not contiguous.
     """
 
     prefix: int
     prefix_len: int
     block_size: int
+    more: tuple[Span, ...] = ()
     address_count: int = field(init=False)
     block_count: int = field(init=False)
     _block_shift: int = field(init=False)
+    _home_size: int = field(init=False, repr=False)
+    _firsts: tuple[int, ...] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         if not MIN_PREFIX_LEN <= self.prefix_len <= MAX_PREFIX_LEN:
@@ -49,34 +66,78 @@ class Pool:
         addresses = 1 << (32 - self.prefix_len)
         if not 0 <= self.prefix < 1 << 32 or self.prefix & (addresses - 1):
             raise PoolError(f"{dotted(self.prefix & 0xFFFFFFFF)}/{self.prefix_len} has host bits set")
-        if self.prefix >> 24 in _NOBODYS or self.prefix >> 24 >= _MULTICAST:
+        if not is_host_address(self.prefix):
             raise PoolError(f"{dotted(self.prefix)}/{self.prefix_len} has no addresses that a host may use")
         if self.block_size > addresses:
             raise PoolError(f"a block of {self.block_size} addresses is larger than the pool of {addresses}")
-        object.__setattr__(self, "address_count", addresses)
-        object.__setattr__(self, "block_count", addresses // self.block_size)
+        home, mask = AddressSet([(self.prefix, self.prefix + addresses - 1)]), self.block_size - 1
+        more = merge_spans([gap for first, last in self.more for gap in home.gaps(first & ~mask, last | mask)])
+        total = addresses + sum(last - first + 1 for first, last in more)
+        object.__setattr__(self, "more", more)
+        object.__setattr__(self, "address_count", total)
+        object.__setattr__(self, "block_count", total // self.block_size)
         object.__setattr__(self, "_block_shift", self.block_size.bit_length() - 1)
+        object.__setattr__(self, "_home_size", addresses)
+        object.__setattr__(self, "_firsts", tuple(first for first, _ in more))
 
     def __contains__(self, address: int) -> bool:
-        return 0 <= address - self.prefix < self.address_count
+        if 0 <= address - self.prefix < self._home_size:
+            return True
+        at = bisect_right(self._firsts, address) - 1
+        return at >= 0 and address <= self.more[at][1]
+
+    def including(self, spans: Iterable[Span]) -> Pool:
+        """Return this pool with more addresses."""
+        return Pool(self.prefix, self.prefix_len, self.block_size, (*self.more, *spans))
 
     def index_of(self, address: int) -> int:
-        """The index of the block that holds ``address``, which must lie in the pool."""
-        return (address - self.prefix) >> self._block_shift
+        """The index of the block that holds ``address``."""
+        return ((address - self.prefix) & 0xFFFFFFFF) >> self._block_shift
 
     def first_address(self, index: int) -> int:
-        """The first address of block ``index`` (0 <= index < block_count)."""
-        return self.prefix + (index << self._block_shift)
+        """The first address of block ``index``."""
+        return (self.prefix + (index << self._block_shift)) & 0xFFFFFFFF
+
+    def has_block(self, index: int) -> bool:
+        """Whether block ``index`` is in the pool."""
+        return self.is_home(index) or (0 <= index < self.index_limit and self.first_address(index) in self)
+
+    def is_home(self, index: int) -> bool:
+        """Whether block ``index`` is in the home prefix."""
+        return 0 <= index << self._block_shift < self._home_size
+
+    def blocks_in(self, spans: Iterable[Span]) -> list[range]:
+        """The indices of the blocks that the spans touch, ascending."""
+        found: list[Span] = []
+        for first, last in spans:
+            low, high = self.index_of(first), self.index_of(last)
+            found += [(low, high)] if low <= high else [(low, self.index_limit - 1), (0, high)]
+        return [range(low, high + 1) for low, high in merge_spans(found)]
+
+    @property
+    def spans(self) -> tuple[Span, ...]:
+        """All addresses, the home prefix first."""
+        return ((self.prefix, self.broadcast), *self.more)
+
+    @property
+    def home_blocks(self) -> int:
+        """The number of blocks in the home prefix."""
+        return self._home_size >> self._block_shift
+
+    @property
+    def index_limit(self) -> int:
+        """The number of blocks in the whole IPv4 address space."""
+        return 1 << (32 - self._block_shift)
 
     @property
     def netmask(self) -> int:
-        """The subnet mask of the prefix."""
-        return 0xFFFFFFFF ^ (self.address_count - 1)
+        """The subnet mask of the home prefix."""
+        return 0xFFFFFFFF ^ (self._home_size - 1)
 
     @property
     def broadcast(self) -> int:
-        """The last address of the prefix."""
-        return self.prefix + self.address_count - 1
+        """The last address of the home prefix."""
+        return self.prefix + self._home_size - 1
 
     def __str__(self) -> str:
         return f"{dotted(self.prefix)}/{self.prefix_len}"

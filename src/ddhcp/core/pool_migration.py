@@ -1,53 +1,120 @@
-"""Nodes with another pool on the same link: the pool of a swarm is being changed, one node after the other.
+"""Translate the messages of nodes that have another home prefix but the same block size.
 
-Each node says what it owns in the terms of its own pool, and keeps off what the others own of that. So no address has
-two clients, though nobody but a node of the same pool is asked about clients, or given copies of leases.
+Block indices are relative to the prefix in the message header. A node with ``CAN_SUBNETS`` is a full peer once its
+indices are rebased. Of classic and older nodes only claims and inquiries are accepted, which keeps both sides out of
+each other's blocks while ``network`` is changed node by node.
 """
 
 from __future__ import annotations
 
-from ..swarm import Claim, DecodeError, Inquire, UpdateClaim, decode
+from collections import OrderedDict
+from dataclasses import replace
+from typing import Final
+
+from ..swarm import (
+    CAN_SUBNETS,
+    Claim,
+    DecodeError,
+    Extension,
+    Hearsay,
+    Hello,
+    Inquire,
+    Message,
+    Replicate,
+    ReplicateAck,
+    UpdateClaim,
+    decode,
+    read_extension,
+)
+from ..swarm.constants import HELLO
 from .pool import Pool, PoolError
 from .state.component import Component
-from .state.peers import Peer
+from .state.limits import remember
+from .state.peers import MAX_PEERS, Peer
 from .unauthenticated_peers import UnauthenticatedPeers
 from .wiring import Components
 
+_NO_BLOCK: Final = 0xFFFFFFFF
+
 
 class PoolMigration(Component):
-    """Translates what such nodes say of blocks, if theirs are of the same size."""
+    """Reads datagrams whose header differs from this node's."""
 
     def __init__(self, components: Components, unauthenticated: UnauthenticatedPeers) -> None:
         super().__init__(components)
         self._peer_log = components.peer_log
+        self._discovery = components.discovery
         self._foreign_claims = components.foreign_claims
         self._unauthenticated = unauthenticated
+        self._strangers: OrderedDict[bytes, Peer] = OrderedDict()
 
-    def hear(self, data: bytes, source: bytes, now: float) -> None:
-        """A multicast of a node that is not of this swarm."""
+    def receive(self, data: bytes, source: bytes, is_multicast: bool, now: float) -> tuple[bytes, Message, Pool] | None:
+        """Return node id, message and home prefix if a full peer sent the datagram; else handle it here.
+
+        Claims and inquiries are returned rebased. Extensions need :func:`rebase_extension` after decoding.
+        """
         try:
             header, message = decode(data)
-            theirs = Pool(header.prefix, header.prefix_len, header.block_size)
-        except (DecodeError, PoolError):  # it is of no swarm at all
-            return
-        self._peer_log.heard_elsewhere(theirs, now)
-        if theirs.block_size != self._context.pool.block_size:
-            return
-        peer = Peer(source, header.node_id, now)  # to be told apart from those of this swarm, which can be asked
+            home = Pool(header.prefix, header.prefix_len, header.block_size)
+            is_peer = self._is_full_peer(message, source)
+        except (DecodeError, PoolError):
+            return None
+        pool = self._context.pool
+        if home.block_size == pool.block_size:
+            if is_peer:
+                return header.node_id, _rebase_classic(message, home, pool), home
+            if is_multicast:
+                self._on_stranger(_rebase_classic(message, home, pool), source, header.node_id, now)
+        if is_multicast:
+            self._peer_log.heard_elsewhere(home, now)
+        return None
+
+    def _is_full_peer(self, message: Message, source: bytes) -> bool:
+        if isinstance(message, Extension) and message.command == HELLO:
+            hello = read_extension(message)
+            return isinstance(hello, Hello) and bool(hello.capabilities & CAN_SUBNETS)
+        peer = self._peers.get(source)
+        return peer is not None and peer.can(CAN_SUBNETS)
+
+    def _on_stranger(self, message: Message, source: bytes, node_id: bytes, now: float) -> None:
+        pool = self._context.pool
+        peer = self._strangers.get(source) or Peer(source, node_id, now)
+        peer.node_id, peer.heard_at = node_id, now
+        remember(self._strangers, source, peer, MAX_PEERS)
         if isinstance(message, UpdateClaim):
-            here = ((self._index_here(claim.index, theirs), claim.timeout_s) for claim in message.claims)
-            claims = UpdateClaim(tuple(Claim(index, timeout_s) for index, timeout_s in here if index is not None))
-            heeded = self._unauthenticated.heed(claims, peer)
-            if heeded is not None:
-                self._foreign_claims.on_update_claim(peer, heeded.claims, now)
+            claims = UpdateClaim(tuple(claim for claim in message.claims if pool.has_block(claim.index)))
+            accepted = self._unauthenticated.heed(claims, peer)
+            if accepted is not None and accepted.claims:
+                self._foreign_claims.on_update_claim(peer, accepted.claims, now)
+                self._discovery.greet(peer, now)  # it may be a full peer whose HELLO was lost
         elif isinstance(message, Inquire):
-            found = (self._index_here(index, theirs) for index in message.indices)
-            indices = tuple(index for index in found if index is not None)
-            if indices or not message.indices:  # none: it asks who owns what
+            indices = tuple(index for index in message.indices if pool.has_block(index))
+            if indices or not message.indices:  # an empty inquiry asks for all claims
                 self._foreign_claims.on_inquire(peer, indices, now)
 
-    def _index_here(self, index: int, theirs: Pool) -> int | None:
-        """The index in this pool of a block of another one, None if it is not in both."""
-        pool = self._context.pool
-        first = theirs.first_address(index)
-        return pool.index_of(first) if first in theirs and first in pool else None
+
+def _rebase(index: int, theirs: Pool, ours: Pool) -> int:
+    return ours.index_of(theirs.first_address(index)) if index < theirs.index_limit else _NO_BLOCK
+
+
+def _rebase_classic(message: Message, theirs: Pool, ours: Pool) -> Message:
+    if isinstance(message, UpdateClaim):
+        return UpdateClaim(tuple(Claim(_rebase(x.index, theirs, ours), x.timeout_s) for x in message.claims))
+    if isinstance(message, Inquire):
+        return Inquire(tuple(_rebase(index, theirs, ours) for index in message.indices))
+    return message
+
+
+def rebase_extension(message: object, theirs: Pool, ours: Pool) -> object:
+    """Return an extension message with its block indices relative to ``ours``."""
+    if isinstance(message, Hello):
+        return replace(message, blocks=tuple(_rebase(index, theirs, ours) for index in message.blocks))
+    if isinstance(message, Hearsay):
+        return replace(message, claims=tuple(replace(x, index=_rebase(x.index, theirs, ours)) for x in message.claims))
+    if isinstance(message, Replicate):
+        for section in message.sections:
+            section.index = _rebase(section.index, theirs, ours)
+    elif isinstance(message, ReplicateAck):
+        for progress in message.blocks:
+            progress.index = _rebase(progress.index, theirs, ours)
+    return message

@@ -100,8 +100,7 @@ class Granting(Component):
         free, count = self._table.free, self._context.pool.block_count
         if not zone:
             return len(free) * FEW_FREE < count
-        first, last = self._leases.plan.blocks_of(zone)
-        sampled = range(first, last + 1, 1 + (last - first) // _SAMPLES)
+        sampled = [i for blocks in self._leases.plan.blocks_of(zone) for i in blocks[:: 1 + len(blocks) // _SAMPLES]]
         return sum(index in free for index in sampled) * FEW_FREE < len(sampled)
 
     def is_crowded(self, chaddr: bytes, zone: int) -> bool:

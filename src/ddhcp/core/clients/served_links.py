@@ -3,6 +3,7 @@ client's."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import chain
 
 from ...dhcp import constants as c
@@ -31,6 +32,15 @@ class ServedLinks(Component):
         self._arp_probes = arp_probes
         self._offers = offers
         self._subnets_here: tuple[int, ...] = ()
+
+    def include_stored(self, addresses: Iterable[int]) -> None:
+        """Add the addresses of stored leases to the pool: their subnet may return with an interface or a reload."""
+        pool = self._context.pool
+        if outside := [(address, address) for address in addresses if address not in pool]:
+            self._context.pool = pool.including(outside)
+            self._replan(self._networks())
+            self._policies.replan()
+            self._policies.refresh()
 
     def up(self, link: ClientLink) -> None:
         """Serve on a client link, or take its changed address into account."""
@@ -68,9 +78,10 @@ class ServedLinks(Component):
         """Take a changed configuration."""
         if config.options != before.options:
             self._policies.node_options = dict(config.options)
-        if config.policy != before.policy:
+        is_replanned = config.policy != before.policy or config.pool != before.pool
+        if is_replanned:
             self._replan(self._networks())
-        if config.policy != before.policy or config.lease_time_s != before.lease_time_s:
+        if is_replanned or config.lease_time_s != before.lease_time_s:
             self._policies.configure()
         self._on_links_changed()
 
@@ -106,7 +117,12 @@ class ServedLinks(Component):
         return networks_of(links, context.pool, context.config.policy, before) if is_wanted else ()
 
     def _replan(self, networks: tuple[Network, ...]) -> None:
-        if self._leases.replan(AddressPlan(self._context.pool, self._context.config.policy, networks)):
+        context, config = self._context, self._context.config
+        context.pool = context.pool.including([*config.pool.spans, *config.policy.spans()])
+        if context.pool != self._table.pool:
+            self._table.grow(context.pool)
+        prefix = Network(config.pool.prefix, config.pool.prefix_len)
+        if self._leases.replan(AddressPlan(context.pool, config.policy, networks, prefix)):
             self._copies.replan()
             self._directory.replan()
         self._offers.configure()

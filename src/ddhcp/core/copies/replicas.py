@@ -122,7 +122,7 @@ class Replicas(Component):
             return Progress(index, stream, section.sequence)
         if section.is_lost or (section.is_yours and index in self._table.ours):  # it may say that again
             return Progress(index, stream, section.sequence, is_refused=not self._inherits(section, now))
-        if index >= self._context.pool.block_count or index in self._table.ours or self._context.stopping:
+        if not self._context.pool.has_block(index) or index in self._table.ours or self._context.stopping:
             self._foreign_claims.object_directly(index, peer, now)
             return self._refuse(section)
         if self._ownership.owner_address(index) not in (None, peer.address):

@@ -22,12 +22,15 @@ from ...swarm import (
     CAN_LOOKUP,
     CAN_REDIRECT,
     CAN_REPLICATE,
+    CAN_SUBNETS,
     CAN_SURRENDER,
     CAN_TELL,
     MAX_WANTED,
     VERSION,
     Hello,
 )
+from ..address_set import AddressSet
+from ..policy import network_of
 from ..state.component import Component, State
 from ..state.peers import GREETINGS, Peer
 from .reply_jitter import MAX_SPREAD_S, spread_s
@@ -48,6 +51,7 @@ CAPABILITIES = (
     | CAN_KEEP
     | CAN_TELL
     | CAN_INHERIT
+    | CAN_SUBNETS
 )
 
 
@@ -194,6 +198,8 @@ class PeerDiscovery(Component):
         peer.version = min(VERSION, message.highest)
         peer.capabilities = message.capabilities
         peer.incarnation = message.incarnation
+        peer.pool = None if peer.can(CAN_SUBNETS) else AddressSet(self._context.pool.spans[:1])
+        peer.served = AddressSet([network_of(link.address, link.prefix_len).span for link in message.served])
         self._compare(message.plan, peer)
         if message.wants_answer and is_to_all:
             if not message.wanted or self._context.address in message.wanted:

@@ -1,10 +1,7 @@
-"""Whose turn it is: which free blocks this node takes first, and which nodes come first for a block or a client. Each
-node works that out from a hash, and all come to the same result without asking.
+"""Place blocks and clients on the hash ring, so that all nodes agree on who is responsible without communicating.
 
-The pool is bent into the ring on which each node has some points (``hash_ring.py``). A block is the share of the
-node whose
-point is the last before it. One node more or less changes nothing between the others. Of two nodes that know each
-other, at most one takes a block for its own. That holds whoever else each of them knows.
+A block is in the share of the first node at or before its place that has the block in its pool. Of two nodes that
+know each other, at most one counts a block as its own, whichever other nodes they know.
 """
 
 from __future__ import annotations
@@ -28,7 +25,7 @@ class Placement(Component):
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._shift = RING_BITS + 1 - self._context.pool.block_count.bit_length()
+        self._shift = RING_BITS + 1 - self._context.pool.home_blocks.bit_length()
         self._ring = HashRing()
         self._ddhcp_nodes = HashRing()  # this node, and those of the others that may be of its kind
         self._shared_by: bytes | None = None  # the own address for which that is the share
@@ -59,12 +56,35 @@ class Placement(Component):
 
     def keepers(self, index: int, count: int, may_count: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
         """The same for block ``index``."""
-        return self.first_before(index << self._shift, count, may_count, now)
+        return self.first_before(self._place(index), count, self._among_sharers(index, may_count), now)
 
     def heirs(self, index: int, count: int, may_count: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
         """The same of those that keep copies of the leases in block ``index``, and own it when its owner is gone.
         Neighbouring blocks, of which a node often owns many, go to many nodes."""
-        return self.first_before(index * _SPREAD % RING, count, may_count, now)
+        place = index * _SPREAD % RING if self._has_common_index(index) else self._place(index)
+        return self.first_before(place, count, self._among_sharers(index, may_count), now)
+
+    def _has_common_index(self, index: int) -> bool:
+        """Whether all nodes that share the block have it in the same home prefix."""
+        pool = self._context.pool
+        first = pool.first_address(index)
+        return pool.is_home(index) and not any(peer.knows(first) for peer in self._peers.other_homes.values())
+
+    def _place(self, index: int) -> int:
+        if self._has_common_index(index):
+            return index << self._shift  # as version 0.2 computes it
+        pool = self._context.pool
+        return pool.first_address(index) // pool.block_size * _SPREAD % RING
+
+    def _among_sharers(self, index: int, may_count: Callable[[bytes], bool]) -> Callable[[bytes], bool]:
+        """Restrict ``may_count`` to the nodes that have the block in their pool."""
+        first = self._context.pool.first_address(index)
+
+        def counts(address: bytes) -> bool:
+            peer = self._peers.get(address)
+            return (peer is None or peer.knows(first)) and may_count(address)
+
+        return counts
 
     def stand_ins(self, index: int, owner: bytes, now: float, count: int = MAX_STAND_INS) -> tuple[bytes, ...]:
         """Who probably keeps copies of the leases in block ``index`` of ``owner``, b"" if that is not known; the
@@ -80,17 +100,20 @@ class Placement(Component):
     def is_ours(self, index: int, now: float) -> bool:
         """Whether block ``index`` is of this node's share."""
         self.look(now)
-        return self._ring.before(index << self._shift, 1, lambda address: True) == (self._shared_by,)
+        sharers = self._among_sharers(index, lambda address: True)
+        return self._ring.before(self._place(index), 1, sharers) == (self._shared_by,)
 
     def between(self, first: int, last: int) -> list[range]:
-        """This node's share of the blocks from ``first`` to ``last``."""
+        """This node's share of the home blocks from ``first`` to ``last``."""
         assert self._shared_by is not None
         found: list[range] = []
-        block_count, inside = self._context.pool.block_count, (1 << self._shift) - 1
+        if not self._has_common_index(first):
+            return found
+        block_count, inside = self._context.pool.home_blocks, (1 << self._shift) - 1
         for start, end in self._ring.stretches(self._shared_by):
             begin, behind = (start + inside) >> self._shift, (end + inside) >> self._shift
             for around in (0, block_count):  # one stretch leads from the end of the pool to its beginning
-                blocks = range(max(first, begin - around), min(last + 1, behind - around))
+                blocks = range(max(first, begin - around), min(last + 1, behind - around, block_count))
                 if blocks:
                     found.append(blocks)
         return found

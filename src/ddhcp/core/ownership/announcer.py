@@ -196,9 +196,11 @@ class Announcer(Component):
         """Multicast (block index, timeout in s) pairs, in as many packets as they need. What changes an owner is
         ``durable``; a refresh is not, so that a disk that fails does not cost us blocks whose leases run."""
         context = self._context
-        for start in range(0, len(claims), context.claims_per_packet):
-            data = context.codec.update_claim(claims[start : start + context.claims_per_packet])
-            context.multicast(data, "updateclaim", durable)
+        for is_home in (True, False):  # classic nodes know only the home prefix
+            group = [claim for claim in claims if context.pool.is_home(claim[0]) == is_home]
+            for start in range(0, len(group), context.claims_per_packet):
+                data = context.codec.update_claim(group[start : start + context.claims_per_packet])
+                context.multicast(data, "updateclaim", durable, for_ddhcp=not is_home)
 
     def _period_s(self, blocks: list[Block], now: float) -> float:
         """Time to the next refresh of ``blocks``, jittered: short enough that a receiver which misses the tolerated

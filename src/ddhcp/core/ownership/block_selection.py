@@ -1,8 +1,7 @@
-"""Which free block to claim.
+"""Choose free blocks to claim.
 
-Own former blocks first, because their clients are remembered, the latest given up before the others; then blocks that
-nobody is known ever to have owned, those of the own share before others; then those free for longest. A block to which
-others would not consent now is not chosen (``keepers.py``).
+In order of preference: this node's former blocks, whose clients it remembers; never used blocks of its own share;
+other never used blocks; the blocks that have been free for longest. Blocks whose keepers are unreachable are skipped.
 """
 
 from __future__ import annotations
@@ -41,7 +40,7 @@ class BlockSelector(Component):
         """Up to ``wanted`` FREE blocks of a zone, the best first."""
         self._placement.look(now)
         chosen: dict[int, None] = {}
-        for index in self._candidates(zone, CANDIDATES * (wanted + 3)):
+        for index in self._candidates(zone, CANDIDATES * (wanted + 3), now):
             if len(chosen) == wanted:
                 break
             is_free = self._table.state(index) is BlockState.FREE and self._leases.plan.is_useful(index, zone)
@@ -49,36 +48,23 @@ class BlockSelector(Component):
                 chosen[index] = None
         return list(chosen)
 
-    def _candidates(self, zone: int, count: int) -> Iterator[int]:
+    def _candidates(self, zone: int, count: int, now: float) -> Iterator[int]:
         """Blocks that may be of a zone, and free, the best first. Some come twice."""
         table, rng, count = self._table, self._context.rng, min(count, MAX_CANDIDATES)
+        blocks = self._leases.plan.blocks_of(zone)
         if not self._context.has(Remedy.BLOCK_CHOICE):  # as classic nodes do that start within one second
-            yield from table.free.sample(random.Random(0), MAX_CANDIDATES)
+            yield from table.free.sample(random.Random(0), MAX_CANDIDATES, blocks)
             return
         yield from reversed(self._former)
-        first, last = self._leases.plan.blocks_of(zone) if zone else (0, self._context.pool.block_count - 1)
-        yield from filter(self._is_new, self._draw(self._placement.between(first, last), count))
-        # Nodes that draw at the same time seldom meet.
-        drawn = self._draw([range(first, last + 1)], count) if zone else table.free.sample(rng, count)
-        rng.shuffle(drawn)
-        yield from filter(self._is_new, drawn)
+        share = [part for each in blocks for part in self._placement.between(each[0], each[-1])]
+        yield from filter(self._is_new, table.free.sample(rng, count, share))
+        drawn = table.free.sample(rng, count, blocks)  # at random, so that nodes seldom collide
+        unused = [index for index in drawn if self._is_new(index)]
+        yield from (index for index in unused if self._placement.is_ours(index, now))
+        yield from unused
         yield from islice(table.freed, MAX_CANDIDATES)
         yield from drawn
 
     def _is_new(self, index: int) -> bool:
-        """Whether nobody is known ever to have owned a block."""
+        """Whether the block has no known former owner."""
         return index not in self._table.freed
-
-    def _draw(self, ranges: list[range], count: int) -> list[int]:
-        """Up to ``count`` different blocks of these ranges."""
-        size = sum(map(len, ranges))
-        return [_nth(ranges, position) for position in self._context.rng.sample(range(size), min(size, count))]
-
-
-def _nth(ranges: list[range], position: int) -> int:
-    """What stands at ``position`` of these ranges, one after the other."""
-    for each in ranges:
-        if position < len(each):
-            return each[position]
-        position -= len(each)
-    raise IndexError(position)

@@ -10,7 +10,7 @@ import math
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from ...swarm import Claim, HeardClaim, Hearsay
+from ...swarm import CAN_SUBNETS, Claim, HeardClaim, Hearsay
 from ..membership.claim_sync import ClaimSync
 from ..membership.learning import Learning
 from ..membership.persisted_claims import PersistedClaims
@@ -67,7 +67,7 @@ class ForeignClaims(Component):
         """Another node owned this block before the restart, or had this node's consent to own it. If it is there it
         will say what holds now. If the block is this node's it was adopted, and may be another's too."""
         self._persisted_claims.restored(claim)
-        is_closed = claim.index < self._context.pool.block_count and claim.closed_until > now
+        is_closed = claim.index < self._context.pool.index_limit and claim.closed_until > now
         if is_closed and claim.index in self._table.ours:
             self._peers.note_missing(claim.owner, claim.owner_id, claim.closed_until, now)
             self._holds.hold_adopted(claim.index, now)
@@ -102,7 +102,7 @@ class ForeignClaims(Component):
         event = BlockEvent.INQUIRED_BY_STRONGER if stronger else BlockEvent.INQUIRED_BY_WEAKER
         claims: list[Block] = []
         for index in indices:
-            if index >= self._context.pool.block_count:
+            if not self._is_tracked(index, peer):
                 self._context.count("swarm.drop.bad-index")
                 continue
             block = self._inquired(index, event, peer, now)
@@ -112,6 +112,10 @@ class ForeignClaims(Component):
             self._announcer.announce(claims, now)
             self._announcer.tell_one(claims[:CLAIMS_PER_MESSAGE], peer, now)
         self._inquirer.ensure_supply(now)
+
+    def _is_tracked(self, index: int, peer: Peer) -> bool:
+        """Whether to record what a peer says about a block. Its subnets count too: a reload may add them here."""
+        return self._context.pool.has_block(index) or (peer.can(CAN_SUBNETS) and self._table.has_room_for(index))
 
     def _inquired(self, index: int, event: BlockEvent, peer: Peer, now: float) -> Block:
         before = self._table.state(index)
@@ -179,7 +183,7 @@ class ForeignClaims(Component):
         event = BlockEvent.CLAIMED_BY_STRONGER if stronger else BlockEvent.CLAIMED_BY_WEAKER
         contested: list[Block] = []
         for claim in claims:
-            if claim.index >= context.pool.block_count:
+            if not self._is_tracked(claim.index, peer):
                 context.count("swarm.drop.bad-index")
             elif claim.timeout_s == 0:
                 self._keepers.note_disclaimed(claim.index, peer, now)
@@ -255,7 +259,7 @@ class ForeignClaims(Component):
     def on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
         """A peer tells of others' blocks. What this node knows itself, it knows better."""
         for claim in message.claims:
-            if claim.index >= self._context.pool.block_count or not claim.closed_s:
+            if not self._is_tracked(claim.index, peer) or not claim.closed_s:
                 self._context.count("swarm.drop.bad-index")
             elif claim.owner != peer.address:  # its own are taken as announced (``told_own``)
                 self._hear_of(claim, now)

@@ -89,7 +89,7 @@ class Inquirer(Component):
     def supply_zone(self, zone: int, missing: int, now: float) -> None:
         """Begin claiming free blocks of a zone but 0 until ``missing`` addresses are to come."""
         claiming = self._table.claiming
-        under_way = sum(self._leases.plan.zone_of(index) == zone for index in claiming)
+        under_way = sum(self._leases.plan.is_useful(index, zone) for index in claiming)
         wanted = min(-(-missing // self._context.pool.block_size) - under_way, MAX_CLAIMING - len(claiming))
         if wanted > 0 and self._may_claim():
             chosen = self._choice.choose(wanted, now, zone)
@@ -201,6 +201,9 @@ class Inquirer(Component):
             block.next_inquiry_at = now + block.inquiry_gap_s
             if not block.was_free:
                 self._keepers.ask_former_owner(block)
-        for start in range(0, len(blocks), MAX_INQUIRIES_PER_PACKET):
-            indices = [block.index for block in blocks[start : start + MAX_INQUIRIES_PER_PACKET]]
-            self._context.multicast(self._context.codec.inquire(indices), "inquire")
+        context = self._context
+        for is_home in (True, False):
+            indices = [block.index for block in blocks if context.pool.is_home(block.index) == is_home]
+            for start in range(0, len(indices), MAX_INQUIRIES_PER_PACKET):
+                data = context.codec.inquire(indices[start : start + MAX_INQUIRIES_PER_PACKET])
+                context.multicast(data, "inquire", for_ddhcp=not is_home)

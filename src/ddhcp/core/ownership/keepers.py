@@ -91,7 +91,8 @@ class Keepers(Component):
         keepers = [self._peers.get(address) for address in self._of(index, now) if address != self._context.address]
         asked = [peer for peer in keepers if peer is not None]
         # Earlier versions ask everybody instead of the keepers, so everybody has to ask them.
-        return asked + [peer for peer in self._peers.earlier(now) if peer not in asked]
+        earlier = self._peers.earlier(now) if self._context.pool.is_home(index) else []
+        return asked + [peer for peer in earlier if peer not in asked]
 
     # --- asking -------------------------------------------------------------------------------------
 

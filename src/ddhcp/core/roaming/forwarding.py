@@ -8,6 +8,7 @@ from typing import Final
 
 from ...dhcp import Message, identity
 from ...swarm import (
+    CAN_SUBNETS,
     LEASEACK,
     LEASENAK,
     RELEASE,
@@ -106,7 +107,10 @@ class Forwarding(Component):
         one, unless that would name a second address of the pool: a node that reads one outside it says nothing."""
         peer = self._peers.get(to)
         order = peer.order if peer is not None else None
-        if order is None:
+        pool = self._context.pool
+        if (peer is not None and peer.can(CAN_SUBNETS)) or not pool.is_home(pool.index_of(address)):
+            order = AddressOrder.LITTLE
+        elif order is None:
             is_misread_outside = int.from_bytes(address.to_bytes(4, "little"), "big") not in self._context.pool
             order = AddressOrder.LITTLE if attempt % 2 or not is_misread_outside else AddressOrder.BIG
         field = write_address(address, order)

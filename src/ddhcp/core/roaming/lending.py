@@ -65,7 +65,7 @@ class Lending(Component):
 
     def locate(self, request: Message, identity: bytes, zone: int, *, wants_any: bool = False) -> Locate:
         """The question where the client of a DISCOVER has an address in a subnet, or for any free one there."""
-        near = self._context.pool.first_address(self._leases.plan.blocks_of(zone)[0]) if zone else 0
+        near = self._leases.plan.address_in(zone) if zone or self._peers.other_homes else 0
         return Locate((WantedClient(request.xid, request.chaddr, identity),), wants_any, near)
 
     def _send(self, loan: _Loan, attempt: int, now: float) -> None:

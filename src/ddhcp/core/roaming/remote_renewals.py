@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from ...dhcp import hardware_identity
 from ...dhcp.constants import HTYPE_ETHERNET
-from ...swarm import LEASEACK, LEASENAK, RENEWLEASE, LeaseMessage, read_address
+from ...swarm import CAN_SUBNETS, LEASEACK, LEASENAK, RENEWLEASE, AddressOrder, LeaseMessage, read_address
 from ..bindings.endings import Endings
 from ..bindings.granting import Granting
 from ..copies.replicas import Replicas
@@ -50,6 +50,10 @@ class RemoteRenewals(Component):
             return
         pool = self._context.pool
         reading = read_address(message.address_field, pool.prefix, pool.prefix_len, peer.order)
+        if reading is None or peer.can(CAN_SUBNETS):  # these peers always send little-endian, for any subnet
+            little = int.from_bytes(message.address_field, "little")
+            if little in pool:
+                reading = (little, AddressOrder.LITTLE, True)
         if reading is None:
             self._context.count("swarm.drop.outside-pool")
             return

@@ -1,4 +1,4 @@
-"""Which addresses of the pool are for whom, as far as that follows from the configuration alone."""
+"""Map addresses to subnets, ranges and reservations, from the configuration alone."""
 
 from __future__ import annotations
 
@@ -9,22 +9,23 @@ from typing import Final
 
 from ...dhcp.constants import OPT_ROUTER
 from ...digests import blake2b
-from ..policy import AddressRange, Network, Policy, Reservation, Subnet
+from ..address_set import AddressSet, Span
+from ..policy import AddressRange, Network, Policy, Reservation, Subnet, finder
 from ..pool import Pool
 
-DIGEST_SIZE: Final = 8  # bytes; it tells mistakes apart, not forgeries
+DIGEST_SIZE: Final = 8  # bytes; enough to detect mistakes, not forgeries
 
-_SKIPS_EDGES_BELOW = 24  # prefix length; in larger pools .0 and .255 are left out: old clients refuse them (B7, Q21)
-_BYTE = 0xFF
-_HOST = 32  # prefix length of a single address
+_BYTE: Final = 0xFF
+_HOST: Final = 32  # prefix length of a single address
 
 
 @dataclass(frozen=True, slots=True)
 class Zone:
-    """The addresses of whole blocks that are for the same clients. ``network``: the number of the zone that the rest of
-    its network belongs to, itself unless it is a class's. ``subnet``: what is configured there, None outside the
-    subnets. ``ranges``: where addresses are given out freely; empty for everywhere. ``only``: the classes of clients
-    that get any, empty for all."""
+    """Addresses that serve the same clients: a subnet, or a class's ranges in a subnet.
+
+    ``network``: the number of its subnet's zone. ``subnet``: None outside the subnets. ``ranges``: as configured; empty
+    for all addresses. ``only``: the classes that get dynamic addresses; empty for all.
+    """
 
     network: int
     subnet: Subnet | None
@@ -32,77 +33,116 @@ class Zone:
     only: tuple[str, ...] = ()
 
 
-class _Blocks:
-    """Which zone a block is in, of zones that do not overlap."""
-
-    __slots__ = ("_first", "_zones")
-
-    def __init__(self, zones: Iterable[tuple[int, int, int]]) -> None:
-        """``zones``: first and last block and number of each."""
-        ordered = sorted(zones)
-        self._first = [first for first, _, _ in ordered]
-        self._zones = [(last, number) for _, last, number in ordered]
-
-    def zone_of(self, index: int) -> int:
-        """0 if the block is in none."""
-        at = bisect_right(self._first, index) - 1
-        if at < 0:
-            return 0
-        last, zone = self._zones[at]
-        return zone if index <= last else 0
-
-
 class AddressPlan:
-    """Subnets, ranges and reserved addresses, each a lookup.
+    """Answers which zone an address is in and who may lease it.
 
-    Zones are numbered: the subnets of the policy from 1, then ``networks``, which are subnets because a client link is
-    in them, then the ranges of classes. Zone 0 has all other blocks.
+    Zones are numbered: the policy's subnets from 1, then ``networks`` (of client links), then class ranges. Zone 0 is
+    the rest of ``prefix``, which is the pool's home prefix unless a reload changed ``network``. A link network around
+    ``prefix`` is no subnet; its reserved addresses belong to zone 0.
     """
 
-    def __init__(self, pool: Pool, policy: Policy, networks: tuple[Network, ...] = ()) -> None:
-        self._pool = pool
-        self._policy = policy
+    def __init__(
+        self, pool: Pool, policy: Policy, networks: tuple[Network, ...] = (), prefix: Network | None = None
+    ) -> None:
+        self.pool = pool
         self.networks = networks
-        self._skips_edges = pool.prefix_len < _SKIPS_EDGES_BELOW and pool.block_size > 1
+        self.prefix = prefix or Network(pool.prefix, pool.prefix_len)
+        self._policy = policy
+        self._skips_edges = pool.block_size > 1  # old clients refuse addresses that end in .0 or .255
         self._reserved = {r.address: r for r in policy.reservations if r.address is not None}
+        self._infrastructure = frozenset((*_relays(policy), *_routers(policy)))
+        self._excepted: dict[int, list[int]] = {}  # the addresses of both, by block
+        for address in sorted({*self._reserved, *self._infrastructure}):
+            self._excepted.setdefault(pool.index_of(address), []).append(address)
         self.zones = [Zone(0, None)]
-        for number, subnet in enumerate((*policy.subnets, *map(Subnet, networks)), 1):
-            self.zones.append(Zone(number, subnet, subnet.ranges, subnet.only))
-        index_of = pool.index_of
-        self._subnets = _Blocks(
-            (index_of(zone.subnet.network.prefix), index_of(zone.subnet.network.last), zone.network)
-            for zone in self.zones
-            if zone.subnet is not None
-        )
-        self._classes = _Blocks(self._ranges_of_classes())
-        self._has_classes = len(self.zones) > 1 + len(policy.subnets) + len(networks)
-        self._of_network = frozenset((*_relays(policy), *_routers(policy)))
-        self._excepted: dict[int, list[int]] = {}  # reserved and the network's own addresses, by block
-        for address in (*self._reserved, *self._of_network):
-            if address in pool:
-                self._excepted.setdefault(index_of(address), []).append(address)
+        self._class_zones: dict[int, list[int]] = {}  # by network
+        self._add_zones()
         self.zone_count = len(self.zones)
+        self._segments = sorted(self._make_segments())  # first address, last address, zone
+        self._firsts = [first for first, _, _ in self._segments]
+        self._dynamic_spans = self._make_dynamic_spans()
+        self._dynamic = AddressSet([span for spans in self._dynamic_spans for span in spans])
+        self._sizes = self._count_sizes()
         self.digest = self._digest()
 
-    def _ranges_of_classes(self) -> Iterator[tuple[int, int, int]]:
-        """First and last block and number of each range that a class has. Its ranges in one network form a zone."""
-        index_of = self._pool.index_of
-        for each in self._policy.classes:
+    def _encloses_prefix(self, network: Network) -> bool:
+        is_larger = network.prefix_len < self.prefix.prefix_len
+        return self._policy.serves_prefix and is_larger and self.prefix.prefix in network
+
+    def _add_zones(self) -> None:
+        subnets = [*self._policy.subnets, *(Subnet(each) for each in self.networks if not self._encloses_prefix(each))]
+        for subnet in subnets:
+            ranges = subnet.ranges
+            if not ranges and self._encloses_prefix(subnet.network):
+                ranges = (AddressRange(self.prefix.prefix + 1, self.prefix.last - 1),)
+            self.zones.append(Zone(len(self.zones), subnet, ranges, subnet.only))
+        subnet_at = finder([subnet.network for subnet in subnets])
+        for client_class in self._policy.classes:
             by_network: dict[int, list[AddressRange]] = {}
-            for addresses in each.ranges:
-                if addresses.first in self._pool and addresses.last in self._pool:
-                    by_network.setdefault(self._subnets.zone_of(index_of(addresses.first)), []).append(addresses)
-            for network, ranges in by_network.items():
-                for addresses in ranges:
-                    yield index_of(addresses.first), index_of(addresses.last), len(self.zones)
-                self.zones.append(Zone(network, self.zones[network].subnet, tuple(ranges), (each.name,)))
+            for addresses in client_class.ranges:
+                position = subnet_at(addresses.first)
+                if position is not None:
+                    by_network.setdefault(position + 1, []).append(addresses)
+                elif self._policy.serves_prefix and addresses.first in self.prefix:
+                    by_network.setdefault(0, []).append(addresses)
+            for network, found in by_network.items():
+                self._class_zones.setdefault(network, []).append(len(self.zones))
+                self.zones.append(Zone(network, self.zones[network].subnet, tuple(found), (client_class.name,)))
+
+    def _make_segments(self) -> list[tuple[int, int, int]]:
+        """Assign each address to one zone: class ranges take precedence over subnets, and those over zone 0."""
+        segments: list[tuple[int, int, int]] = []
+        for number, zone in enumerate(self.zones):
+            if zone.network != number:
+                segments += [(first, last, number) for first, last in _as_set(zone.ranges).spans]
+        taken = AddressSet([(first, last) for first, last, _ in segments])
+        for number, zone in enumerate(self.zones):
+            if zone.network == number and zone.subnet is not None:
+                network = zone.subnet.network
+                segments += [(first, last, number) for first, last in taken.gaps(network.prefix, network.last)]
+        if self._policy.serves_prefix:
+            taken = AddressSet([(first, last) for first, last, _ in segments])
+            around = AddressSet([each.span for each in self.networks if self._encloses_prefix(each)])
+            beside = [(address, address) for address in self._reserved if address in around]
+            for low, high in AddressSet([self.prefix.span, *beside]).spans:
+                segments += [(first, last, 0) for first, last in taken.gaps(low, high)]
+        return segments
+
+    def _make_dynamic_spans(self) -> list[list[Span]]:
+        allowed = [self._allowed(number, zone) for number, zone in enumerate(self.zones)]
+        spans: list[list[Span]] = [[] for _ in self.zones]
+        for first, last, number in self._segments:
+            spans[number] += allowed[number].within(first, last)
+        return spans
+
+    def _allowed(self, number: int, zone: Zone) -> AddressSet:
+        """Return a zone's ranges without the network, broadcast and router addresses."""
+        subnet = zone.subnet
+        if subnet is not None and not subnet.is_dynamic and zone.network == number:
+            return AddressSet()
+        network = subnet.network if subnet is not None else self.prefix
+        routers = subnet.routers if subnet is not None else ()
+        excluded = AddressSet([(address, address) for address in (network.prefix, network.last, *routers)])
+        spans = _as_set(zone.ranges).spans or (network.span,)
+        return AddressSet([gap for first, last in spans for gap in excluded.gaps(first, last)])
+
+    def _count_sizes(self) -> list[int]:
+        sizes = [0] * self.zone_count
+        for zone, spans in enumerate(self._dynamic_spans):
+            for first, last in spans:
+                edges = (last >> 8) - ((first - 1) >> 8) + ((last + 1) >> 8) - (first >> 8)
+                sizes[zone] += last - first + 1 - (edges if self._skips_edges else 0)
+        for addresses in self._excepted.values():
+            for address in addresses:
+                if address in self._dynamic and not self._is_edge(address):
+                    sizes[self.zone_at(address) or 0] -= 1
+        return sizes
 
     def _digest(self) -> bytes:
-        """What two nodes have in common that agree on who may get which address: reserved addresses with their hosts,
-        subnets and classes with their ranges. Options, names and relays may differ, and the order does not matter."""
+        """Hash reservations, subnets and ranges as version 0.2 does. Options, names, relays and order are ignored."""
         made = blake2b(digest_size=DIGEST_SIZE)
         for address, host in sorted(self._reserved.items()):
-            if host.is_shared:  # all nodes come to have it by themselves
+            if host.is_shared:  # replicated to all nodes anyway
                 continue
             names = sorted(name.lower() for name in host.hostnames)
             ids = (sorted(host.hardware_addresses), sorted(host.client_ids), sorted(host.duids), names, host.deny)
@@ -114,52 +154,68 @@ class AddressPlan:
         return made.digest()
 
     def reserved_otherwise(self, before: AddressPlan) -> set[int] | None:
-        """The addresses that are reserved in one of two plans alone; None if there is more between them."""
-        if self.zones != before.zones:
+        """The addresses that only one of the two plans reserves; None if the plans differ in more than that."""
+        if self.zones != before.zones or self._segments != before._segments or self.prefix != before.prefix:
             return None
-        return (self._reserved.keys() ^ before._reserved.keys()) | (self._of_network ^ before._of_network)
-
-    def zone_of(self, index: int) -> int:
-        """The zone of block ``index``."""
-        if self.zone_count == 1:
-            return 0
-        return (self._has_classes and self._classes.zone_of(index)) or self._subnets.zone_of(index)
-
-    def blocks_of(self, zone: int) -> tuple[int, int]:
-        """First and last index of the blocks of a zone but 0 from which addresses are given out freely; not every block
-        between need be one."""
-        found, index_of = self.zones[zone], self._pool.index_of
-        if found.ranges:
-            return index_of(min(r.first for r in found.ranges)), index_of(max(r.last for r in found.ranges))
-        assert found.subnet is not None, "zone 0 has no bounds"
-        return index_of(found.subnet.network.prefix), index_of(found.subnet.network.last)
-
-    def is_useful(self, index: int, zone: int) -> bool:
-        """Whether block ``index`` has addresses of a zone to give out freely, as far as ranges say."""
-        ranges = self.zones[zone].ranges
-        first = self._pool.first_address(index)
-        last = first + self._pool.block_size - 1
-        is_in_ranges = not ranges or any(each.first <= last and first <= each.last for each in ranges)
-        return is_in_ranges and self.zone_of(index) == zone
-
-    def subnet(self, zone: int) -> Subnet | None:
-        """The subnet that a zone is in, if it is in one."""
-        return self.zones[zone].subnet
+        return (self._reserved.keys() ^ before._reserved.keys()) | (self._infrastructure ^ before._infrastructure)
 
     def zone_at(self, address: int) -> int | None:
-        """The zone of an address; None outside the pool."""
-        return self.zone_of(self._pool.index_of(address)) if address in self._pool else None
+        """The zone of an address; None if it is in none."""
+        at = bisect_right(self._firsts, address) - 1
+        if at < 0:
+            return None
+        _, last, zone = self._segments[at]
+        return zone if address <= last else None
+
+    def zones_in(self, index: int) -> tuple[int, ...]:
+        """The zones that have addresses in block ``index``."""
+        first = self.pool.first_address(index)
+        start = max(0, bisect_right(self._firsts, first) - 1)
+        near = self._segments[start : bisect_right(self._firsts, first + self.pool.block_size - 1)]
+        return tuple({zone: None for _, last, zone in near if last >= first})
+
+    def zone_of(self, index: int) -> int:
+        """The highest zone in block ``index``."""
+        return max(self.zones_in(index), default=0)
+
+    def dynamic_spans(self, zone: int) -> list[Span]:
+        """The spans from which a zone's dynamic addresses come, ascending."""
+        return self._dynamic_spans[zone]
+
+    def size_of(self, zone: int) -> int:
+        """The number of addresses in a zone for which :meth:`is_for_anyone` holds."""
+        return self._sizes[zone]
+
+    def blocks_of(self, zone: int) -> list[range]:
+        """The indices of the blocks with dynamic addresses of a zone."""
+        return self.pool.blocks_in(self._dynamic_spans[zone])
+
+    def address_in(self, zone: int) -> int:
+        """An address that identifies a zone to peers, whose zone numbers differ."""
+        spans, subnet = self._dynamic_spans[zone], self.zones[zone].subnet
+        return spans[0][0] if spans else (subnet.network if subnet is not None else self.prefix).prefix
+
+    def is_useful(self, index: int, zone: int) -> bool:
+        """Whether block ``index`` overlaps the dynamic spans of a zone."""
+        first = self.pool.first_address(index)
+        last = first + self.pool.block_size - 1
+        return any(low <= last and first <= high for low, high in self._dynamic_spans[zone])
+
+    def subnet(self, zone: int) -> Subnet | None:
+        """The subnet that a zone is in, if any."""
+        return self.zones[zone].subnet
 
     def network_at(self, address: int) -> int | None:
-        """The zone that stands for the network of an address; None outside the pool."""
-        return self.zones[self.zone_of(self._pool.index_of(address))].network if address in self._pool else None
+        """The zone of the subnet that an address is in; None if it is in no zone."""
+        zone = self.zone_at(address)
+        return self.zones[zone].network if zone is not None else None
 
     def zones_of(self, network: int) -> list[int]:
-        """The zones with addresses for clients of one network, those of classes first."""
-        return [*(at for at, zone in enumerate(self.zones) if zone.network == network != at), network]
+        """The zones of one subnet, class ranges first."""
+        return [*self._class_zones.get(network, ()), network]
 
     def reservation(self, address: int) -> Reservation | None:
-        """Whose address this is, if it is reserved."""
+        """The reservation of an address, if any."""
         return self._reserved.get(address)
 
     def reserved_in(self, index: int) -> list[int]:
@@ -167,42 +223,39 @@ class AddressPlan:
         return [address for address in self._excepted.get(index, ()) if address in self._reserved]
 
     def for_anyone(self, index: int) -> dict[int, None]:
-        """The addresses of block ``index`` for which :meth:`is_for_anyone` holds, in their order."""
-        first = self._pool.first_address(index)
-        last = first + self._pool.block_size - 1
-        if self.zone_count > 1:
-            return {address: None for address in range(first, last + 1) if self.is_for_anyone(address)}
-        free = dict.fromkeys(range(first, last + 1))
+        """The addresses of block ``index`` for which :meth:`is_for_anyone` holds, ascending."""
+        first = self.pool.first_address(index)
+        last = first + self.pool.block_size - 1
+        free: dict[int, None] = {}
+        for low, high in self._dynamic.within(first, last):
+            free.update(dict.fromkeys(range(low, high + 1)))
         for address in self._excepted.get(index, ()):
             free.pop(address, None)
-        if self._skips_edges:  # blocks are smaller than 256 addresses and do not lie across a multiple of that
-            if first & _BYTE == 0:
-                free.pop(first, None)
-            if last & _BYTE == _BYTE:
-                free.pop(last, None)
+        for address in (first, last):  # a block never crosses a multiple of 256
+            if self._is_edge(address):
+                free.pop(address, None)
         return free
 
     def is_for_anyone(self, address: int) -> bool:
-        """Whether ``address``, in the pool, may be given to a client without reservation."""
-        if address in self._reserved or address in self._of_network:
+        """Whether ``address`` may be leased to a client without a reservation."""
+        if address in self._reserved or address in self._infrastructure or self._is_edge(address):
             return False
-        if self._skips_edges and address & _BYTE in (0, _BYTE):
-            return False
-        return self.is_in_ranges(address)
+        return address in self._dynamic
 
     def is_in_ranges(self, address: int) -> bool:
-        """Whether ``address``, in the pool, may be some client's as far as subnets and ranges say."""
-        zone = self.zones[self.zone_of(self._pool.index_of(address))]
-        subnet = zone.subnet
-        if subnet is not None and (
-            address in (subnet.network.prefix, subnet.network.last) or address in subnet.routers
-        ):
-            return False
-        return not zone.ranges or any(address in each for each in zone.ranges)
+        """Whether ``address`` is in a dynamic span."""
+        return address in self._dynamic
+
+    def _is_edge(self, address: int) -> bool:
+        return self._skips_edges and address & _BYTE in (0, _BYTE)
+
+
+def _as_set(ranges: Iterable[AddressRange]) -> AddressSet:
+    return AddressSet([(each.first, each.last) for each in ranges])
 
 
 def _relays(policy: Policy) -> Iterator[int]:
-    """The relay agents that are named one by one; their own addresses are no clients' (rule B7)."""
+    """The relay agents that are configured by their single address."""
     for relays in (policy.relays, *(subnet.relays for subnet in policy.subnets)):
         yield from (relay.prefix for relay in relays if relay.prefix_len == _HOST)
 

@@ -7,10 +7,14 @@ import heapq
 import math
 import random
 from collections import OrderedDict
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from ..pool import Pool
 from .limits import remember
+
+MAX_OUTSIDE = 1 << 18  # blocks tracked outside the pool, in subnets that only peers have
+_SCAN_BELOW = 16  # ranges are scanned if fewer than one in so many random draws hit a free block
 
 ZERO_ID = bytes(8)
 UNKNOWN_ADDRESS = bytes(16)
@@ -201,57 +205,49 @@ class Block:
 
 
 class FreeBlocks:
-    """The set of FREE block indices, over a pool of any size, in memory proportional to the blocks that are *not* free.
+    """The set of FREE block indices: the blocks of ``pool`` that are not in ``taken``."""
 
-    A virtual array holds all indices, free ones first; only displaced entries are stored. Adding, removing and
-    drawing at random take constant time.
-    """
+    __slots__ = ("_pool", "_taken")
 
-    __slots__ = ("_at", "_count", "_position")
-
-    def __init__(self, block_count: int) -> None:
-        self._count = block_count
-        self._at: dict[int, int] = {}  # position -> index, where they differ
-        self._position: dict[int, int] = {}  # index -> position, where they differ
+    def __init__(self, pool: Pool, taken: Iterable[int] = ()) -> None:
+        self._pool = pool
+        self._taken = {index for index in taken if pool.has_block(index)}
 
     def __len__(self) -> int:
-        return self._count
+        return self._pool.block_count - len(self._taken)
 
     def __contains__(self, index: int) -> bool:
-        return self._position.get(index, index) < self._count
-
-    def _swap(self, first: int, second: int) -> None:
-        """Exchange what stands at two positions, storing only what differs from the identity."""
-        at_first, at_second = self._at.get(first, first), self._at.get(second, second)
-        for position, index in ((first, at_second), (second, at_first)):
-            if position == index:
-                self._at.pop(position, None)
-                self._position.pop(index, None)
-            else:
-                self._at[position] = index
-                self._position[index] = position
+        return index not in self._taken and self._pool.has_block(index)
 
     def discard(self, index: int) -> None:
-        """Take ``index`` out; nothing happens if it is not free."""
-        position = self._position.get(index, index)
-        if position < self._count:
-            self._count -= 1
-            if position != self._count:
-                self._swap(position, self._count)
+        """Mark a block as taken."""
+        if self._pool.has_block(index):
+            self._taken.add(index)
 
     def add(self, index: int) -> None:
-        """Put ``index`` (below the pool's block count) back; nothing happens if it is free already."""
-        position = self._position.get(index, index)
-        if position >= self._count:
-            if position != self._count:
-                self._swap(position, self._count)
-            self._count += 1
+        """Mark a block as free."""
+        self._taken.discard(index)
 
-    def sample(self, rng: random.Random, wanted: int) -> list[int]:
-        """Up to ``wanted`` different free indices, drawn uniformly."""
-        everything = range(self._count)
-        positions = everything if self._count <= wanted else rng.sample(everything, wanted)
-        return [self._at.get(position, position) for position in positions]
+    def sample(self, rng: random.Random, wanted: int, ranges: list[range]) -> list[int]:
+        """Draw up to ``wanted`` different free blocks from ``ranges``, and at least one if there is any."""
+        size = sum(map(len, ranges))
+        drawn = [_nth(ranges, position) for position in rng.sample(range(size), min(size, wanted))]
+        found = [index for index in drawn if index not in self._taken]
+        if size <= wanted or not len(self):
+            return found
+        if len(found) >= min(wanted, 3 + wanted // _SCAN_BELOW):
+            return found
+        found = [index for blocks in ranges for index in blocks if index not in self._taken]
+        return rng.sample(found, min(len(found), wanted))
+
+
+def _nth(ranges: list[range], position: int) -> int:
+    """The element at ``position`` of the concatenated ranges."""
+    for each in ranges:
+        if position < len(each):
+            return each[position]
+        position -= len(each)
+    raise IndexError(position)
 
 
 class BlockTable:
@@ -260,7 +256,7 @@ class BlockTable:
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
         self.known: dict[int, Block] = {}
-        self.free = FreeBlocks(pool.block_count)
+        self.free = FreeBlocks(pool)
         self.ours: dict[int, Block] = {}
         self.claiming: dict[int, Block] = {}
         self.counts = [0] * len(BlockState)
@@ -272,6 +268,16 @@ class BlockTable:
         # leaves its old entry in place, to be looked at again when it comes up, so that there is one entry each.
         self._lapses: list[tuple[float, int]] = []
         self._queued_at: dict[int, float] = {}
+
+    def grow(self, pool: Pool) -> None:
+        """Switch to a pool that has more blocks."""
+        self.pool = pool
+        self.free = FreeBlocks(pool, self.known)
+
+    def has_room_for(self, index: int) -> bool:
+        """Whether a block outside the pool can be tracked."""
+        outside = len(self.known) + len(self.free) - self.pool.block_count
+        return index in self.known or (index < self.pool.index_limit and outside < MAX_OUTSIDE)
 
     def get(self, index: int) -> Block | None:
         """The block if it is anything but FREE."""

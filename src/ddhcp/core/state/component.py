@@ -21,8 +21,8 @@ class State:
 
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
         context = self.context = Context(config, rng)
-        self.table = BlockTable(config.pool)
-        self.leases = LeaseTable(config.pool, AddressPlan(config.pool, config.policy))
+        self.table = BlockTable(context.pool)
+        self.leases = LeaseTable(context.pool, AddressPlan(context.pool, config.policy))
         self.copies = LeaseCopies(context, self.table, self.leases)
         self.peers = Peers(lambda: context.promise_s)
         self.decisions = Decisions()

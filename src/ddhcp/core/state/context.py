@@ -81,7 +81,7 @@ class Context:
 
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
         self.config = config
-        self.pool = config.pool
+        self.pool = config.pool.including(config.policy.spans())
         self.rng = rng
         self.incarnation = rng.randbytes(INCARNATION_SIZE)
         self.node_id = ZERO_ID
@@ -109,7 +109,7 @@ class Context:
         )  # fmt: skip
 
     def reconfigure(self, config: NodeConfig) -> None:
-        """Take a changed configuration with the same pool."""
+        """Take a changed configuration with the same block size."""
         if config.lease_time_s != self.config.lease_time_s:
             self.lease_time_s = min(config.lease_time_s, LONGEST_GRANT_S)
             self.cover_lease(self.lease_time_s)

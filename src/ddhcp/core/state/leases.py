@@ -90,7 +90,7 @@ class LeaseTable:
     def replan(self, plan: AddressPlan) -> bool:
         """Take a changed plan; whether zones may have changed. No binding ends. If they have it is found anew what is
         free to whom, which takes time for all of it."""
-        before_plan, self.plan = self.plan, plan
+        before_plan, self.plan, self._pool = self.plan, plan, plan.pool
         reserved_otherwise = plan.reserved_otherwise(before_plan)
         if reserved_otherwise is not None:
             for address in reserved_otherwise:
@@ -146,7 +146,8 @@ class LeaseTable:
 
     def _for_anyone(self, index: int) -> dict[int, None]:
         """The addresses of a block that are free when it has no bindings."""
-        free = self.plan.for_anyone(index)
+        zone = self.plan.zone_of(index)
+        free = {address: None for address in self.plan.for_anyone(index) if self.plan.zone_at(address) == zone}
         for address in self._blocked.intersection(free):
             del free[address]
         return free

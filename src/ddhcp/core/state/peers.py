@@ -9,6 +9,8 @@ from functools import lru_cache
 from ipaddress import IPv6Address
 
 from ...swarm import CAN_KEEP, AddressOrder
+from ..address_set import AddressSet
+from ..pool import Pool
 
 GREETINGS = 4  # HELLOs to a peer of unknown kind; one that answers none is taken for classic
 UNKNOWN_COUNTS_S = 120.0  # a peer of unknown kind is taken for classic for this long: until it must have answered
@@ -50,6 +52,8 @@ class Peer:
     ``has_share``: it is one of those that the pool is shared with.
     ``is_up``: it was told that the peer is there (``peer_log.py``). ``is_candidate``: it may keep replicas
     (``replication.py``). ``queued_at``: when it last went to the end of the queue of those to be forgotten.
+    ``home``: its home prefix, if that differs from this node's. ``pool``: the blocks of its subnets, None while
+    unknown. ``served``: the subnets in which it has clients.
     """
 
     address: bytes
@@ -79,6 +83,17 @@ class Peer:
     is_up: bool = False
     is_candidate: bool = False
     queued_at: float = -math.inf
+    home: Pool | None = None
+    pool: AddressSet | None = None
+    served: AddressSet | None = None
+
+    def knows(self, address: int) -> bool:
+        """Whether ``address`` is in the peer's pool. True until the peer has reported its pool."""
+        return self.pool is None or address in self.pool
+
+    def serves(self, address: int) -> bool:
+        """Whether the peer has clients in the subnet of ``address``, on a link or behind a relay."""
+        return self.served is not None and address in self.served
 
     def note_refresh(self, now: float) -> None:
         """It announced its blocks; called before what it announced is taken in. Refreshes carry no number, so what was
@@ -129,6 +144,7 @@ class Peers:
         self._earlier: tuple[float, list[Peer]] = (-math.inf, [])  # until when that holds, and who they are
         self._none_missing = (-math.inf, math.inf)  # from when to when certainly no peer is missing
         self._names: dict[str, int] = {}  # how many peers are called so
+        self.other_homes: dict[bytes, Peer] = {}  # the peers whose home prefix differs
 
     def __len__(self) -> int:
         return len(self._peers)
@@ -164,8 +180,17 @@ class Peers:
         self._unknown.pop(address, None)
         self._turned_out_ours.pop(address, None)
         self.call(peer, "")
+        self.set_home(peer, None)
         if peer.has_share:
             self._is_one_forgotten, self._sharing_until = True, -math.inf
+
+    def set_home(self, peer: Peer, home: Pool | None) -> None:
+        """Record the home prefix in a peer's latest message; None if it is the same as this node's."""
+        peer.home = home
+        if home is None:
+            self.other_homes.pop(peer.address, None)
+        else:
+            self.other_homes[peer.address] = peer
 
     def call(self, peer: Peer, name: str) -> None:
         """A peer is called so from now on, "" for nothing."""

@@ -30,14 +30,13 @@ class SubnetSelector(Component):
         """Take a changed policy or plan."""
         self._policy = self._context.config.policy
         self.classes = Classifier(self._policy.classes)
-        plan, pool = self._leases.plan, self._context.pool
+        plan = self._leases.plan
         self._plan = plan
         self.on_links: dict[str, tuple[int, ...]] = {}
         self._only = [self.classes.of(zone.only) for zone in plan.zones]
         self._subnets = [(at, zone.subnet) for at, zone in enumerate(plan.zones) if at == zone.network and zone.subnet]
         self._zones = {network: plan.zones_of(network) for network in (0, *(at for at, _ in self._subnets))}
-        in_subnets = sum(1 << (32 - subnet.network.prefix_len) for _, subnet in self._subnets)
-        self._has_rest = in_subnets < pool.block_count * pool.block_size
+        self._has_rest = any(plan.dynamic_spans(zone) for zone in plan.zones_of(0))
         self._demand.full.clear()
 
     def look(self, links: Iterable[ClientLink]) -> None:

@@ -1,0 +1,53 @@
+"""Sets of IPv4 addresses, stored as sorted spans."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable
+
+Span = tuple[int, int]  # first and last address, both included
+
+
+def merge_spans(spans: Iterable[Span]) -> tuple[Span, ...]:
+    """Sort the spans and join those that overlap or touch."""
+    merged: list[Span] = []
+    for first, last in sorted(spans):
+        if merged and first <= merged[-1][1] + 1:
+            merged[-1] = (merged[-1][0], max(merged[-1][1], last))
+        else:
+            merged.append((first, last))
+    return tuple(merged)
+
+
+class AddressSet:
+    """An immutable set of addresses with logarithmic lookups."""
+
+    __slots__ = ("_firsts", "spans")
+
+    def __init__(self, spans: Iterable[Span] = ()) -> None:
+        self.spans = merge_spans(spans)
+        self._firsts = [first for first, _ in self.spans]
+
+    def __contains__(self, address: int) -> bool:
+        return self.overlaps(address, address)
+
+    def overlaps(self, first: int, last: int) -> bool:
+        """Whether any address from ``first`` to ``last`` is in the set."""
+        at = bisect_right(self._firsts, last) - 1
+        return at >= 0 and first <= self.spans[at][1]
+
+    def within(self, first: int, last: int) -> list[Span]:
+        """Return the parts of ``first`` to ``last`` that are in the set."""
+        near = self.spans[max(0, bisect_right(self._firsts, first) - 1) : bisect_right(self._firsts, last)]
+        return [(max(first, low), min(last, high)) for low, high in near if high >= first]
+
+    def gaps(self, first: int, last: int) -> list[Span]:
+        """Return the parts of ``first`` to ``last`` that are not in the set."""
+        found: list[Span] = []
+        for low, high in self.within(first, last):
+            if first < low:
+                found.append((first, low - 1))
+            first = high + 1
+        if first <= last:
+            found.append((first, last))
+        return found
