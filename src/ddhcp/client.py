@@ -157,7 +157,7 @@ class LeaseClient(Generic[Source]):
             return max(FIRST_RETRY_S, (self._t2_at - now) / 2)
         if self.state is ClientState.REBINDING:
             return max(FIRST_RETRY_S, (self.lease_ends_at - now) / 2)
-        base_s = min(LONGEST_RETRY_S, FIRST_RETRY_S * 2.0 ** (self.attempts - 1))
+        base_s = min(LONGEST_RETRY_S, FIRST_RETRY_S * 2.0 ** min(self.attempts - 1, 16))
         return base_s + self.rng.uniform(-1.0, 1.0)
 
     def _request(self, now: float) -> Message:
