@@ -170,7 +170,7 @@ def test_a_database_of_the_second_release_is_read_whole(dump: str, tmp_path: Pat
 
 def test_the_file_of_name_holders_is_read_whole() -> None:
     holders = Holders((PROMISES / "7812f38/name-holders.txt").read_text())
-    assert holders.is_first("laptop", ("020000000001", ""))
-    assert holders.is_first("laptop", ("0200000000ff", "01020000000001"))
-    assert holders.is_first("printer", ("020000000011", ""))
-    assert not holders.is_first("printer", ("020000000001", ""))
+    assert holders.record("laptop", ("020000000001", ""), 1) == 0
+    assert holders.record("laptop", ("0200000000ff", "01020000000001"), 1) == 0
+    assert holders.record("printer", ("020000000011", ""), 1) == 0
+    assert holders.record("printer", ("020000000001", ""), 1) == 1

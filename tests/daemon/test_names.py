@@ -1,4 +1,4 @@
-"""Which names clients get, and the file that tells them to a name server."""
+"""Host name assignment, its exchange between nodes, and the hosts file."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import os
 import random
 import threading
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -15,12 +16,21 @@ from hypothesis import strategies as st
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.daemon.names import LeaseNames, NamesFile
-from ddhcp.daemon.names.holders import MAX_OF_ONE, Holder, Holders
-from ddhcp.daemon.names.labels import label, line, names_of_others
-from ddhcp.daemon.names.table import Claim, NameTable
-from ddhcp.dhcp import Message
+from ddhcp.core.policy import Network, Policy, Profile, Reservation, Subnet
+from ddhcp.daemon.names import messages
+from ddhcp.daemon.names.config import NamesConfig
+from ddhcp.daemon.names.directory import Directory
+from ddhcp.daemon.names.domains import Domains
+from ddhcp.daemon.names.exchange import REPLIES_PER_S, NameExchange
+from ddhcp.daemon.names.holders import MAX_PER_MAC, Holders
+from ddhcp.daemon.names.hosts_file import HostsFile, format_entry, static_names
+from ddhcp.daemon.names.leases import LocalLeases, NamedLease
+from ddhcp.daemon.names.poller import PeerPoller
+from ddhcp.daemon.names.service import NameService
+from ddhcp.daemon.names.table import Name, NameTable
+from ddhcp.dhcp import Message, host_label
 from ddhcp.dhcp import constants as c
+from ddhcp.swarm import MAX_MEMO_BYTES
 from support.bridged import BridgedNode
 
 PATIENCE_S = 20
@@ -46,117 +56,170 @@ PATIENCE_S = 20
     ],
 )
 def test_what_a_client_calls_itself_becomes_a_name_or_nothing(hostname: bytes, name: str | None) -> None:
-    assert label(hostname) == name
+    assert host_label(hostname) == name
 
 
 @given(st.binary(max_size=80) | st.text(max_size=80).map(str.encode))
 def test_nothing_but_a_label_gets_into_the_file(hostname: bytes) -> None:
-    name = label(hostname)
+    name = host_label(hostname)
     assert name is None or (len(name) <= 63 and set(name) <= set("abcdefghijklmnopqrstuvwxyz0123456789-"))
 
 
 def test_both_formats() -> None:
-    address = 0x0A000009
-    assert line("pc", address, None, "hosts") == "10.0.0.9\tpc\n"
-    assert line("pc", address, "mesh.example", "hosts") == "10.0.0.9\tpc.mesh.example pc\n"
-    assert line("pc", address, "mesh.example", "unbound").splitlines() == [
+    address, name = 0x0A000009, Name("pc", "mesh.example", bytes(6))
+    assert format_entry(replace(name, domain=""), address, "hosts") == "10.0.0.9\tpc\n"
+    assert format_entry(name, address, "hosts") == "10.0.0.9\tpc.mesh.example pc\n"
+    assert format_entry(name, address, "unbound").splitlines() == [
         'local-data: "pc.mesh.example. 60 IN A 10.0.0.9"',
         'local-data-ptr: "10.0.0.9 60 pc.mesh.example."',
     ]
 
 
-# -- who gets a name ------------------------------------------------------------------------------------------
+# -- name assignment ------------------------------------------------------------------------------------------
+
+PRINTER, STRANGER = bytes.fromhex("0200000000b1"), bytes.fromhex("0200000000b2")
 
 
-PRINTER, STRANGER = ("0200000000b1", ""), ("0200000000b2", "")
+def labels(table: NameTable) -> dict[int, str]:
+    table.resolve()
+    return {address: name.label for address, name in table.names.items()}
 
 
-def claim(name: str, holder: Holder, *, is_configured: bool = False) -> Claim:
-    return Claim(name, holder, is_configured)
-
-
-def test_the_first_holder_has_its_name_whenever_it_is_there() -> None:
+def test_the_first_holder_has_its_name_whenever_it_has_a_lease() -> None:
     table = NameTable(Holders())
-    table.put(9, claim("printer", PRINTER))
-    table.put(2, claim("printer", STRANGER))
-    assert table.names == {9: "printer"}
-    table.put(9, None)  # it is off
-    assert table.names == {2: "printer"}
-    table.put(7, claim("printer", PRINTER))  # with another address than before
-    assert table.names == {7: "printer"}
+    table.put(NamedLease(9, "printer", PRINTER), "", 1)
+    table.put(NamedLease(2, "printer", STRANGER), "", 2)
+    assert labels(table) == {9: "printer"}
+    table.remove(9)
+    assert labels(table) == {2: "printer"}
+    table.put(NamedLease(7, "printer", PRINTER), "", 3)
+    assert labels(table) == {7: "printer"}
 
 
-def test_who_was_first_is_known_after_a_restart() -> None:
+@pytest.mark.parametrize("version_0_2", [False, True])
+def test_the_first_holder_is_known_after_a_restart(version_0_2: bool) -> None:
+    holders = Holders()
+    NameTable(holders).put(NamedLease(9, "printer", PRINTER), "", 1)
+    NameTable(holders).put(NamedLease(2, "printer", STRANGER), "", 2)
+    table = NameTable(Holders("junk\nprinter 0200000000b1 \n" if version_0_2 else holders.dump()))
+    table.put(NamedLease(2, "printer", STRANGER), "", 3)
+    table.put(NamedLease(9, "printer", PRINTER), "", 4)
+    assert labels(table) == {9: "printer"}
+
+
+def test_a_machine_is_recognised_by_its_duid() -> None:
+    table = NameTable(Holders("laptop 0200000000c1 aabb\n"))
+    table.put(NamedLease(3, "laptop", STRANGER), "", 2)
+    table.put(NamedLease(4, "laptop", PRINTER, b"\xffIAID\xaa\xbb"), "", 3)
+    assert labels(table) == {4: "laptop"}
+
+
+def test_a_name_follows_its_client_while_the_old_lease_still_runs() -> None:
     table = NameTable(Holders())
-    table.put(9, claim("printer", PRINTER))
-    table.put(9, None)
-    table.put(2, claim("printer", STRANGER))
-    again = NameTable(Holders(table.holders.text()))
-    again.put(2, claim("printer", STRANGER))
-    again.put(9, claim("printer", PRINTER))
-    assert again.names == {9: "printer"}
-
-
-def test_a_machine_is_known_by_what_its_interfaces_have_in_common() -> None:
-    table = NameTable(Holders())
-    table.put(9, claim("laptop", ("0200000000c1", "aabb")))
-    table.put(9, None)
-    table.put(3, claim("laptop", STRANGER))
-    table.put(4, claim("laptop", ("0200000000c2", "aabb")))
-    assert table.names == {4: "laptop"}
+    for now, address in enumerate((3, 9, 3), 1):
+        table.put(NamedLease(address, "laptop", PRINTER, renewed_at=now), "", now)
+        assert labels(table) == {address: "laptop"}
 
 
 def test_configured_names_are_for_their_hosts_alone() -> None:
     table = NameTable(Holders())
-    table.put(2, claim("printer", STRANGER))
-    table.reserve(frozenset({"printer", "gateway"}), {})
-    assert table.names == {}
-    table.put(9, claim("printer", PRINTER, is_configured=True))
-    table.put(8, claim("gateway", PRINTER, is_configured=True))
-    assert table.names == {9: "printer", 8: "gateway"}
-    table.reserve(frozenset(), {})
-    table.put(9, None)
-    assert table.names == {8: "gateway", 2: "printer"}
+    table.put(NamedLease(2, "printer", STRANGER), "", 1)
+    assert labels(table) == {2: "printer"}
+    table.protect({"printer": frozenset(), "gateway": frozenset()})
+    assert labels(table) == {}
+    table.put(NamedLease(9, "printer", PRINTER, is_configured=True), "", 2)
+    table.put(NamedLease(8, "gateway", PRINTER, is_configured=True), "", 2)
+    assert labels(table) == {9: "printer", 8: "gateway"}
+    table.protect({})
+    table.remove(9)
+    assert labels(table) == {8: "gateway", 2: "printer"}
 
 
-def test_names_of_other_machines_are_not_to_be_had() -> None:
-    hosts = (
-        "127.0.0.1 localhost\n10.0.0.1\tNode7.mesh.example node7 # the router\n10.0.0.9 nas\n0.0.0.0 pc.ads.example\nx"
-    )
-    others = names_of_others(hosts, "mesh.example", "node8.mesh.example")
-    assert set(others) == {"localhost", "node7", "nas", "node8"}
+def test_names_in_etc_hosts_are_protected() -> None:
+    hosts = "127.0.0.1 localhost\n10.0.0.1\tNode7.mesh.example # router\n10.0.0.9 nas\n0.0.0.0 pc.ads.example\nx"
     table = NameTable(Holders())
-    table.reserve(frozenset(), others)
-    for address, name in enumerate(("localhost", "wpad", "node7", "node8", "router", "nas", "pc"), 1):
-        table.put(address, claim(name, (str(address), "")))
-    assert table.names == {7: "pc"}
-    table.put(0x0A000009, claim("nas", STRANGER))
-    assert table.names[0x0A000009] == "nas", "that address is known by that name already"
+    table.protect(static_names(hosts, {"mesh.example"}))
+    for address, name in enumerate(("localhost", "wpad", "node7", "router", "nas", "pc"), 1):
+        table.put(NamedLease(address, name, STRANGER), "", 1)
+    table.put(NamedLease(0x0A000009, "nas", PRINTER), "", 2)
+    assert labels(table) == {6: "pc", 0x0A000009: "nas"}
 
 
-def test_who_changes_its_name_for_ever_makes_nobody_forgotten() -> None:
+def test_a_client_that_keeps_renaming_itself_evicts_nobody_else() -> None:
     holders = Holders()
-    holders.note("printer", PRINTER)
-    for number in range(3 * MAX_OF_ONE):
-        holders.note(f"x{number}", STRANGER)
-    assert len(list(holders)) == 1 + MAX_OF_ONE
-    assert holders.is_first("printer", PRINTER)
+    holders.record("printer", ("b1", ""), 1)
+    for number in range(3 * MAX_PER_MAC):
+        holders.record(f"x{number}", ("b2", ""), 2)
+    assert len(holders) == 1 + MAX_PER_MAC
+    assert holders.record("printer", ("b1", ""), 3) == 1
+
+
+def test_namesakes_in_two_domains_have_one_short_name() -> None:
+    table = NameTable(Holders())
+    table.put(NamedLease(9, "tv", PRINTER), "home", 1)
+    table.put(NamedLease(2, "tv", STRANGER), "guest", 2)
+    lines = {format_entry(name, address, "hosts") for address, name in table.resolve().items() if name}
+    assert lines == {"0.0.0.9\ttv.home tv\n", "0.0.0.2\ttv.guest\n"}
 
 
 @given(st.lists(st.tuples(st.integers(1, 5), st.sampled_from(["pc", "tv", None]), st.integers(1, 3), st.booleans())))
-def test_each_name_has_one_address_and_each_address_one_name(
-    steps: list[tuple[int, str | None, int, bool]],
-) -> None:
+def test_each_name_has_one_address_and_each_address_one_name(steps: list[tuple[int, str | None, int, bool]]) -> None:
     table = NameTable(Holders())
-    now: dict[int, str] = {}
-    for address, name, holder, is_configured in steps:
-        table.put(address, claim(name, (str(holder), ""), is_configured=is_configured) if name else None)
-        now.pop(address, None)
+    wanted: dict[int, str] = {}
+    for now, (address, name, holder, is_configured) in enumerate(steps):
         if name:
-            now[address] = name
-    assert set(table.names.values()) == set(now.values()), "a name that somebody wants is given"
-    assert len(set(table.names.values())) == len(table.names)
-    assert table.names.items() <= now.items()
+            table.put(NamedLease(address, name, bytes([holder] * 6), is_configured=is_configured), "", now)
+            wanted[address] = name
+        else:
+            table.remove(address)
+            wanted.pop(address, None)
+        assert sorted(labels(table).values()) == sorted(set(wanted.values()))
+        assert labels(table).items() <= wanted.items()
+
+
+@given(st.lists(st.tuples(st.permutations(range(1, 6)), st.integers(0, 9)), min_size=2, max_size=4))
+def test_nodes_agree_despite_different_orders_and_clocks(nodes: list[tuple[list[int], int]]) -> None:
+    tables = [NameTable(Holders()) for _ in nodes]
+    for table, (order, clock_offset) in zip(tables, nodes, strict=True):
+        for now, address in enumerate(order, 1):
+            table.put(NamedLease(address, "pc", bytes([address % 3] * 6), renewed_at=now), "", now, clock_offset)
+        table.resolve()
+    for _ in range(2):  # the first round settles the client, the second its lease
+        rankings = [ranking for table in tables for ranking in table.rankings()]
+        for table in tables:
+            table.merge(rankings)
+            table.resolve()
+    assert len({tuple(labels(table)) for table in tables}) == 1
+
+
+def test_the_narrowest_domain_applies() -> None:
+    subnets = tuple(
+        Subnet(Network(0x0A000000 + 256 * number, 24), profile=Profile({15: domain}))
+        for number, domain in enumerate((b"IoT.example. other.example", b"", b'x"\ninclude:'))
+    )
+    host = Reservation((PRINTER,), address=0x0A000009, profile=Profile({15: b"print.example"}))
+    policy = Policy(subnets=subnets, reservations=(host,))
+    config = NodeConfig(Pool(0x0A000000, 20, 32), options={15: b"lan"}, policy=policy)
+    found = [Domains(config, None).of(0x0A000000 + offset) for offset in (9, 10, 300, 600, 900)]
+    assert found == ["print.example", "iot.example", "", "", "lan"]
+    assert Domains(config, "Home.Example.").of(0x0A000900) == "home.example"
+
+
+def test_names_of_a_silent_peer_last_until_their_leases_expire() -> None:
+    directory, lease = Directory(), NamedLease(9, "pc", PRINTER, expires_at=100)
+    directory.set_remote({b"owner": [lease]}, 0)
+    directory.set_remote({}, 99)
+    assert directory.take_changed() == {9: lease}
+    directory.set_remote({}, 100)
+    assert directory.take_changed() == {9: None}
+
+
+def test_a_release_at_the_replica_ends_the_name_that_a_dead_owner_reported() -> None:
+    directory, lease = Directory(), NamedLease(9, "pc", PRINTER)
+    directory.set_remote({b"owner": [lease]}, 0)
+    directory.set_remote({b"replica": [lease]}, 1)
+    directory.set_remote({b"replica": []}, 2)
+    assert directory.take_changed() == {9: None}
 
 
 # -- the file -------------------------------------------------------------------------------------------------
@@ -172,7 +235,10 @@ class Daemon(BridgedNode):
         node.handle(e.ServerLinkUp(b"\x02\0\0\0\0\1", b"\xfe\x80" + bytes(13) + b"\1"), 0.0)
         super().__init__(node, 0.0)
         self.wait(30.0)
-        self._leases = LeaseNames(node, self.api.host_names, lambda: self.now)
+        self.leases = LocalLeases(node, lambda lease: self.api.host_names().configured(lease), lambda: self.now)
+        self.sent: list[e.SendMemo] = []
+        self.shares_leases = True
+        self.exchange = NameExchange(node, self.leases, self.sent.append, lambda: self.shares_leases)
 
     def wait(self, seconds: float) -> None:
         """Let time pass."""
@@ -191,15 +257,10 @@ class Daemon(BridgedNode):
         options |= {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,)), 50: offer.yiaddr.to_bytes(4, "big"), 54: b"\x0a\0\0\1"}
         for effect in self.say(Message(xid=1, chaddr=chaddr, options=options)):
             if isinstance(effect, f.RunHook):
-                self.leases.note(effect.arguments)
+                self.leases.note_hook(effect.arguments)
 
     def say(self, message: Message) -> list[f.Effect]:
         return self.node.handle(e.DhcpReceived("client0", message.encode(), 0, 0xFFFFFFFF), self.now)
-
-    @property
-    def leases(self) -> LeaseNames:
-        """What the file asks."""
-        return self._leases
 
 
 @pytest.fixture
@@ -210,26 +271,26 @@ def daemon() -> Iterator[Daemon]:
 
 
 @pytest.fixture
-def make_file(daemon: Daemon, tmp_path: Path) -> Callable[..., NamesFile]:
-    def make(path: Path = tmp_path / "hosts") -> NamesFile:
-        return NamesFile(
-            path, "mesh.example", "hosts", memory=tmp_path / "memory", leases=daemon.leases, bridge=daemon.bridge,
-            log=daemon.log,
+def make_file(daemon: Daemon, tmp_path: Path) -> Callable[..., NameService]:
+    def make(path: Path = tmp_path / "hosts") -> NameService:
+        return NameService(
+            NamesConfig("mesh.example", HostsFile(path, "hosts")), daemon.node, daemon.exchange,
+            store=tmp_path / "store", bridge=daemon.bridge, log=daemon.log, clock=lambda: daemon.now,
         )  # fmt: skip
 
     return make
 
 
 def test_the_file_follows_the_leases(
-    daemon: Daemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, make_file: Callable[..., NamesFile]
+    daemon: Daemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, make_file: Callable[..., NameService]
 ) -> None:
-    monkeypatch.setattr("ddhcp.daemon.names.file.SETTLE_S", 0.0)
+    monkeypatch.setattr("ddhcp.daemon.names.service.INTERVAL_S", 0.05)
     path = tmp_path / "hosts"
     written = threading.Event()
-    replace = os.replace
+    rename = os.replace
 
     def noticed(source: str, target: Path) -> None:
-        replace(source, target)
+        rename(source, target)
         if target == path:
             written.set()
 
@@ -244,22 +305,23 @@ def test_the_file_follows_the_leases(
     assert written.wait(PATIENCE_S)
     assert path.read_text().splitlines()[1].endswith("\tprinter.mesh.example printer")
     names.close()
-    assert {file.name for file in tmp_path.iterdir()} == {"hosts", "memory"}
+    assert {file.name for file in tmp_path.iterdir()} == {"hosts", "store.names"}
 
 
 def test_only_what_has_changed_is_asked_for(
-    daemon: Daemon, tmp_path: Path, make_file: Callable[..., NamesFile], monkeypatch: pytest.MonkeyPatch
+    daemon: Daemon, tmp_path: Path, make_file: Callable[..., NameService], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """However many leases there are, one more costs one more line."""
+    monkeypatch.setattr("ddhcp.daemon.names.collector.SCAN_INTERVAL_S", 60)
     for number in range(1, 20):
         daemon.lease(number, f"host{number}".encode())
     names = make_file()
-    names.update()
+    names.publish()
     asked: list[object] = []
     monkeypatch.setattr(daemon.leases, "page", lambda *arguments: asked.append(arguments))
     daemon.lease(20, b"late")
     daemon.lease(3, b"renamed")
-    names.update()
+    names.publish()
     text = (tmp_path / "hosts").read_text()
     assert len(text.splitlines()) == 21
     assert " late\n" in text
@@ -269,17 +331,76 @@ def test_only_what_has_changed_is_asked_for(
 
 
 def test_a_file_that_cannot_be_written_is_told_once(
-    daemon: Daemon, tmp_path: Path, make_file: Callable[..., NamesFile]
+    daemon: Daemon, tmp_path: Path, make_file: Callable[..., NameService]
 ) -> None:
     names = make_file(tmp_path / "missing" / "hosts")
-    names.update()
-    names.update()
+    names.publish()
+    names.publish()
     heard = threading.Event()
     daemon.bridge.tell(heard.set)  # behind what the file had to tell
     assert heard.wait(PATIENCE_S)
     assert [event.name for event in daemon.log.recent.last(10)] == ["names-failed"]
     assert names.error == "No such file or directory"
     (tmp_path / "missing").mkdir()
-    names.update()
+    names.publish()
     assert (tmp_path / "missing" / "hosts").exists()
     assert names.error is None
+
+
+def test_reservations_have_names_without_a_lease_and_nodes_keep_theirs(
+    daemon: Daemon, tmp_path: Path, make_file: Callable[..., NameService], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("socket.gethostname", lambda: "node8.mesh.example")
+    daemon.lease(1, b"printer")
+    daemon.lease(2, b"node8")
+    names = make_file()
+    names.publish()
+    policy = Policy(reservations=(Reservation((PRINTER,), address=0x0A000F09, hostname=b"Printer"),))
+    daemon.feed_event(e.Reconfigure(replace(daemon.node.config, policy=policy)))
+    names.publish()
+    assert (tmp_path / "hosts").read_text().splitlines()[1:] == ["10.0.15.9\tprinter.mesh.example printer"]
+
+
+# -- exchange between nodes -----------------------------------------------------------------------------------
+
+
+def memo(data: bytes, *, is_trusted: bool = True) -> f.HeardMemo:
+    return f.HeardMemo(source=bytes(16), data=data, is_trusted=is_trusted)
+
+
+def test_a_peer_fetches_all_pages_although_every_other_memo_is_lost(daemon: Daemon) -> None:
+    names = {f"{number}".ljust(63, "x") for number in range(15)}
+    for number, name in enumerate(names, 1):
+        daemon.lease(number, name.encode())
+
+    def send(peer: bytes, message: messages.Message) -> None:
+        daemon.exchange.receive(memo(messages.encode(message, 0)), daemon.now)
+        reply = messages.decode(daemon.sent[-1].data, 0)
+        assert isinstance(reply, messages.NamesReply)
+        if len(daemon.sent) % 2 == 0:
+            poller.receive(peer, reply)
+
+    poller = PeerPoller(send)
+    assert sorted(lease.label for lease in poller.poll([b"peer"], [])[b"peer"]) == sorted(names)
+    assert max(len(sent.data) for sent in daemon.sent) <= MAX_MEMO_BYTES
+    daemon.shares_leases = False
+    assert poller.poll([b"peer"], []) == {b"peer": []}
+
+
+def test_requests_are_authenticated_and_rate_limited(daemon: Daemon) -> None:
+    request = messages.encode(messages.NamesRequest(1, 2**64 - 1), 0)
+    daemon.exchange.receive(memo(request, is_trusted=False), daemon.now)
+    daemon.exchange.receive(memo(request[:-1]), daemon.now)
+    assert not daemon.sent
+    for _ in range(2 * REPLIES_PER_S):
+        daemon.exchange.receive(memo(request), daemon.now)
+    assert len(daemon.sent) == REPLIES_PER_S
+
+
+def test_a_reply_round_trips_and_cannot_carry_an_invalid_name() -> None:
+    reply = messages.NamesReply(1, 2, (NamedLease(9, "pc", PRINTER, b"id", True, 5, 3.0, 99.0),))
+    data = messages.encode(reply, 10)
+    assert messages.decode(data, 10) == reply
+    for bad in (data[:-1], data[:20], data.replace(b"pc", b'p"')):
+        with pytest.raises(ValueError, match="memo"):
+            messages.decode(bad, 10)

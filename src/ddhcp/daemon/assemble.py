@@ -14,7 +14,7 @@ from ..core import ConfigError, NodeConfig, Pool, PoolError
 from ..core import config as defaults
 from ..core.pool import MIN_PREFIX_LEN
 from ..errors import StartError
-from ..settings import Settings, blaming, dhcp, refuse, schema
+from ..settings import Settings, blaming, dhcp, names, refuse, schema
 from ..settings.policy import make_policy, pool_problems
 from ..settings.routers import router_problems
 from ..swarm import MAX_NAME_BYTES
@@ -103,7 +103,7 @@ def node_config(
             prefer_availability=settings[schema.PREFER_AVAILABILITY],
             max_new_blocks_per_min=settings[schema.MAX_NEW_BLOCKS],
             lease_time_s=settings[dhcp.LEASE_TIME_OF_ALL],
-            options=settings[dhcp.OPTIONS_OF_ALL],
+            options=names.global_options(settings),
             serves_clients=bool(settings[schema.CLIENT_INTERFACES]),
             renewal_slack_s=settings[schema.RENEWAL_SLACK],
             policy=policy,

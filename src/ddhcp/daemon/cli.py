@@ -13,7 +13,7 @@ from .. import __version__, build
 from ..control_protocol.protocol import LEASE_TIME_OPTION, RUNTIME_DIR_VARIABLE, default_socket_path
 from ..core import Pool
 from ..errors import StartError
-from ..settings import DEFAULT_PATH, Setting, Settings, combine, dhcp, load, schema
+from ..settings import DEFAULT_PATH, Setting, Settings, combine, dhcp, load, names, schema
 from ..settings.kinds import BadValue, Kind, ListOf
 from ..settings.options import parse_option
 
@@ -55,7 +55,7 @@ _GROUPS: tuple[tuple[str, tuple[Setting[object], ...]], ...] = (
         (schema.NODE_NAME, schema.KEY_FILE, schema.KEY_MODE, schema.REPLICAS, schema.REGISTRY_ENDPOINTS),
     ),
     ("DHCP", (schema.HOOK, schema.HOOK_EVENTS)),
-    ("names", (schema.NAMES_FILE, schema.NAMES_DOMAIN)),
+    ("names", (names.FILE, names.DOMAIN)),
     (
         "HTTP",
         (

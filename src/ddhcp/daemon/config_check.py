@@ -16,7 +16,7 @@ from ..core.events import ClientLinkUp
 from ..core.views import NetworkView
 from ..dhcp import option_name
 from ..errors import SettingsError, StartError
-from ..settings import Settings, blaming, dhcp, schema, tell
+from ..settings import Settings, blaming, dhcp, names, schema, tell
 from ..settings.advice import advice
 from ..settings.listen_address import parse_listen
 from ..settings.setting import Problem
@@ -26,6 +26,7 @@ from .http.service import require_libraries
 from .links.client_link import client_link
 from .links.host_network import look_around
 from .links.interfaces import Interface, look
+from .names.config import names_config
 from .process.privileges import find_identity
 
 
@@ -60,6 +61,7 @@ def client_networks(settings: Settings) -> list[NetworkView]:
 def _parts(settings: Settings, clients: list[Interface] | None) -> Iterable[Callable[[], object]]:
     """What a start makes of the settings, each in a call that raises StartError if it cannot be had."""
     yield lambda: hook_command(settings)
+    yield lambda: names_config(settings)
     if (keys := key_source(settings)) is not None:
         yield keys
     if clients is not None or settings[schema.NETWORK_SETTING] is not None:
@@ -97,12 +99,12 @@ def _require_directory(path: Path) -> None:
 
 def _places(settings: Settings) -> Iterable[Problem]:
     """Files that cannot be written by who asks; the daemon may be somebody else."""
-    for setting in (schema.LOG_FILE, schema.NAMES_FILE, schema.PID_FILE, schema.STORE_PATH, schema.CONTROL_SOCKET):
+    for setting in (schema.LOG_FILE, names.FILE, schema.PID_FILE, schema.STORE_PATH, schema.CONTROL_SOCKET):
         name = settings[setting]
         if name is None or name == "memory":
             continue
         path = Path(name)
-        if setting is schema.NAMES_FILE and not path.parent.is_dir():
+        if setting is names.FILE and not path.parent.is_dir():
             yield Problem(
                 f"the directory {path.parent} does not exist; until it does there is no such file", setting.place
             )

@@ -33,6 +33,8 @@ from .links.client_link import ClientSockets
 from .links.interfaces import Interface
 from .links.links import Links
 from .logs.event_log import EventLog
+from .names.exchange import NameExchange
+from .names.leases import LocalLeases
 from .process.sd_notify import ServiceManager
 from .reload import Change, Reloader, Reloads
 from .runtime.background_task import BackgroundTasks
@@ -43,7 +45,8 @@ if TYPE_CHECKING:  # what most daemons do without is imported when it is opened
     from ..settings.listen_address import ListenAddress
     from .http.access import Access
     from .http.service import HttpServer
-    from .names import NamesFile
+    from .names.config import NamesConfig
+    from .names.service import NameService
     from .registry import RegistryClient
 
 STOP_WITHIN_S = 5.0  # for handing blocks over and writing what is left
@@ -134,12 +137,14 @@ class Loop:
         self._effect_runner.listeners.append(self._history.note)
         self._exchange.tells_leases = shares_clients
         self._exchange.hosts.is_on = shares_reservations
-        self._effect_runner.on_memo = self._exchange.heard
+        leases = LocalLeases(node, lambda lease: self._operator.api.host_names().configured(lease), boot_time)
+        self._name_exchange = NameExchange(node, leases, self._operator.feed_event, lambda: self._exchange.tells_leases)
+        self._effect_runner.on_memo = self._on_memo
         self._effect_runner.others = lambda: map(f.SaveHost, self._exchange.hosts.roster.rows())
         self._control: ControlSocket | None = None
         self._bridge: Bridge | None = None
         self._http: HttpServer | None = None
-        self._names: NamesFile | None = None
+        self._names: NameService | None = None
         self._held_until = 0.0
         self._wall_minus_boot = wall_minus_boot()
         self._stop_by: float | None = None
@@ -162,15 +167,19 @@ class Loop:
         histograms = {"handling": self._effect_runner.handling, "commit": self._committer.durations}
         self._http = HttpServer(listen, bridge, self._log, histograms, names=names, access=access)
 
-    def open_names(self, path: Path, domain: str | None, style: str, memory: Path | None) -> None:
-        """Keep a file of the leases' names. ``memory``: where to remember who had a name first."""
-        from .names import LeaseNames, NamesFile
+    def open_names(self, config: NamesConfig, store: Path | None) -> None:
+        """Publish host names. Their state is persisted beside the lease store at ``store``."""
+        from .names.service import NameService
 
-        leases = LeaseNames(self._node, self._operator.api.host_names, boot_time)
-        self._effect_runner.listeners.append(leases.note)
-        self._names = self._operator.names = NamesFile(
-            path, domain, style, memory=memory, leases=leases, bridge=self._make_bridge(), log=self._log
-        )
+        self._effect_runner.listeners.append(self._name_exchange.leases.note_hook)
+        self._names = self._operator.names = NameService(
+            config, self._node, self._name_exchange, store=store, bridge=self._make_bridge(), log=self._log,
+            clock=boot_time,
+        )  # fmt: skip
+
+    def _on_memo(self, memo: f.HeardMemo, now: float) -> None:
+        if not self._name_exchange.receive(memo, now):
+            self._exchange.heard(memo, now)
 
     def _make_bridge(self) -> Bridge:
         if self._bridge is None:
@@ -230,7 +239,8 @@ class Loop:
             "daemon.answers_dropped": self._committer.dropped,
             "daemon.hooks_dropped": self._hooks.dropped if self._hooks is not None else 0,
         }
-        return self._node.statistics() | self._counters | dropped
+        names = self._names.statistics() if self._names is not None else {}
+        return self._node.statistics() | self._counters | dropped | names
 
     def close(self) -> None:
         """Write what is left and give everything back."""

@@ -20,6 +20,7 @@ from ..control_protocol.protocol import RUNTIME_DIR_VARIABLE, default_socket_pat
 from ..core import Node, NodeConfig, Pool
 from ..errors import StartError
 from ..settings import Settings, schema
+from ..settings.names import publishes_names
 from ..store.database import MemoryStore, SqliteStore
 from ..store.writer import make_writer
 from .assemble import hook_command, key_source, node_config, node_name, pool_network
@@ -100,6 +101,7 @@ def _run(
     gc.disable()  # until all leases of the run before are there: none of them is garbage
     log = EventLog(_log_handler(settings), level_number(settings))
     service = ServiceManager()
+    open_names = _names(settings)
     open_http, registry = _http(settings), _registry(settings, config.pool)
     # By default they are where whoever starts the daemon has such files, also if it becomes another user.
     control, store = _control_path(settings), _store_path(settings, config.pool)
@@ -118,9 +120,7 @@ def _run(
         loop.tell_sources(settings)
         loop.open_control(control)
         open_http(loop)
-        if (names := settings[schema.NAMES_FILE]) is not None:
-            memory = store.with_name(f"{store.name}.names") if store is not None else None
-            loop.open_names(Path(names), settings[schema.NAMES_DOMAIN], settings[schema.NAMES_FORMAT], memory)
+        open_names(loop, store)
         if server is not None:
             check_at_start(server)
         elif registry is None:
@@ -145,8 +145,6 @@ def _import_rest(settings: Settings) -> None:
     Python's files, if they are in root's home."""
     if settings[schema.HOOK] is not None:
         import subprocess  # noqa: F401
-    if settings[schema.NAMES_FILE] is not None:
-        from . import names  # noqa: F401
     if settings[schema.HTTP_LISTEN] is not None:
         from .http.service import require_libraries
 
@@ -183,6 +181,16 @@ def _http(settings: Settings) -> Callable[[Loop], None]:
     token, reading = (read_token(file) if file is not None else None for file in files)
     is_open = settings[schema.HTTP_OPEN] or (reading is None and is_private(address))
     return lambda loop: loop.open_http(address, names, Access(token, reading, is_open))
+
+
+def _names(settings: Settings) -> Callable[[Loop, Path | None], None]:
+    """Return a function that opens the name service. Its modules and key are loaded now, with full privileges."""
+    if not publishes_names(settings):
+        return lambda loop, store: None
+    from .names import config, service  # noqa: F401
+
+    names = config.names_config(settings)
+    return lambda loop, store: loop.open_names(names, store)
 
 
 def _log_handler(settings: Settings) -> logging.Handler:

@@ -9,6 +9,7 @@ from ..pickling import register_frozen
 from . import constants
 from ._bootp import build_bootp_reply, parse_bootp
 from ._delivery import Delivery, delivery
+from ._fqdn_policy import FqdnPolicy, host_label
 from ._frame import UdpFrame, checksum, parse_udp_frame, udp_frame
 from ._message import DecodeError, Message, is_unicast, pack_option
 from ._names import Fqdn, encode_fqdn_reply
@@ -28,6 +29,7 @@ __all__ = [
     "DecodeError",
     "Delivery",
     "Fqdn",
+    "FqdnPolicy",
     "Kind",
     "Message",
     "OptionInfo",
@@ -45,6 +47,7 @@ __all__ = [
     "format_message",
     "format_option",
     "hardware_identity",
+    "host_label",
     "identity",
     "is_unicast",
     "message_type_name",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from ..core.policy import LONGEST_GRANT_S
-from . import dhcp
+from . import dhcp, names
 from .setting import Problem, Setting, Settings
 
 MIN_V6ONLY_WAIT_S = 300  # RFC 8925 3.4: clients wait for that long at least
@@ -20,6 +20,7 @@ _LEASE_TIMES = (dhcp.LEASE_TIME.name, dhcp.MIN_LEASE_TIME.name, dhcp.MAX_LEASE_T
 def advice(settings: Settings) -> list[Problem]:
     """What will be other than it is written, each at its key."""
     found = [Problem(_NO_DNS, place) for place, options in _options(settings) if OPT_IEN116_NAME_SERVERS in options]
+    found += names.warnings(settings)
     return found + [
         Problem(told, place)
         for setting, place, value in _numbers(settings)

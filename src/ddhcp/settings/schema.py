@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 from ..core import Pool, PoolError
 from ..core import config as core
 from ..swarm import MAX_NAME_BYTES
-from . import dhcp
+from . import dhcp, names
 from .addresses import NETWORK
 from .durations import Seconds
 from .hook_events import EVENT_NAMES
@@ -23,16 +23,8 @@ MAX_CLIENT_INTERFACES = 64  # each has two sockets and an entry in every wait
 MAX_SPARE_LEASES = 65536  # what one node keeps ready; more would be most of a pool
 MAX_HTTP_NAMES = 16
 MAX_ENDPOINTS = 16  # a cluster of etcd has up to seven members
-MAX_DOMAIN = 180  # characters; with a host's label before it, a name has at most 253
-_DOMAIN = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*", re.ASCII)
 _NODE_NAME = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?", re.ASCII)
 _YEAR_S = 366 * 86400
-
-
-def check_domain(text: str) -> None:
-    """Raises BadValue unless it is a domain name."""
-    if len(text) > MAX_DOMAIN or not _DOMAIN.fullmatch(text):
-        raise BadValue(f"{shown(text)} is not a domain name; write it as mesh.example.org")
 
 
 def check_node_name(text: str) -> None:
@@ -283,20 +275,6 @@ HTTP_OPEN = Setting(
     "http.open", SWITCH, False, "Let everybody read who reaches the address, without a token",
     flags=("--http-open",), flag_value=True, flag_help="let everybody read who reaches the address",
 )  # fmt: skip
-NAMES_FILE: Setting[str | None] = Setting(
-    "names.file", PATH, None,
-    "Keep a file of the leases' host names there, for a name server", "none", example="/run/ddhcp/names/hosts",
-    flags=("--hosts-file",), flag_help="keep a file of the leases' host names there, for a name server",
-)  # fmt: skip
-NAMES_DOMAIN: Setting[str | None] = Setting(
-    "names.domain", Text("a domain name", "DOMAIN", check_domain), None,
-    "The domain that the names are in", "none; names stand alone", example="mesh.example.org", flags=("--domain",),
-    flag_help="the domain of the names in the hosts file",
-)  # fmt: skip
-NAMES_FORMAT = Setting(
-    "names.format", Choice("hosts", "unbound"), "hosts",
-    "As /etc/hosts, which dnsmasq and others read, or as local-data to be included by unbound",
-)  # fmt: skip
 PID_FILE: Setting[str | None] = Setting(
     "process.pid-file", PATH, None, "Where to write the process id", "none; with -d, beside the control socket",
     example="/run/ddhcp/ddhcp.pid", flags=("--pid-file",),
@@ -345,7 +323,8 @@ TABLES = {
     "store": "Where leases survive a restart.",
     "control": "How ddhcpctl reaches the daemon.",
     "http": "Metrics, a JSON API and a dashboard, for those who may reach it.",
-    "names": "The leases' host names, for a name server.",
+    "names": "Host names of clients, and a hosts file for a name server.",
+    "ddns": "Dynamic DNS updates (RFC 2136).",
     "process": "The daemon as a process.",
     "log": "What is logged, and where to.",
     "options": "DHCP options for every client.",
@@ -359,7 +338,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
     REGISTRY_PASSWORD_FILE,
     HOOK, HOOK_EVENTS, STORE_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,
-    HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, NAMES_FILE, NAMES_DOMAIN, NAMES_FORMAT,
+    HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, *names.SETTINGS,
     PID_FILE, DAEMONIZE, USER, GROUP, LOG_FILE, SYSLOG, LOG_FORMAT, LOG_LEVEL,
     *dhcp.SETTINGS,
 )  # fmt: skip

@@ -20,7 +20,7 @@ SILENT_AFTER = 3  # a peer that let so many block timeouts pass unheard is away
 PROBLEM_NAMES = (
     "server-link-down", "client-link-down", "store-failing", "pool-full", "pool-nearly-full", "clients-waiting",
     "registry-away", "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",
-    "hook-failing", "names-failing", "reservations-overruled",
+    "hook-failing", "names-failing", "ddns-failing", "reservations-overruled",
 )  # fmt: skip
 
 WARNING, FAILING = "warning", "failing"
@@ -44,7 +44,8 @@ class Facts:
     """What the daemon around a node knows. ``clients_missing``: client interfaces that cannot carry packets.
     ``store_error``: why the last commit failed, None if it did not. ``server_lack``: why the server link is down.
     ``hooks_dropped``: hook calls given up since the start, 0 if the latest is long ago. ``hook_error``: why the hook
-    command cannot be run, None if it can. ``names_error``: why the file of names cannot be written, None if it can."""
+    command cannot be run, None if it can. ``names_error``, ``ddns_error``: why writing the hosts file or updating DNS
+    fails, if it does. ``ddns_backlog``: names that wait for a DNS update."""
 
     server_interface: str
     server_link_up: bool
@@ -57,6 +58,8 @@ class Facts:
     hooks_dropped: int = 0
     hook_error: str | None = None
     names_error: str | None = None
+    ddns_error: str | None = None
+    ddns_backlog: int = 0
 
 
 def level_of(problems: Iterable[Problem]) -> str:
@@ -201,9 +204,14 @@ def _hooks(facts: Facts) -> Iterable[Problem]:
 
 
 def _names(facts: Facts) -> Iterable[Problem]:
+    if facts.ddns_error is not None:
+        yield Problem(
+            "ddns-failing", WARNING,
+            f"DNS updates fail: {facts.ddns_error}. Backlog: {facts.ddns_backlog} name(s), retried automatically.",
+        )  # fmt: skip
     if facts.names_error is not None:
         yield Problem(
             "names-failing", WARNING,
-            f"The file of the clients' names cannot be written ({facts.names_error}), so name servers read old ones. "
+            f"The hosts file cannot be written ({facts.names_error}), so name servers read stale names. "
             "Let the daemon's user write there. Its systemd unit allows that in /run/ddhcp/names.",
         )  # fmt: skip

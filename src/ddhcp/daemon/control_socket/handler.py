@@ -23,7 +23,7 @@ from ..runtime.deferred import Deferred
 from . import classic_output
 
 if TYPE_CHECKING:
-    from ..names import NamesFile
+    from ..names.service import NameService
 
 
 class ControlHandler:
@@ -60,7 +60,7 @@ class ControlHandler:
         self._stop = stop
         self._reload = reload
         self.history = history
-        self.names: NamesFile | None = None
+        self.names: NameService | None = None
         self._began_at = boot_time()
         self.api = Api(node, self, log.recent)
 
@@ -122,6 +122,8 @@ class ControlHandler:
             uptime_s=boot_time() - self._began_at,
             hooks_dropped=self._hooks.dropped_recently() if self._hooks is not None else 0,
             hook_error=self._hooks.error if self._hooks is not None else None,
+            ddns_error=self.names.ddns.error if self.names is not None else None,
+            ddns_backlog=self.names.ddns.backlog if self.names is not None else 0,
             names_error=self.names.error if self.names is not None else None,
         )
 

@@ -271,8 +271,17 @@ EVENTS: tuple[LogEvent, ...] = (
         waiting="calls that were never run", running="hooks that still ran",
     ),
     _event(
-        "names-failed", _E, "The file of the leases' names cannot be written. It is tried again with the next change.",
-        "Make its directory, and let the daemon's user write there.", path="", error="",
+        "names-failed", _E, "The hosts file cannot be written. Writing is retried.",
+        "Create its directory, and give the daemon's user write access.", path="", error="",
+    ),
+    _event(
+        "ddns-failed", _W, "A dynamic DNS update failed. It is retried until it succeeds.",
+        "Follow the advice in the error field.", error="", backlog="names that wait for an update",
+    ),
+    _event("ddns-recovered", _I, "Dynamic DNS updates succeed again.", backlog="names that wait for an update"),
+    _event(
+        "ddns-conflict", _W, "A DNS name belongs to a static record or to another client, and was left unchanged.",
+        "Rename the client, or delete the record if it is obsolete.", name="", address="", mac="",
     ),
     _event(
         "http-serving", _I, "The HTTP interface serves.",

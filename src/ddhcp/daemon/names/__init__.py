@@ -1,6 +1,8 @@
-"""Leases as names for a name server: a file that dnsmasq or unbound reads."""
+"""Collect the host names of the whole swarm and publish them in a hosts file and through dynamic DNS.
 
-from .file import NamesFile
-from .source import LeaseNames
+Every node answers its peers' requests for names (``exchange``). A node that publishes names also runs ``service``:
 
-__all__ = ["LeaseNames", "NamesFile"]
+    leases (local), poller (peers) -> directory (merge) -> table (one holder per name) -> hosts_file, ddns
+
+``collector`` moves the data from the sources to the table.
+"""

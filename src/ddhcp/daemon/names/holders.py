@@ -1,64 +1,64 @@
-"""Who had a name first. It is remembered while its holder is away, and over restarts. Pure."""
+"""Remember when each client first used a host name, across its absences and daemon restarts. Pure."""
 
 from __future__ import annotations
 
+import re
 from collections import OrderedDict
-from collections.abc import Iterator
 
-MAX_HOLDERS = 100_000  # names; the one whose holder came last is forgotten last
-MAX_OF_ONE = 8  # of one hardware address: who calls itself something else each time uses up its own
+MAX_HOLDERS = 200_000  # entries; the least recently seen is evicted first
+MAX_PER_MAC = 8  # a client that keeps changing its name evicts only its own entries
+# Version 0.2 stored only the first holder of each name, without a time.
+_LINE = re.compile(r"(\S+) ([0-9a-f]+)(?: ([0-9a-f]*)(?: ([0-9]{1,19}))?)?")
 
-Holder = tuple[str, str]  # hardware address and client identifier in hexadecimal, the latter "" if there is none
+Holder = tuple[str, str]  # MAC address and DUID or client identifier ("" if none), in hexadecimal
 
 
 class Holders:
-    """Names with their first holders. ``text``: what :meth:`text` gave before; lines that are none are passed over."""
+    """First-use times by name and client. ``text`` is the output of :meth:`dump`; malformed lines are skipped."""
 
     def __init__(self, text: str = "") -> None:
-        self._by_name: OrderedDict[str, Holder] = OrderedDict()
-        self._names_of: dict[str, dict[str, None]] = {}
+        self._entries: OrderedDict[tuple[str, str], tuple[str, int]] = OrderedDict()  # (label, MAC): (client, time)
+        self._by_client: dict[tuple[str, str], int] = {}
+        self._labels_of: dict[str, dict[str, None]] = {}
+        for line in text.splitlines():
+            if match := _LINE.fullmatch(line):
+                self.record(match[1], (match[2], match[3] or ""), int(match[4] or 0))
         self.has_changed = False
-        for row in text.splitlines()[-MAX_HOLDERS:]:
-            name, _, holder = row.partition(" ")
-            mac, _, client = holder.partition(" ")
-            if name and mac:
-                self._add(name, (mac, client))
 
-    def __iter__(self) -> Iterator[str]:
-        return iter(self._by_name)
+    def __len__(self) -> int:
+        return len(self._entries)
 
-    def is_first(self, name: str, holder: Holder) -> bool:
-        """Whether ``holder`` had the name first: the same machine by one of the two things that it is known by."""
-        mac, client = self._by_name.get(name, ("", ""))
-        return mac == holder[0] or (client != "" and client == holder[1])
+    def record(self, label: str, holder: Holder, seen_ms: int) -> int:
+        """Record that ``holder`` used a name at a Unix time, and return the earliest such time.
 
-    def note(self, name: str, holder: Holder) -> None:
-        """``holder`` has got the name. If nobody had it before, it is the first."""
-        if name not in self._by_name:
-            self._add(name, holder)
-        elif self.is_first(name, holder):
-            self._by_name.move_to_end(name)
-        else:
-            return
-        self.has_changed = True
+        A client is recognised by either its MAC address or its identifier.
+        """
+        mac, client = holder
+        before = self._entries.get((label, mac))
+        first_ms = min(seen_ms, self._by_client.get((label, client), seen_ms))
+        if before is not None:
+            client, first_ms = client or before[0], min(first_ms, before[1])
+            self._forget(label, mac)
+        self._entries[label, mac] = (client, first_ms)
+        if before != (client, first_ms):
+            self.has_changed = True
+        if client:
+            self._by_client[label, client] = first_ms
+        labels = self._labels_of.setdefault(mac, {})
+        labels[label] = None
+        if len(labels) > MAX_PER_MAC:
+            self._forget(next(iter(labels)), mac)
+        if len(self._entries) > MAX_HOLDERS:
+            self._forget(*next(iter(self._entries)))
+        return first_ms
 
-    def _add(self, name: str, holder: Holder) -> None:
-        self._by_name[name] = holder
-        names = self._names_of.setdefault(holder[0], {})
-        names[name] = None
-        if len(names) > MAX_OF_ONE:
-            self._forget(next(iter(names)))
-        if len(self._by_name) > MAX_HOLDERS:
-            self._forget(next(iter(self._by_name)))
+    def dump(self) -> str:
+        """Serialise all entries, one per line."""
+        return "".join(f"{label} {mac} {client} {ms}\n" for (label, mac), (client, ms) in self._entries.items())
 
-    def _forget(self, name: str) -> None:
-        mac, _ = self._by_name.pop(name)
-        names = self._names_of[mac]
-        del names[name]
-        if not names:
-            del self._names_of[mac]
-
-    def text(self) -> str:
-        """All of it, for a file."""
-        self.has_changed = False
-        return "".join(f"{name} {mac} {client}\n" for name, (mac, client) in self._by_name.items())
+    def _forget(self, label: str, mac: str) -> None:
+        client, _ = self._entries.pop((label, mac))
+        self._by_client.pop((label, client), None)
+        del self._labels_of[mac][label]
+        if not self._labels_of[mac]:
+            del self._labels_of[mac]

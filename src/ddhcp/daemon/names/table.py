@@ -1,102 +1,167 @@
-"""Which name goes to which address, kept up to date lease by lease. Pure."""
+"""Assign each host name to one address when several clients ask for it. Pure.
+
+A reservation wins, then the client that used the name first, then that client's most recently renewed lease. Nodes
+observe these times separately, so each sends its peers the times of its winners. Merging only ever improves a rank;
+all nodes therefore converge on the best-ranked winner, whatever their clocks say.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import zlib
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from itertools import islice
 
 from .holders import Holder, Holders
-from .labels import REFUSED
+from .leases import NamedLease
+from .messages import Ranking
 
-MAX_NAMES = 100_000  # lines of the file
-_COMPARED = 16  # of those who want a name that has become free
+MAX_NAMES = 100_000  # leases with a name chosen by the client
+# Many programs give these names a special meaning.
+REFUSED = frozenset(
+    {"localhost", "wpad", "isatap", "broadcasthost", "ip6-localhost", "ip6-loopback", "gateway", "router"}
+)
+_DUID_AT = 5  # in a client identifier of type 255 (RFC 4361 6.1)
 
 
 @dataclass(frozen=True, slots=True)
-class Claim:
-    """A lease whose client wants a name. ``is_configured``: the configuration gives it."""
+class Name:
+    """A name to publish. ``owns_label``: the unqualified label means this host, not a namesake in another domain."""
 
-    name: str
-    holder: Holder
-    is_configured: bool
+    label: str
+    domain: str
+    mac: bytes
+    client_id: bytes = b""
+    fqdn_flags: int = -1
+    owns_label: bool = True
+
+    @property
+    def fqdn(self) -> str:
+        """The name with its domain, if any, and without a trailing dot."""
+        return f"{self.label}.{self.domain}" if self.domain else self.label
+
+
+@dataclass(slots=True)
+class _Candidate:
+    """A lease that asks for a name, with the Unix times that rank it."""
+
+    lease: NamedLease
+    domain: str
+    first_seen_ms: int
+    renewed_at_s: int
+
+    def rank(self) -> tuple[int, int, int]:
+        return -1 if self.lease.is_configured else self.first_seen_ms, -self.renewed_at_s, self.lease.address
 
 
 class NameTable:
-    """A configured name goes to the host that it is configured for, and to no other. Any other goes to its first holder
-    if that is there, else to who asked first. ``names``: by address. ``changed``: the addresses whose name is another
-    one since this was cleared."""
+    """The published names by address. :meth:`resolve` applies what the other methods changed."""
 
     def __init__(self, holders: Holders) -> None:
-        self.holders = holders
-        self.names: dict[int, str] = {}
-        self.changed: set[int] = set()
-        self._configured: frozenset[str] = frozenset()
-        self._of_others: Mapping[str, frozenset[int]] = {}
-        self._claims: dict[int, Claim] = {}
-        self._wanted: dict[
-            str, dict[int, Claim]
-        ] = {}  # by name, those who may have it, in the order in which they came
-        self._bearers: dict[str, int] = {}
+        self.names: dict[int, Name] = {}
+        self._holders = holders
+        self._protected: Mapping[str, frozenset[int]] = {}
+        self._candidates: dict[int, _Candidate] = {}
+        self._by_label: dict[str, dict[int, _Candidate]] = {}
+        self._contested: dict[str, list[Ranking]] = {}
+        self._dirty_labels: set[str] = set()
+        self._removed: set[int] = set()
 
-    def reserve(self, configured: frozenset[str], of_others: Mapping[str, frozenset[int]]) -> None:
-        """``configured``: names that the configuration gives to hosts. ``of_others``: names that mean other machines,
-        with the addresses that may have them all the same."""
-        if (configured, of_others) == (self._configured, self._of_others):
-            return
-        self._configured, self._of_others = configured, of_others
-        for address, claim in list(self._claims.items()):
-            self.put(address, None)
-            self.put(address, claim)
+    def protect(self, labels: Mapping[str, frozenset[int]]) -> None:
+        """Set the labels that clients cannot choose, each with the addresses that are exempt."""
+        if labels != self._protected:
+            self._dirty_labels.update(labels, self._protected)
+            self._protected = labels
 
-    def addresses(self) -> set[int]:
-        """Every address whose client wants a name."""
-        return set(self._claims)
+    def put(self, lease: NamedLease, domain: str, now: float, wall_offset: float = 0.0) -> None:
+        """Add or update a lease. ``wall_offset`` converts ``now`` and the lease's times to Unix time."""
+        before = self._candidates.get(lease.address)
+        if before is None and len(self._candidates) >= MAX_NAMES and not lease.is_configured:
+            return
+        renewed_at_s = int(max(0, lease.renewed_at + wall_offset))
+        is_renewal = before is not None and (before.lease.label, before.lease.mac) == (lease.label, lease.mac)
+        if before is not None and is_renewal:
+            renewed_at_s = max(renewed_at_s, before.renewed_at_s)
+        # The renewal time orders clients that arrived between two updates of this table.
+        seen_at = lease.renewed_at if renewed_at_s and not is_renewal else now
+        first_seen_ms = self._holders.record(lease.label, _holder(lease), int((seen_at + wall_offset) * 1000))
+        self.remove(lease.address)
+        candidate = self._candidates[lease.address] = _Candidate(lease, domain, first_seen_ms, renewed_at_s)
+        self._by_label.setdefault(lease.label, {})[lease.address] = candidate
+        self._dirty_labels.add(lease.label)
 
-    def put(self, address: int, claim: Claim | None) -> None:
-        """What the client of ``address`` wants now; None: nothing, or it has no lease any more."""
-        before = self._claims.get(address)
-        if before == claim:
+    def remove(self, address: int) -> None:
+        """Remove the lease of ``address``, if any."""
+        if (candidate := self._candidates.pop(address, None)) is None:
             return
-        if before is not None:
-            del self._claims[address]
-            self._leave(address, before.name)
-        if claim is None:
-            return
-        self._claims[address] = claim
-        if not self._may_have(address, claim):
-            return
-        self._wanted.setdefault(claim.name, {})[address] = claim
-        bearer = self._bearers.get(claim.name)
-        if bearer is None or self._rank(claim) > self._rank(self._claims[bearer]):
-            self._give(claim.name, address)
+        label = candidate.lease.label
+        del self._by_label[label][address]
+        if not self._by_label[label]:
+            del self._by_label[label]
+        self._dirty_labels.add(label)
+        self._removed.add(address)
 
-    def _may_have(self, address: int, claim: Claim) -> bool:
-        if claim.is_configured:
+    def rankings(self) -> list[Ranking]:
+        """Return the winners of contested names, for peers to :meth:`merge`."""
+        return [ranking for rankings in self._contested.values() for ranking in rankings]
+
+    def merge(self, rankings: Iterable[Ranking]) -> None:
+        """Adopt a peer's times where they rank a known lease higher."""
+        for ranking in rankings:
+            if (candidate := self._candidates.get(ranking.address)) is None:
+                continue
+            lease = candidate.lease
+            if (ranking.mac, ranking.label_crc) != (lease.mac, zlib.crc32(lease.label.encode())):
+                continue
+            candidate.first_seen_ms = self._holders.record(lease.label, _holder(lease), ranking.first_seen_ms)
+            candidate.renewed_at_s = max(candidate.renewed_at_s, ranking.renewed_at_s)
+            self._dirty_labels.add(lease.label)
+
+    def resolve(self) -> dict[int, Name | None]:
+        """Update ``names`` and return the differences; None means that an address lost its name."""
+        results: dict[int, Name | None] = dict.fromkeys(self._removed)
+        for label in self._dirty_labels:
+            results.update(dict.fromkeys(self._by_label.get(label, ())))
+            results.update(self._assign(label))
+        self._dirty_labels.clear()
+        self._removed.clear()
+        changes = {address: name for address, name in results.items() if name != self.names.get(address)}
+        for address, name in changes.items():
+            if name is None:
+                del self.names[address]
+            else:
+                self.names[address] = name
+        return changes
+
+    def _assign(self, label: str) -> dict[int, Name]:
+        """Pick the winner of ``label`` in each domain."""
+        candidates = [each for each in self._by_label.get(label, {}).values() if self._is_allowed(each.lease)]
+        for each in candidates:  # the leases of one client share its earliest time
+            each.first_seen_ms = self._holders.record(label, _holder(each.lease), each.first_seen_ms)
+        winners: dict[str, _Candidate] = {}
+        for candidate in sorted(candidates, key=_Candidate.rank):
+            winners.setdefault(candidate.domain, candidate)
+        self._contested.pop(label, None)
+        if len(candidates) > 1:
+            crc = zlib.crc32(label.encode())
+            self._contested[label] = [
+                Ranking(each.lease.address, each.lease.mac, crc, each.first_seen_ms, each.renewed_at_s)
+                for each in winners.values()
+            ]
+        names: dict[int, Name] = {}
+        for domain, winner in winners.items():
+            lease = winner.lease
+            flags = -1 if lease.is_configured else lease.fqdn_flags
+            names[lease.address] = Name(label, domain, lease.mac, lease.client_id, flags, owns_label=not names)
+        return names
+
+    def _is_allowed(self, lease: NamedLease) -> bool:
+        if lease.is_configured:
             return True
-        if claim.name in REFUSED or claim.name in self._configured:
-            return False
-        return claim.name not in self._of_others or address in self._of_others[claim.name]
+        exempt = self._protected.get(lease.label)
+        return lease.label not in REFUSED and (exempt is None or lease.address in exempt)
 
-    def _rank(self, claim: Claim) -> int:
-        return 2 if claim.is_configured else int(self.holders.is_first(claim.name, claim.holder))
 
-    def _leave(self, address: int, name: str) -> None:
-        wanted = self._wanted.get(name, {})
-        wanted.pop(address, None)
-        if self._bearers.get(name) == address:
-            following = max(islice(wanted.items(), _COMPARED), key=lambda each: self._rank(each[1]), default=None)
-            self._give(name, following[0] if following is not None else None)
-        if not wanted:
-            self._wanted.pop(name, None)
-
-    def _give(self, name: str, address: int | None) -> None:
-        former = self._bearers.pop(name, None)
-        if former is not None:
-            del self.names[former]
-            self.changed.add(former)
-        if address is not None and len(self.names) < MAX_NAMES:
-            self._bearers[name] = address
-            self.names[address] = name
-            self.changed.add(address)
-            self.holders.note(name, self._claims[address].holder)
+def _holder(lease: NamedLease) -> Holder:
+    """Identify a client by its DUID if it has one, since all interfaces of a machine share that."""
+    client_id = lease.client_id
+    return lease.mac.hex(), (client_id[_DUID_AT:] if client_id[:1] == b"\xff" else client_id).hex()

@@ -1,0 +1,137 @@
+"""Keep the name table up to date with the configuration, local leases and reports from peers."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import time
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import Protocol, TypeVar
+
+from ...core import Node, NodeConfig
+from ...dhcp import host_label
+from .directory import Directory
+from .domains import Domains
+from .files import read_text, replace_text
+from .holders import Holders
+from .hosts_file import static_names
+from .leases import LocalLeases, NamedLease
+from .messages import Ranking
+from .table import Name, NameTable
+
+SCAN_INTERVAL_S = 3.0  # at least; replicas change without notice
+IDLE_FACTOR = 50  # pause after a scan or a save, relative to its duration
+MAX_QUEUED_RANKINGS = 4096  # memos; peers repeat them in every round
+ETC_HOSTS = Path("/etc/hosts")
+
+T = TypeVar("T")
+
+
+class LoopCall(Protocol):
+    """Runs a function on the event loop and returns its result."""
+
+    def __call__(self, work: Callable[[], T]) -> T: ...
+
+
+class NameCollector:
+    """Feeds the name table from all sources. One thread calls its methods.
+
+    Other threads append to ``peer_listings`` and ``peer_rankings``, and read ``rankings``. ``holders_path``: where
+    first-use times are persisted, if anywhere.
+    """
+
+    def __init__(
+        self,
+        node: Node,
+        leases: LocalLeases,
+        on_loop: LoopCall,
+        *,
+        default_domain: str | None,
+        holders_path: Path | None,
+    ) -> None:
+        self.peer_listings: deque[dict[bytes, list[NamedLease]]] = deque(maxlen=1)
+        self.peer_rankings: deque[list[Ranking]] = deque(maxlen=MAX_QUEUED_RANKINGS)
+        self.rankings: list[Ranking] = []
+        self._node = node
+        self._leases = leases
+        self._on_loop = on_loop
+        self._default_domain = default_domain
+        self._holders_path = holders_path
+        self._holders = Holders(read_text(holders_path) if holders_path is not None else "")
+        self._directory = Directory()
+        self._table = NameTable(self._holders)
+        self._scan_at = self._save_at = 0.0
+        self._configure(node.config)
+
+    def update(self, now: float) -> dict[int, Name | None]:
+        """Return the names that changed since the last call, by address. ``now`` is on the node's clock."""
+        wall_offset = time.time() - now
+        if (config := self._node.config) is not self._config:
+            self._configure(config)
+        if self.peer_listings:
+            self._directory.set_remote(self.peer_listings.pop(), now)
+        if now >= self._scan_at:
+            self._scan(now)
+        has_more = True
+        while has_more:
+            leases, has_more = self._on_loop(self._leases.take_changed)
+            self._directory.update_local(leases)
+        for address, lease in self._directory.take_changed().items():
+            if lease is None:
+                self._table.remove(address)
+            else:
+                self._table.put(lease, self._domains.of(address), now, wall_offset)
+        for _ in range(len(self.peer_rankings)):
+            self._table.merge(self.peer_rankings.popleft())
+        changes = self._table.resolve()
+        self.rankings = self._table.rankings()
+        if time.monotonic() >= self._save_at:
+            self.save()
+        return changes
+
+    def save(self) -> None:
+        """Persist the first-use times if they changed."""
+        if self._holders_path is None or not self._holders.has_changed:
+            return
+        started_at = time.monotonic()
+        with contextlib.suppress(OSError):  # the lease store, on the same disk, reports the fault
+            replace_text(self._holders_path, self._holders.dump(), 0o600)
+            self._holders.has_changed = False
+        self._save_at = started_at + IDLE_FACTOR * (time.monotonic() - started_at)
+
+    def _configure(self, config: NodeConfig) -> None:
+        self._config = config
+        self._domains = Domains(config, self._default_domain)
+        self._directory.set_reservations(config.policy.reservations)
+        self._reserved_labels = {host_label(host.hostname) for host in config.policy.reservations}
+        self._scan_at = 0.0
+
+    def _scan(self, now: float) -> None:
+        started_at = time.monotonic()
+        self._protect_names(now)
+        leases: dict[int, NamedLease] = {}
+        released: list[int] = []
+        cursor = 0
+        while True:
+            page = self._on_loop(partial(self._leases.page, cursor))
+            for lease in page.leases:
+                leases.setdefault(lease.address, lease)
+            released += page.released
+            if not (cursor := page.cursor):
+                break
+        self._directory.set_local(leases, released)
+        self._scan_at = now + max(SCAN_INTERVAL_S, IDLE_FACTOR * (time.monotonic() - started_at))
+
+    def _protect_names(self, now: float) -> None:
+        """Keep clients from taking the names of nodes, reservations and entries in /etc/hosts."""
+        peers = self._on_loop(partial(self._node.inspect.peers, now))
+        nodes = (socket.gethostname(), self._config.name, *(peer.name for peer in peers))
+        nobody = frozenset[int]()
+        self._table.protect(
+            {label: nobody for name in nodes if (label := host_label(name.encode()))}
+            | static_names(read_text(ETC_HOSTS), self._domains.all)
+            | {label: nobody for label in self._reserved_labels if label}
+        )

@@ -1,0 +1,214 @@
+"""Make DNS match the published names.
+
+There is no queue of updates that could overflow or get lost: the backlog is the difference between the names that
+should exist and a journal of those that may exist. A registration is journalled before it is first sent.
+"""
+
+from __future__ import annotations
+
+import heapq
+import threading
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Protocol
+
+from ....dhcp import FqdnPolicy
+from ..table import MAX_NAMES, Name
+from .journal import Journal
+from .records import Conflict, NoZone, Registration, Unreachable, UpdateError
+
+MAX_REGISTRATIONS = 2 * MAX_NAMES  # in the journal; further names wait until removals have made room
+BATCH_SIZE = 200  # registrations per connection and journal commit
+MAX_RECONNECT_S = 10.0
+MAX_RETRY_S = 60.0
+MAX_CONFLICT_RETRY_S = 600.0
+MIN_VERIFY_INTERVAL_S = 60.0  # repairs a restored zone, or a removal by a node beyond a partition
+VERIFIED_PER_S = 5  # on average: more names are verified less often
+NO_ZONE_ATTEMPTS = 10  # about five minutes, after which a removal from a missing zone counts as done
+
+
+class Updates(Protocol):
+    """The name servers, as :class:`~.updates.DnsUpdates` presents them."""
+
+    def add(self, registration: Registration) -> None: ...
+    def remove(self, registration: Registration) -> None: ...
+    def close(self) -> None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class DdnsStatus:
+    """Counts of registrations by state, and the reason why updates fail, if they do."""
+
+    registered: int = 0
+    backlog: int = 0
+    conflicts: int = 0
+    error: str | None = None
+
+
+@dataclass(slots=True)
+class _Retry:
+    """When to attempt a registration next, and why the last attempt failed."""
+
+    due_at: float = 0.0
+    failures: int = 0
+    error: str | None = None
+    is_conflict: bool = False
+
+
+class Reconciler:
+    """Tracks what DNS lacks. One thread calls :meth:`step`; any may call :meth:`publish` and read ``status``.
+
+    ``on_conflict(name, registration)`` is called once when a name turns out to be taken.
+    """
+
+    def __init__(
+        self, updates: Updates, journal: Journal, policy: FqdnPolicy, on_conflict: Callable[[str, Registration], None]
+    ) -> None:
+        self.status = DdnsStatus()
+        self._updates = updates
+        self._journal = journal
+        self._policy = policy
+        self._on_conflict = on_conflict
+        self._lock = threading.Lock()
+        self._inbox: dict[int, Name | None] = {}
+        self._is_complete = False
+        self._desired: dict[int, Registration] = {}
+        self._journalled: set[Registration] = set()
+        self._is_loaded = False
+        self._inherited: set[Registration] = set()  # from the previous run, and not yet known to be obsolete
+        self._pending: dict[Registration, _Retry] = {}
+        self._verified_at: dict[Registration, float] = {}  # oldest first
+        self._outage = _Retry()
+
+    def publish(self, changes: Mapping[int, Name | None], *, is_complete: bool) -> None:
+        """Accept changed names by address. ``is_complete``: the peers' names are included by now."""
+        with self._lock:
+            self._inbox.update(changes)
+            self._is_complete = is_complete
+
+    def step(self, now: float) -> bool:
+        """Send one batch of the updates that are due. Returns whether more are due at once."""
+        has_more = False
+        try:
+            self._take_changes()
+            self._write_ahead()
+            if now >= self._outage.due_at:
+                has_more = self._send_batch(now)
+                self._outage = _Retry()
+        except UpdateError as error:
+            _postpone(self._outage, now, MAX_RECONNECT_S, str(error))
+        finally:
+            self._updates.close()
+        conflicts = sum(retry.is_conflict for retry in self._pending.values())
+        reason = next((retry.error for retry in (self._outage, *self._pending.values()) if retry.error), None)
+        self.status = DdnsStatus(len(self._verified_at), len(self._pending) - conflicts, conflicts, reason)
+        return has_more
+
+    def _take_changes(self) -> None:
+        with self._lock:
+            changes, self._inbox, is_complete = self._inbox, {}, self._is_complete
+        for address, name in changes.items():
+            self._set_desired(address, self._registration(address, name) if name is not None else None)
+        if not self._is_loaded:
+            self._journalled = set(self._journal.load())
+            self._inherited, self._is_loaded = set(self._journalled), True
+        # Until the peers have been polled, a lease that they renewed while this node was down looks expired.
+        if is_complete:
+            self._pending.update((each, _Retry()) for each in self._inherited if not self._is_desired(each))
+            self._inherited.clear()
+
+    def _registration(self, address: int, name: Name) -> Registration | None:
+        forward, reverse = self._policy.updates(name.fqdn_flags)
+        if not name.domain or not (forward or reverse):
+            return None
+        return Registration(name.fqdn, address, name.mac, name.client_id, forward, reverse)
+
+    def _set_desired(self, address: int, new: Registration | None) -> None:
+        old = self._desired.get(address)
+        if old == new:
+            return
+        if old is not None:
+            del self._desired[address]
+            self._verified_at.pop(old, None)
+            self._pending.pop(old, None)
+            if old in self._journalled:
+                self._pending[old] = _Retry()
+        if new is not None:
+            self._desired[address] = new
+            self._pending[new] = _Retry()
+
+    def _is_desired(self, registration: Registration) -> bool:
+        return self._desired.get(registration.address) == registration
+
+    def _write_ahead(self) -> None:
+        """Journal new names even during an outage: a peer may register them and then fail."""
+        capacity = max(0, MAX_REGISTRATIONS - len(self._journalled))
+        if added := [each for each in self._pending if each not in self._journalled][:capacity]:
+            self._journal.write(added, ())
+            self._journalled.update(added)
+
+    def _due(self, now: float) -> list[Registration]:
+        """Select a batch: first attempts before retries, removals before additions, and verification last."""
+        due = (each for each, retry in self._pending.items() if retry.due_at <= now and each in self._journalled)
+        batch = heapq.nsmallest(BATCH_SIZE, due, key=lambda each: (self._pending[each].due_at, self._is_desired(each)))
+        stale_at = now - max(MIN_VERIFY_INTERVAL_S, len(self._verified_at) / VERIFIED_PER_S)
+        for registration, verified_at in self._verified_at.items():
+            if verified_at > stale_at or len(batch) >= BATCH_SIZE:
+                break
+            batch.append(registration)
+        return batch
+
+    def _send_batch(self, now: float) -> bool:
+        batch, removed = self._due(now), []
+        try:
+            for registration in batch:
+                if not self._attempt(registration, now):
+                    continue
+                if self._is_desired(registration):
+                    self._verified_at[registration] = now
+                    del self._pending[registration]
+                else:
+                    removed.append(registration)
+        finally:
+            if removed:
+                self._finish_removals(removed)
+        return len(batch) == BATCH_SIZE
+
+    def _finish_removals(self, removed: list[Registration]) -> None:
+        self._journal.write((), removed)
+        self._journalled.difference_update(removed)
+        self._inherited.difference_update(removed)
+        for registration in removed:
+            del self._pending[registration]
+            # A late removal may have deleted records that the address's new registration shares.
+            successor = self._desired.get(registration.address)
+            if successor is not None and self._verified_at.pop(successor, None) is not None:
+                self._pending[successor] = _Retry()
+
+    def _attempt(self, registration: Registration, now: float) -> bool:
+        """Add or remove a registration. Returns False after scheduling a retry. Raises :class:`Unreachable`."""
+        self._verified_at.pop(registration, None)
+        retry = self._pending.setdefault(registration, _Retry())
+        is_desired = self._is_desired(registration)
+        try:
+            (self._updates.add if is_desired else self._updates.remove)(registration)
+        except Conflict as conflict:
+            if not retry.is_conflict:
+                self._on_conflict(str(conflict), registration)
+            retry.is_conflict = True
+            _postpone(retry, now, MAX_CONFLICT_RETRY_S, None)
+            return False
+        except Unreachable:
+            raise
+        except UpdateError as error:
+            retry.is_conflict = False
+            _postpone(retry, now, MAX_RETRY_S, str(error))
+            return isinstance(error, NoZone) and not is_desired and retry.failures >= NO_ZONE_ATTEMPTS
+        return True
+
+
+def _postpone(retry: _Retry, now: float, limit_s: float, error: str | None) -> None:
+    """Back off exponentially, from one second to ``limit_s``."""
+    retry.due_at = now + min(limit_s, 2 ** min(retry.failures, 16))
+    retry.failures += 1
+    retry.error = error

@@ -1,0 +1,57 @@
+"""The DNS records of one client, their DHCID (RFC 4701), and the ways in which updating them fails."""
+
+from __future__ import annotations
+
+import hashlib
+from ipaddress import IPv4Address
+from typing import NamedTuple
+
+_BY_MAC, _BY_CLIENT_ID, _BY_DUID = range(3)  # identifier types (RFC 4701 3.3)
+_SHA256 = 1
+_ETHERNET = b"\1"
+_DUID_AT = 5  # in a client identifier of type 255 (RFC 4361 6.1)
+
+
+class UpdateError(Exception):
+    """An update failed and is to be retried. The message gives cause and cure."""
+
+
+class Unreachable(UpdateError):
+    """No server answers, so other updates would fail as well."""
+
+
+class NoZone(UpdateError):
+    """No server is authoritative for the name."""
+
+
+class Conflict(Exception):
+    """The name in the message belongs to a static record or to another client."""
+
+
+class Registration(NamedTuple):
+    """A client's name in DNS. ``forward`` and ``reverse``: whether ddhcp maintains its A and its PTR record."""
+
+    fqdn: str
+    address: int
+    mac: bytes
+    client_id: bytes = b""
+    forward: bool = True
+    reverse: bool = True
+
+    @property
+    def ip(self) -> IPv4Address:
+        """The client's address."""
+        return IPv4Address(self.address)
+
+    def dhcids(self) -> list[bytes]:
+        """Return the DHCID values that identify this client; the first is the one to write.
+
+        The others let it keep records that another DHCP server derived from its MAC address.
+        """
+        identifiers = [(_BY_MAC, _ETHERNET + self.mac), (_BY_CLIENT_ID, _ETHERNET + self.mac)]
+        if self.client_id[:1] == b"\xff" and len(self.client_id) > _DUID_AT:
+            identifiers.insert(0, (_BY_DUID, self.client_id[_DUID_AT:]))
+        elif self.client_id:
+            identifiers.insert(0, (_BY_CLIENT_ID, self.client_id))
+        name = b"".join(bytes((len(label),)) + label for label in self.fqdn.encode().split(b".")) + b"\0"
+        return [bytes((0, kind, _SHA256)) + hashlib.sha256(value + name).digest() for kind, value in identifiers]

@@ -1,0 +1,133 @@
+"""Add and remove a client's A, PTR and DHCID records with conflict resolution (RFC 4703).
+
+Each step reads first and writes only a difference, so several nodes can maintain the same record without changing the
+zone's serial. Every write carries prerequisites, so a change between read and write cannot damage another's record.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+import dns.name
+import dns.rdata
+from dns.rdataclass import IN
+from dns.rdatatype import DHCID, PTR, A
+
+from .client import DnsClient
+from .records import Conflict, NoZone, Registration, Unreachable, UpdateError
+
+
+class DnsUpdates:
+    """Applies registrations to the first of ``servers`` that accepts them. Methods raise :class:`UpdateError`."""
+
+    def __init__(self, servers: Sequence[DnsClient], ttl_s: int) -> None:
+        self._servers = servers
+        self._ttl_s = ttl_s
+
+    def add(self, registration: Registration) -> None:
+        """Ensure that the records exist. Raises :class:`Conflict` if a name is taken."""
+        if registration.forward:
+            self._on_any_server(self._add_forward, registration)
+        if registration.reverse:
+            self._on_any_server(self._add_reverse, registration)
+
+    def remove(self, registration: Registration) -> None:
+        """Remove those records that still belong to the client."""
+        if registration.forward:
+            self._on_any_server(_remove_forward, registration)
+        if registration.reverse:
+            self._on_any_server(_remove_reverse, registration)
+
+    def close(self) -> None:
+        """Close the connections until the next update."""
+        for server in self._servers:
+            server.close()
+
+    def _on_any_server(self, step: Callable[[DnsClient, Registration], None], registration: Registration) -> None:
+        errors: list[UpdateError] = []
+        for server in self._servers:
+            try:
+                return step(server, registration)
+            except UpdateError as error:
+                errors.append(error)
+        if any(all(isinstance(error, kind) for error in errors) for kind in (Unreachable, NoZone)):
+            raise errors[0]
+        raise UpdateError(str(next(error for error in errors if not isinstance(error, NoZone))))
+
+    def _add_forward(self, server: DnsClient, registration: Registration) -> None:
+        name, address = dns.name.from_text(registration.fqdn), dns.rdata.from_text(IN, A, str(registration.ip))
+        dhcid = _find_dhcid(server, name, registration)
+        if dhcid is None:  # RFC 4703 5.3.1
+            update = server.new_update(name)
+            update.absent(name)
+            update.add(name, self._ttl_s, address)
+            update.add(name, self._ttl_s, _new_dhcid(registration))
+            if server.commit(update):
+                return
+            dhcid = _find_dhcid(server, name, registration)  # another node may just have added it
+        if server.lookup(name, A) == [address]:
+            return
+        if dhcid is not None:  # RFC 4703 5.3.2
+            update = server.new_update(name)
+            update.present(name, dhcid)
+            update.replace(name, self._ttl_s, address)
+            if server.commit(update):
+                return
+        raise Conflict(registration.fqdn)
+
+    def _add_reverse(self, server: DnsClient, registration: Registration) -> None:
+        """Replace the PTR record (RFC 4703 5.4), unless the lack of a DHCID marks it as static."""
+        name = dns.name.from_text(registration.ip.reverse_pointer)
+        target = dns.rdata.from_text(IN, PTR, f"{registration.fqdn}.")
+        dhcids = server.lookup(name, DHCID)
+        is_own = any(dhcid.to_digestable() in registration.dhcids() for dhcid in dhcids)
+        if is_own and target in server.lookup(name, PTR):
+            return
+        update = server.new_update(name)
+        if dhcids:
+            update.present(name, DHCID)
+        else:
+            update.absent(name)
+        update.replace(name, self._ttl_s, target)
+        update.replace(name, self._ttl_s, _new_dhcid(registration))
+        if not server.commit(update) and target not in server.lookup(name, PTR):
+            raise Conflict(registration.ip.reverse_pointer)
+
+
+def _remove_forward(server: DnsClient, registration: Registration) -> None:
+    """Delete the A record, then the DHCID if the client has no address left (RFC 4703 5.5)."""
+    name = dns.name.from_text(registration.fqdn)
+    if (dhcid := _find_dhcid(server, name, registration)) is None:
+        return
+    update = server.new_update(name)
+    update.present(name, dhcid)
+    update.delete(name, A, str(registration.ip))
+    server.commit(update)
+    update = server.new_update(name)
+    update.present(name, dhcid)
+    update.absent(name, A)
+    update.absent(name, "AAAA")
+    update.delete(name, DHCID)
+    server.commit(update)
+
+
+def _remove_reverse(server: DnsClient, registration: Registration) -> None:
+    name = dns.name.from_text(registration.ip.reverse_pointer)
+    if (dhcid := _find_dhcid(server, name, registration)) is None:
+        return
+    update = server.new_update(name)
+    update.present(name, dhcid)
+    update.delete(name, PTR, f"{registration.fqdn}.")
+    update.delete(name, DHCID)
+    server.commit(update)
+
+
+def _find_dhcid(server: DnsClient, name: dns.name.Name, registration: Registration) -> dns.rdata.Rdata | None:
+    """Return the DHCID record at ``name`` if it identifies this client."""
+    own = registration.dhcids()
+    return next((dhcid for dhcid in server.lookup(name, DHCID) if dhcid.to_digestable() in own), None)
+
+
+def _new_dhcid(registration: Registration) -> dns.rdata.Rdata:
+    value = registration.dhcids()[0]
+    return dns.rdata.from_wire(IN, DHCID, value, 0, len(value))

@@ -1,0 +1,84 @@
+"""Merge reservations, local leases and peers' leases into one named lease per address. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from ...core.policy import Reservation
+from ...dhcp import host_label
+from .leases import NamedLease
+from .table import MAX_NAMES
+
+_DUID_PREFIX = b"\xff\0\0\0\0"  # type and IAID of a client identifier that holds a DUID (RFC 4361 6.1)
+
+
+class Directory:
+    """The swarm's named leases. A reservation takes precedence over a local lease, and that over a peer's report."""
+
+    def __init__(self) -> None:
+        self._reserved: dict[int, NamedLease] = {}
+        self._local: dict[int, NamedLease] = {}
+        self._remote: dict[int, tuple[bytes, NamedLease]] = {}  # with the peer that reported it
+        self._changed: set[int] = set()
+
+    def set_reservations(self, reservations: Iterable[Reservation]) -> None:
+        """Replace the reservations. Every address counts as changed, since its domain may have changed as well."""
+        self._changed.update(self._reserved, self._local, self._remote)
+        self._reserved = {lease.address: lease for host in reservations if (lease := _as_lease(host)) is not None}
+        self._changed.update(self._reserved)
+
+    def set_local(self, leases: dict[int, NamedLease], released: Iterable[int]) -> None:
+        """Replace the local leases with the result of a full scan."""
+        self._changed.update(self._local.keys() - leases.keys())
+        self._changed.update(address for address, lease in leases.items() if self._local.get(address) != lease)
+        self._local = leases
+        for address in released:
+            if self._remote.pop(address, None) is not None:
+                self._changed.add(address)
+
+    def update_local(self, changes: Mapping[int, NamedLease | None]) -> None:
+        """Apply changes to this node's own leases, which make any peer's report obsolete."""
+        self._changed.update(changes)
+        for address, lease in changes.items():
+            self._remote.pop(address, None)
+            if lease is None:
+                self._local.pop(address, None)
+            else:
+                self._local[address] = lease
+
+    def set_remote(self, listings: Mapping[bytes, Iterable[NamedLease]], now: float) -> None:
+        """Apply a polling round. A silent peer's leases stay until they expire or another peer reports them."""
+        remote: dict[int, tuple[bytes, NamedLease]] = {}
+        for peer, leases in listings.items():
+            for lease in leases:
+                if lease.address not in remote or remote[lease.address][1].expires_at < lease.expires_at:
+                    remote[lease.address] = (peer, lease)
+        for address, (peer, lease) in self._remote.items():
+            if peer not in listings and lease.expires_at > now and len(remote) < MAX_NAMES:
+                remote.setdefault(address, (peer, lease))
+        self._changed.update(self._remote, remote)
+        self._remote = remote
+
+    def take_changed(self) -> dict[int, NamedLease | None]:
+        """Return the current lease of each address that may have changed since the last call."""
+        changed, self._changed = self._changed, set()
+        return {address: self._lease_at(address) for address in changed}
+
+    def _lease_at(self, address: int) -> NamedLease | None:
+        remote = self._remote[address][1] if address in self._remote else None
+        leases = [lease for lease in (self._reserved.get(address), self._local.get(address), remote) if lease]
+        if len(leases) > 1:  # reservations and replicas do not record when the client last renewed
+            return replace(leases[0], renewed_at=max(lease.renewed_at for lease in leases))
+        return leases[0] if leases else None
+
+
+def _as_lease(host: Reservation) -> NamedLease | None:
+    """Represent a reservation as a permanent lease, so that its name resolves while the host is off."""
+    label = host_label(host.hostname)
+    if label is None or host.address is None or host.deny:
+        return None
+    if host.hardware_addresses:
+        return NamedLease(host.address, label, host.hardware_addresses[0], is_configured=True)
+    identifiers = (*host.client_ids, *(_DUID_PREFIX + duid for duid in host.duids), label.encode())
+    return NamedLease(host.address, label, bytes(6), identifiers[0], is_configured=True)

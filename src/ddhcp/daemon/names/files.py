@@ -1,0 +1,33 @@
+"""Read and atomically replace the text files of this package."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import tempfile
+from pathlib import Path
+
+MAX_FILE_SIZE = 32 << 20  # characters; enough for a full table of name holders
+
+
+def read_text(path: Path) -> str:
+    """Return a file's content, or "" if it cannot be read."""
+    try:
+        with path.open(encoding="utf-8", errors="replace") as file:
+            return file.read(MAX_FILE_SIZE)
+    except OSError:
+        return ""
+
+
+def replace_text(path: Path, text: str, mode: int) -> None:
+    """Replace a file atomically. Raises OSError."""
+    handle, name = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
+    try:
+        with os.fdopen(handle, "w", encoding="utf-8") as file:
+            file.write(text)
+            os.fchmod(file.fileno(), mode)
+        os.replace(name, path)
+    except BaseException:
+        with contextlib.suppress(OSError):
+            os.unlink(name)
+        raise

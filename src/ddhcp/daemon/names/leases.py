@@ -1,0 +1,106 @@
+"""Read host names from the node's own and replicated leases. Runs on the event loop, in bounded steps."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Container
+from dataclasses import dataclass
+from ipaddress import IPv4Address
+from itertools import islice
+
+from ...core import Node
+from ...core.records import StoredLease
+from ...dhcp import host_label
+
+PAGE_SIZE = 500  # leases per turn of the event loop
+MAX_CHANGED = 100_000  # addresses; the next full scan finds any further changes
+REPLICAS = 1 << 32  # added to an address in a cursor: own leases are done, replicas follow
+_LEASE_HOOKS = frozenset({"lease", "release"})
+_ENDED_EARLY = frozenset({"released", "declined"})
+
+
+@dataclass(frozen=True, slots=True)
+class NamedLease:
+    """An active lease with a valid host name. Times are on the node's monotonic clock.
+
+    ``is_configured``: the name comes from a reservation. ``client_id``: option 61, empty if it adds nothing to ``mac``.
+    ``fqdn_flags``: the flags of option 81, or -1. ``renewed_at``: minus infinity if unknown.
+    """
+
+    address: int
+    label: str
+    mac: bytes
+    client_id: bytes = b""
+    is_configured: bool = False
+    fqdn_flags: int = -1
+    renewed_at: float = -math.inf
+    expires_at: float = math.inf
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """Part of a scan: named leases, addresses whose lease ended early, and the next cursor (0 at the end)."""
+
+    leases: list[NamedLease]
+    released: list[int]
+    cursor: int
+
+
+class LocalLeases:
+    """The named leases that this node stores. ``configured_name(lease)`` returns its reservation's host name."""
+
+    def __init__(self, node: Node, configured_name: Callable[[StoredLease], bytes], clock: Callable[[], float]) -> None:
+        self._node = node
+        self._configured_name = configured_name
+        self._clock = clock
+        self._changed: dict[str, None] = {}
+
+    def note_hook(self, arguments: tuple[str, ...]) -> None:
+        """Mark the address of a lease or release hook as changed."""
+        if arguments[0] in _LEASE_HOOKS and len(self._changed) < MAX_CHANGED:
+            self._changed[arguments[1]] = None
+
+    def take_changed(self) -> tuple[dict[int, NamedLease | None], bool]:
+        """Return a batch of changed leases by address (None: no name any more), and whether more are pending."""
+        changes: dict[int, NamedLease | None] = {}
+        for text in list(islice(self._changed, PAGE_SIZE)):
+            del self._changed[text]
+            # The hook also runs for roaming clients, whose lease is not in this node's blocks.
+            if (lease := self._node.inspect.lease(int(IPv4Address(text)))) is not None:
+                changes[lease.address] = self._named(lease)
+        return changes, bool(self._changed)
+
+    def page(self, cursor: int, limit: int = PAGE_SIZE, skip_owners: Container[bytes] = ()) -> Page:
+        """Scan own leases, then replicas except those of ``skip_owners``. The first ``cursor`` is 0."""
+        inspect, part = self._node.inspect, cursor & REPLICAS
+
+        def is_wanted(lease: StoredLease) -> bool:
+            if lease.state != "leased" and lease.state not in _ENDED_EARLY:
+                return False
+            return not part or inspect.copied_from(lease.address) not in skip_owners
+
+        leases, following = inspect.leases(cursor % REPLICAS, limit, is_wanted, copies=bool(part))
+        return Page(
+            [named for lease in leases if (named := self._named(lease)) is not None],
+            [lease.address for lease in leases if lease.state in _ENDED_EARLY],
+            part + following if following is not None else 0 if part else REPLICAS,
+        )
+
+    def _named(self, lease: StoredLease) -> NamedLease | None:
+        if lease.state != "leased" or lease.expires_at <= self._clock():
+            return None
+        configured = self._configured_name(lease)
+        label = host_label(configured or lease.hostname)
+        if label is None:
+            return None
+        renewed_at = self._node.inspect.sighting(lease.address).heard_at
+        return NamedLease(
+            address=lease.address,
+            label=label,
+            mac=lease.chaddr[:6],
+            client_id=lease.identity[1:] if lease.identity[:1] == b"\0" else b"",
+            is_configured=bool(configured),
+            fqdn_flags=lease.fqdn_flags,
+            renewed_at=-math.inf if renewed_at is None else renewed_at,
+            expires_at=lease.expires_at,
+        )

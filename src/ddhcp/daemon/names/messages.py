@@ -1,0 +1,102 @@
+"""Encode and decode the memos with which nodes share host names. Integers are big-endian."""
+
+from __future__ import annotations
+
+import math
+import struct
+from collections.abc import Iterator
+from dataclasses import astuple, dataclass
+
+from ...dhcp import host_label
+from ...swarm import MAX_MEMO_BYTES
+from .leases import NamedLease
+
+KINDS = _REQUEST, _REPLY, _RANKINGS = b"\x20", b"\x21", b"\x22"
+_HEADER = struct.Struct("!cIQ")  # kind, request number, cursor
+# Address, MAC, is configured, option 81 flags, seconds since renewal, seconds left, sizes of label and client id.
+_LEASE = struct.Struct("!I6s?hIIBB")
+_RANKING = struct.Struct("!I6sIQQ")
+_FOREVER_S = 0xFFFFFFFF
+
+REPLY_CAPACITY = MAX_MEMO_BYTES - _HEADER.size
+RANKINGS_PER_MEMO = (MAX_MEMO_BYTES - 1) // _RANKING.size
+
+
+@dataclass(frozen=True, slots=True)
+class NamesRequest:
+    """Asks a peer for its named leases, starting at ``cursor`` (0 at first)."""
+
+    number: int
+    cursor: int
+
+
+@dataclass(frozen=True, slots=True)
+class NamesReply:
+    """Answers request ``number``. ``cursor`` is the one to request next, or 0 at the end."""
+
+    number: int
+    cursor: int
+    leases: tuple[NamedLease, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Ranking:
+    """The Unix times by which the sender ranks the winner of a contested name. ``label_crc``: CRC-32 of the label."""
+
+    address: int
+    mac: bytes
+    label_crc: int
+    first_seen_ms: int
+    renewed_at_s: int
+
+
+Message = NamesRequest | NamesReply | list[Ranking]
+
+
+def encoded_size(lease: NamedLease) -> int:
+    """Return the bytes that ``lease`` takes in a reply."""
+    return _LEASE.size + len(lease.label) + len(lease.client_id)
+
+
+def encode(message: Message, now: float) -> bytes:
+    """Encode a message; lease times become durations relative to ``now``."""
+    if isinstance(message, list):
+        return _RANKINGS + b"".join(_RANKING.pack(*astuple(ranking)) for ranking in message)
+    if isinstance(message, NamesRequest):
+        return _HEADER.pack(_REQUEST, message.number, message.cursor)
+    parts = [_HEADER.pack(_REPLY, message.number, message.cursor)]
+    for lease in message.leases:
+        times = (_seconds(now - lease.renewed_at), _seconds(lease.expires_at - now))
+        sizes = (len(lease.label), len(lease.client_id))
+        parts.append(_LEASE.pack(lease.address, lease.mac, lease.is_configured, lease.fqdn_flags, *times, *sizes))
+        parts += (lease.label.encode(), lease.client_id)
+    return b"".join(parts)
+
+
+def decode(data: bytes, now: float) -> Message:
+    """Decode a memo whose first byte is in ``KINDS``. Raises ValueError if it is malformed."""
+    try:
+        if data[:1] == _RANKINGS:
+            return [Ranking(*fields) for fields in _RANKING.iter_unpack(data[1:])]
+        kind, number, cursor = _HEADER.unpack_from(data)
+        if kind == _REQUEST:
+            return NamesRequest(number, cursor)
+        return NamesReply(number, cursor, tuple(_decode_leases(data, now)))
+    except struct.error:
+        raise ValueError("truncated memo") from None
+
+
+def _decode_leases(data: bytes, now: float) -> Iterator[NamedLease]:
+    end = _HEADER.size
+    while end < len(data):
+        address, mac, is_configured, flags, age_s, left_s, label_size, id_size = _LEASE.unpack_from(data, end)
+        id_at = end + _LEASE.size + label_size
+        end = id_at + id_size
+        label = host_label(data[id_at - label_size : id_at])
+        if end > len(data) or label is None:
+            raise ValueError("malformed lease in memo")
+        yield NamedLease(address, label, mac, data[id_at:end], is_configured, flags, now - age_s, now + left_s)
+
+
+def _seconds(duration: float) -> int:
+    return math.ceil(max(0, min(_FOREVER_S, duration)))

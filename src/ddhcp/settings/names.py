@@ -1,0 +1,117 @@
+"""The settings of the hosts file (``[names]``) and of dynamic DNS (``[ddns]``)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from ipaddress import ip_address
+
+from ..dhcp import FqdnPolicy
+from ..dhcp.constants import OPT_DOMAIN_NAME
+from . import dhcp
+from .durations import Seconds
+from .kinds import PATH, SWITCH, BadValue, Choice, OneOrMore, Text, shown
+from .setting import Problem, Setting, Settings
+
+MAX_DOMAIN = 180  # characters; with a host's label before it, a name has at most 253
+MAX_SERVERS = 8  # each one that is down can delay a batch of updates by a timeout
+_DNS_PORT = 53
+_LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
+_DOMAIN = re.compile(rf"{_LABEL}(\.{_LABEL})*\.?", re.ASCII | re.IGNORECASE)
+_WITH_PORT = re.compile(r"(\[.+\]|[^:]+):([0-9]{1,5})|(.+)[#@]([0-9]{1,5})")
+
+
+def check_domain(text: str) -> None:
+    """Raise BadValue unless ``text`` is a domain name."""
+    if len(text) > MAX_DOMAIN or not _DOMAIN.fullmatch(text):
+        raise BadValue(f"{shown(text)} is not a domain name; write it as mesh.example.org")
+
+
+def parse_server(text: str) -> tuple[str, int]:
+    """Split HOST, HOST:PORT, [IPV6]:PORT, HOST#PORT or HOST@PORT into host and port. Raises BadValue."""
+    match = _WITH_PORT.fullmatch(text)
+    host, port = (match[1] or match[3], int(match[2] or match[4])) if match else (text, _DNS_PORT)
+    host = host.removeprefix("[").removesuffix("]")
+    try:
+        is_valid = not ip_address(host).is_multicast
+    except ValueError:
+        is_valid = bool(_DOMAIN.fullmatch(host)) and not host.replace(".", "").isdigit()
+    if not is_valid or not 0 < port < 65536:
+        raise BadValue(f"{shown(text)} is not a server address; write it as 10.0.0.53 or ns.example.org:5353")
+    return host, port
+
+
+def _check_server(text: str) -> None:
+    parse_server(text)
+
+
+FILE: Setting[str | None] = Setting(
+    "names.file", PATH, None, "File to which the host names of all clients in the swarm are written", "none",
+    example="/run/ddhcp/names/hosts", flags=("--hosts-file",),
+    flag_help="write the host names of all clients in the swarm to this file",
+)  # fmt: skip
+DOMAIN: Setting[str | None] = Setting(
+    "names.domain", Text("a domain name", "DOMAIN", check_domain), None,
+    "Domain of clients whose subnet sets no domain-name option; also the default of that option",
+    "the global domain-name option", example="mesh.example.org", flags=("--domain",),
+    flag_help="default domain for the hosts file, dynamic DNS and option 15",
+)  # fmt: skip
+FORMAT = Setting(
+    "names.format", Choice("hosts", "unbound"), "hosts", "File format: hosts(5), or local-data lines for unbound"
+)
+DDNS_SERVERS: Setting[tuple[str, ...]] = Setting(
+    "ddns.servers", OneOrMore(Text("a host, optionally with :PORT", "HOST", _check_server), MAX_SERVERS), (),
+    "Primary name servers. Each update goes to the first one that accepts it", "none: dynamic DNS is off",
+    example=["10.0.0.53"],
+)  # fmt: skip
+DDNS_KEY_FILE: Setting[str | None] = Setting(
+    "ddns.key-file", PATH, None, "TSIG key, as tsig-keygen or keymgr prints it", "none: updates are unsigned",
+    example="/etc/ddhcp/ddns.key",
+)  # fmt: skip
+DDNS_TTL = Setting("ddns.ttl", Seconds(0, 7 * 86400), 300, "TTL of new DNS records")
+DDNS_REVERSE = Setting("ddns.reverse", SWITCH, True, "Update PTR records as well as A records")
+DDNS_OVERRIDE_CLIENT_UPDATE = Setting(
+    "ddns.override-client-update", SWITCH, False,
+    "Update the A record even if the client wants to do so itself (option 81), as Windows does",
+)  # fmt: skip
+DDNS_OVERRIDE_NO_UPDATE = Setting(
+    "ddns.override-no-update", SWITCH, False, "Update DNS even if the client asks for no updates (option 81)"
+)
+SETTINGS: tuple[Setting[object], ...] = (
+    FILE, DOMAIN, FORMAT,
+    DDNS_SERVERS, DDNS_KEY_FILE, DDNS_TTL, DDNS_REVERSE, DDNS_OVERRIDE_CLIENT_UPDATE, DDNS_OVERRIDE_NO_UPDATE,
+)  # fmt: skip
+
+
+def publishes_names(settings: Settings) -> bool:
+    """Return whether the node writes a hosts file or updates DNS."""
+    return settings[FILE] is not None or bool(settings[DDNS_SERVERS])
+
+
+def fqdn_policy(settings: Settings) -> FqdnPolicy:
+    """Return which DNS records the node updates."""
+    if not settings[DDNS_SERVERS]:
+        return FqdnPolicy()
+    return FqdnPolicy(
+        forward=True,
+        reverse=settings[DDNS_REVERSE],
+        override_client_update=settings[DDNS_OVERRIDE_CLIENT_UPDATE],
+        override_no_update=settings[DDNS_OVERRIDE_NO_UPDATE],
+    )
+
+
+def global_options(settings: Settings) -> Mapping[int, bytes]:
+    """Return the DHCP options for all clients, with ``names.domain`` as the default of option 15."""
+    options, domain = settings[dhcp.OPTIONS_OF_ALL], settings[DOMAIN]
+    return {OPT_DOMAIN_NAME: domain.removesuffix(".").encode(), **options} if domain else options
+
+
+def warnings(settings: Settings) -> list[Problem]:
+    """Return the settings that are valid but probably not what the operator meant."""
+    found = []
+    domain, option = settings[DOMAIN], global_options(settings).get(OPT_DOMAIN_NAME)
+    if domain and option and option.lower().rstrip(b".") != domain.lower().rstrip(".").encode():
+        found.append(Problem("differs from the domain-name option that clients get; remove one of them", DOMAIN.place))
+    if settings[DDNS_KEY_FILE] is not None and not settings[DDNS_SERVERS]:
+        found.append(Problem("has no effect without ddns.servers", DDNS_KEY_FILE.place))
+    return found
