@@ -1,0 +1,124 @@
+"""RFC 4703 conflict resolution against real BIND and Knot."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.daemon.names.ddns.client import DnsClient
+from ddhcp.daemon.names.ddns.records import Conflict, NoZone, Registration, Unreachable, UpdateError
+from ddhcp.daemon.names.ddns.tsig_key import parse_key
+from ddhcp.daemon.names.ddns.updates import DnsUpdates
+from support.name_servers import ZONES, NameServer
+
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
+
+
+@pytest.fixture(scope="module", params=["bind", "knot"])
+def server(isolated: None, request: pytest.FixtureRequest) -> Iterator[NameServer]:
+    with closing(NameServer(request.param, "127.0.0.1")) as server:
+        server.start()
+        yield server
+
+
+def connect(server: NameServer, *ports: int) -> closing[DnsUpdates]:
+    key = parse_key(server.key_file.read_text())
+    return closing(DnsUpdates([DnsClient(server.address, port, key) for port in ports], 300))
+
+
+@pytest.fixture
+def updates(server: NameServer) -> Iterator[DnsUpdates]:
+    with connect(server, 53) as updates:
+        yield updates
+
+
+def client(label: str, number: int) -> Registration:
+    return Registration(f"{label}.home.example", 0x0A000000 + number, bytes((2, 0, 0, 0, 0, number)))
+
+
+@pytest.mark.parametrize("label", ["pc", "pc.iot"])
+def test_records_are_added_once_and_removed_whole(server: NameServer, updates: DnsUpdates, label: str) -> None:
+    pc = client(label, 1)
+    updates.add(pc)
+    assert server.dig(pc.fqdn, "-x", "10.0.0.1") == ["10.0.0.1", f"{pc.fqdn}."]
+    assert server.dig(pc.fqdn, "DHCID")
+    serials = [server.dig(zone, "SOA") for zone in ZONES]
+    updates.add(pc)
+    assert [server.dig(zone, "SOA") for zone in ZONES] == serials
+    updates.remove(pc)
+    assert server.dig(pc.fqdn, "ANY", pc.ip.reverse_pointer, "ANY") == []
+
+
+@pytest.mark.parametrize("label", ["www", "alias", "first"])
+def test_a_taken_name_is_neither_replaced_nor_removed(server: NameServer, updates: DnsUpdates, label: str) -> None:
+    updates.add(client("first", 2))
+    second = client(label, 3)
+    before = server.dig(second.fqdn)
+    with pytest.raises(Conflict, match=second.fqdn):
+        updates.add(second)
+    assert server.dig("-x", "10.0.0.3") == []
+    updates.remove(second)
+    assert server.dig(second.fqdn) == before != []
+
+
+def test_static_records_of_the_clients_own_address_stay(server: NameServer, updates: DnsUpdates) -> None:
+    www, other = (client(label, 4)._replace(address=0x0A090909) for label in ("www", "other"))
+    updates.add(www)
+    updates.remove(www)
+    with pytest.raises(Conflict, match="in-addr"):
+        updates.add(other)
+    updates.remove(other)
+    assert server.dig(www.fqdn, "-x", "10.9.9.9") == ["10.9.9.9", "www.home.example."]
+
+
+def test_a_late_removal_spares_the_new_address_and_the_next_client(server: NameServer, updates: DnsUpdates) -> None:
+    old = client("mover", 5)
+    updates.add(old)
+    updates.add(old._replace(address=0x0A000006))
+    updates.add(client("next", 7)._replace(address=old.address))
+    updates.remove(old)
+    assert server.dig(old.fqdn, "-x", "10.0.0.5") == ["10.0.0.6", "next.home.example."]
+    assert server.dig(old.fqdn, "DHCID")
+
+
+def test_a_dhcid_made_from_the_client_identifier_is_recognised(server: NameServer, updates: DnsUpdates) -> None:
+    pc = client("migrated", 8)
+    updates.add(pc._replace(client_id=b"\1" + pc.mac, address=0x0A000009))
+    updates.add(pc)
+    assert server.dig(pc.fqdn) == ["10.0.0.8"]
+
+
+def test_a_wildcard_is_no_conflict(server: NameServer, updates: DnsUpdates) -> None:
+    updates.add(client("pc.wild", 10))
+    assert server.dig("pc.wild.home.example") == ["10.0.0.10"]
+
+
+def test_only_the_ptr_record_is_written_for_a_client_that_updates_itself(
+    server: NameServer, updates: DnsUpdates
+) -> None:
+    updates.add(client("windows", 11)._replace(forward=False))
+    assert server.dig("windows.home.example", "-x", "10.0.0.11") == ["windows.home.example."]
+
+
+def test_the_next_server_is_tried(server: NameServer) -> None:
+    with connect(server, 54) as updates, pytest.raises(Unreachable, match="port 54"):
+        updates.add(client("spare", 12))
+    with connect(server, 54, 53) as updates:
+        updates.add(client("spare", 12))
+    assert server.dig("spare.home.example") == ["10.0.0.12"]
+
+
+def test_errors_name_their_cure(server: NameServer, updates: DnsUpdates) -> None:
+    pc = client("unlucky", 13)
+    with pytest.raises(UpdateError, match="key-file") as error:
+        updates.add(pc._replace(fqdn="pc.fixed.example"))
+    assert "fixed.example" in str(error.value)
+    with pytest.raises(NoZone, match="reverse = false"):
+        updates.add(pc._replace(address=0xC0A80101))
+    key = parse_key(server.key_file.read_text())
+    for wrong in (replace(key, secret=b"wrong"), replace(key, name="wrong"), None):
+        with closing(DnsClient(server.address, 53, wrong)) as session, pytest.raises(UpdateError, match="key-file"):
+            DnsUpdates([session], 300).add(pc)
