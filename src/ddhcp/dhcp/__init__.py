@@ -1,8 +1,8 @@
-"""DHCPv4: messages, replies, where a reply goes, and the frames that carry it. Pure.
+"""DHCPv4 message codec, reply construction and delivery. Pure.
 
-:func:`parse_request` reads what a client sent, :func:`identity` says who it is, :func:`build_reply` writes an answer,
-:func:`delivery` says where it goes and :func:`udp_frame` wraps it for a raw socket. :func:`encode_option` and
-:func:`format_option` are for people. The numbers are in :mod:`ddhcp.dhcp.constants`.
+:func:`parse_request` decodes a request, :func:`identity` derives the client's key, :func:`build_reply` encodes a reply,
+:func:`delivery` selects its destination and :func:`udp_frame` wraps it for a raw socket. :func:`encode_option` and
+:func:`format_option` convert option values from and to text. Protocol numbers are in :mod:`ddhcp.dhcp.constants`.
 """
 
 from ..pickling import register_frozen

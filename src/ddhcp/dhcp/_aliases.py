@@ -1,10 +1,10 @@
-"""What people and other programs call the options: Kea, ISC dhcpd, dnsmasq, and short words."""
+"""Alternative option names: those of Kea, ISC dhcpd and dnsmasq, and common abbreviations."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
-# By code. A plural needs no entry beside its singular, nor the other way around.
+# By code. Singular and plural match each other, so only one is listed.
 ALIASES: Mapping[int, tuple[str, ...]] = {
     code: tuple(names.split())
     for code, names in {

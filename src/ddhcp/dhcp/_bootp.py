@@ -1,4 +1,4 @@
-"""BOOTP (RFC 951, RFC 1542), which DHCP grew out of: controllers and old printers speak nothing else."""
+"""Decode BOOTP requests and encode their replies (RFC 951, RFC 1542)."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from typing import Final
 from . import constants as c
 from ._message import HEADER_SIZE, DecodeError, Message, is_unicast
 
-_SIZE: Final = 300  # of every message
+_SIZE: Final = 300  # fixed message size
 _COOKIE_AT: Final = HEADER_SIZE - len(c.MAGIC_COOKIE)
 _NO_COOKIE: Final = bytes(len(c.MAGIC_COOKIE))
-# What there is room for, the most needed first (RFC 1497, but for the mask all optional).
+# Options for the vendor area, by priority (RFC 1497).
 _OPTIONS: Final = (
     c.OPT_SUBNET_MASK, c.OPT_ROUTER, c.OPT_DNS, c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, c.OPT_BROADCAST, c.OPT_NTP_SERVERS
 )  # fmt: skip
 
 
 def parse_bootp(data: bytes) -> Message:
-    """Read what a BOOTP client sent. Raises :class:`DecodeError` for anything else."""
-    if data[_COOKIE_AT:HEADER_SIZE] == _NO_COOKIE:  # it does without options
+    """Decode a BOOTP request. Raises :class:`DecodeError` for anything else."""
+    if data[_COOKIE_AT:HEADER_SIZE] == _NO_COOKIE:  # the client sent no options
         data = data[:_COOKIE_AT] + c.MAGIC_COOKIE
     message = Message.decode(data)
     if message.op != c.BOOTREQUEST or c.OPT_MESSAGE_TYPE in message.options:
@@ -42,8 +42,8 @@ def build_bootp_reply(
     boot_file: bytes = b"",
     server_name: bytes = b"",
 ) -> bytes:
-    """The answer to ``request`` (from :func:`parse_bootp`): ``your_address`` for ever, and of ``options`` what fits."""
-    room = _SIZE - HEADER_SIZE - 1  # for End
+    """Encode a BOOTP reply that assigns ``your_address`` permanently, with as many ``options`` as fit."""
+    room = _SIZE - HEADER_SIZE - 1  # reserve the End option
     given = {}
     for code in _OPTIONS:
         size = 2 + len(options.get(code, b""))
@@ -58,5 +58,5 @@ def build_bootp_reply(
 
 
 def _field(name: bytes, size: int) -> bytes:
-    """A name for a field of ``size`` bytes, with a NUL at its end; nothing if it is too long."""
+    """Return the name if it fits a NUL-terminated field of ``size`` bytes, else an empty value."""
     return (name if len(name) < size else b"").ljust(size, b"\0")

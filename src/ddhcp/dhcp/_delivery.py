@@ -1,4 +1,4 @@
-"""Where a reply goes (RFC 2131 4.1): one ladder, a pure function."""
+"""Select the destination of a reply (RFC 2131 4.1)."""
 
 from __future__ import annotations
 
@@ -40,12 +40,11 @@ def delivery(
     always_broadcast: bool = False,
     never_broadcast: bool = False,
 ) -> Delivery:
-    """Where the answer of ``message_type`` to ``request`` (from :func:`parse_request`) goes, by rules E1-E6 in order.
+    """Return the destination of a reply of ``message_type`` to ``request`` (from :func:`parse_request`).
 
-    ``your_address``: the address offered or acknowledged. ``source_address``: of the request's datagram, for INFORM
-    messages that leave ciaddr empty (E6). ``always_broadcast`` and ``never_broadcast`` overrule the client's broadcast
-    flag (E10); the former wins, and without a usable hardware address a client that has no IPv4 address is only reached
-    by broadcast.
+    ``your_address``: the offered or acknowledged address. ``source_address``: the request's IP source, used for an
+    INFORM without ciaddr. ``always_broadcast`` and ``never_broadcast`` override the client's broadcast flag; the former
+    wins. A client with neither an IPv4 address nor a usable hardware address always gets a broadcast.
     """
     if request.giaddr:
         return Delivery(request.giaddr, c.SERVER_PORT, None)
@@ -55,12 +54,12 @@ def delivery(
     if kind == c.INFORM:
         target = request.ciaddr or source_address
         return Delivery(target, c.CLIENT_PORT, None) if target else _BROADCAST
-    # A ciaddr in DISCOVER or beside option 50 is a client's mistake: it may not own that address (rule A13).
+    # Ignore ciaddr in a DISCOVER or beside option 50: the client may not own it (RFC 2131 Table 5).
     if request.ciaddr and kind != c.DISCOVER and request.requested_address is None:
         return Delivery(request.ciaddr, c.CLIENT_PORT, None)
     if always_broadcast or not your_address or (request.flags & c.FLAG_BROADCAST and not never_broadcast):
         return _BROADCAST
     mac = request.chaddr[: c.ETHERNET_ADDRESS_SIZE]
     if request.hlen != len(mac) or request.htype != c.HTYPE_ETHERNET or mac[0] & 1 or mac == _NO_MAC:
-        return _BROADCAST  # no address to send a frame to, or one that is a group's (rule I31)
+        return _BROADCAST  # the hardware address is missing or multicast
     return Delivery(your_address, c.CLIENT_PORT, mac)

@@ -1,4 +1,4 @@
-"""Ethernet frames that carry UDP over IPv4, for clients that cannot be reached through the neighbour table."""
+"""Encode and decode Ethernet/IPv4/UDP frames, for clients that cannot answer ARP yet."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import Final
 
 _HEADERS: Final = struct.Struct("!6s6sH BBHHHBBHII HHHH")  # Ethernet, IPv4 without options, UDP
-# The same: what is the same in all of ours in one piece, and size and checksum of UDP as one number.
+# The same headers with the constant fields merged, and UDP length and checksum as one integer.
 _pack_headers: Final = struct.Struct("!6s6s4s HH4sHII HHI").pack
-_number: Final = int.from_bytes  # by a name of its own: looking it up takes as long as the division
+_number: Final = int.from_bytes  # bound once: the attribute lookup costs as much as the division
 _ETHERNET_SIZE: Final = 14
 _IP_SIZE: Final = 20
 _UDP_SIZE: Final = 8
@@ -22,14 +22,14 @@ _FRAGMENT: Final = 0x3FFF  # "more fragments" and the offset
 _TYPE_AND_VERSION: Final = struct.pack("!HBB", _ETHERTYPE_IPV4, 0x45, _TOS_LOW_DELAY)
 _FLAGS_AND_PROTOCOL: Final = struct.pack("!HBB", _DONT_FRAGMENT, _TTL, _PROTOCOL_UDP)
 _IP_CONSTANT: Final = 0x4510 + 0x4000 + 0x4011  # the words of the IPv4 header that are the same in every frame
-# The fields sname and file of a BOOTP message, which hardly any reply uses: words that need not be added.
+# The sname and file fields are zero in most replies, so the checksum can skip them.
 _NAMES_AT: Final = 44
 _NAMES_END: Final = 236
 _NO_NAMES: Final = bytes(_NAMES_END - _NAMES_AT)
 
 
 def checksum(data: bytes) -> int:
-    """The Internet checksum (RFC 1071) of ``data``, as the sender of a header writes it."""
+    """Return the Internet checksum of ``data`` (RFC 1071)."""
     total = int.from_bytes(data, "big") << (8 if len(data) & 1 else 0)
     return -total % 0xFFFF if total else 0xFFFF
 
@@ -44,15 +44,15 @@ def udp_frame(
     payload: bytes,
     ip_id: int = 0,
 ) -> bytes:
-    """A complete frame, its checksums computed (rules E9, Q14): a raw socket offloads nothing.
+    """Encode a complete frame, including checksums, which a raw socket does not offload.
 
-    MAC addresses are 6 bytes, IPv4 addresses, ports and ``ip_id`` (below 65536) integers; ``payload`` is at most
-    65507 bytes. It is marked "do not fragment". Raises struct.error for anything else.
+    MAC addresses are 6 bytes; IPv4 addresses, ports and ``ip_id`` (below 65536) are integers. ``payload`` has at most
+    65507 bytes. The Don't Fragment flag is set. Raises struct.error for values out of range.
     """
     udp_size = _UDP_SIZE + len(payload)
     ip_size = _IP_SIZE + udp_size
     # A number is congruent, modulo 65535, to the sum of its 16-bit words, which is what RFC 1071 adds up: one division
-    # does the work of a loop. So an address may be added whole as well, and words of zeros be left out.
+    # replaces the loop. Addresses can therefore be added whole, and zero words skipped.
     has_names = payload[_NAMES_AT:_NAMES_END] != _NO_NAMES
     text = payload if has_names else payload[:_NAMES_AT] + payload[_NAMES_END:]
     words = _number(text, "big") % 0xFFFF
@@ -72,7 +72,7 @@ def udp_frame(
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class UdpFrame:
-    """What :func:`parse_udp_frame` found. Addresses and ports are integers, MAC addresses 6 bytes."""
+    """A decoded frame. IP addresses and ports are integers, MAC addresses 6 bytes."""
 
     source_mac: bytes
     destination_mac: bytes
@@ -84,11 +84,10 @@ class UdpFrame:
 
 
 def parse_udp_frame(frame: bytes) -> UdpFrame | None:
-    """Read an Ethernet frame with UDP over IPv4, or None if it is not one or its lengths do not add up (rule I5).
+    """Decode an Ethernet/IPv4/UDP frame; return None for other frames or inconsistent lengths.
 
-    Header length, total length and UDP length are each checked against the bytes there are; padding after the datagram
-    is allowed, fragments are not. Checksums are not verified: a raw socket sees frames whose checksums the sender's
-    interface has yet to fill in (rule A15).
+    Trailing padding is allowed, fragments are not. Checksums are not verified, because with checksum offload a raw
+    socket sees frames before they are filled in.
     """
     if len(frame) < _HEADERS.size:
         return None

@@ -1,7 +1,7 @@
-"""DHCPv4 messages: reading and writing them.
+"""Decode and encode DHCPv4 messages.
 
-Options stay a map from code to raw bytes; typed accessors read them on demand, each by its RFC's rule. An option
-this package has no name for survives a round trip.
+Options are kept as a map from code to raw bytes and parsed on demand by typed accessors. Unknown options survive a
+round trip.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from ._nested import suboptions
 _SIZES: Final = c.FIXED_SIZES
 _FIXED: Final = struct.Struct("!4BIHH4I16s64s128s4s")
 HEADER_SIZE: Final = _FIXED.size  # 240: the BOOTP header and the magic cookie
-_read_fixed: Final = _FIXED.unpack_from  # by a name of its own: in compiled code looking it up takes long
+_read_fixed: Final = _FIXED.unpack_from  # bound once: attribute lookup is slow in compiled code
 _COOKIE: Final = c.MAGIC_COOKIE
 _MAX_HOSTNAME: Final = 255  # the longest domain name (RFC 1035 2.3.4)
 _MAX_INSTANCE: Final = 255  # bytes in one instance of an option
@@ -33,7 +33,7 @@ _DUID_OFFSET: Final = 5
 
 
 class DecodeError(ValueError):
-    """A packet that must not be answered; ``reason`` is a stable name to count it under (rule A18)."""
+    """A packet that must be dropped. ``reason`` is the stable name of its drop counter."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)
@@ -41,7 +41,7 @@ class DecodeError(ValueError):
 
 
 def is_unicast(address: int) -> bool:
-    """Whether an IPv4 address may be a host's: not 0/8, loopback, multicast, reserved or broadcast (rule I31)."""
+    """Return whether an IPv4 address is unicast: not 0/8, loopback, multicast, reserved or broadcast."""
     return 0x01000000 <= address < 0xE0000000 and address >> 24 != 127
 
 
@@ -106,11 +106,10 @@ class Message:
 
     @classmethod
     def decode(cls, data: bytes) -> Message:
-        """Read a message, either direction.
+        """Decode a request or a reply.
 
-        Raises :class:`DecodeError` with reason "too-short" or "bad-cookie" when it is no DHCP message at all (rule
-        A1). Beyond the fixed part nothing is refused: options end with End, the data's end or a truncated option,
-        whichever comes first, and what was read before is kept (rules A3, A4).
+        Raises :class:`DecodeError` ("too-short" or "bad-cookie") if the fixed header is invalid. Option parsing never
+        fails: it stops at End, the end of the data or a truncated option, and keeps the options before that.
         """
         if len(data) < HEADER_SIZE:
             raise DecodeError("too-short")
@@ -129,7 +128,7 @@ class Message:
         return message
 
     def _read_overloaded(self) -> None:
-        """Options in file, then sname (RFC 2131 4.1). Option 52 inside those is not obeyed (RFC 2132 9.3, rule A6)."""
+        """Parse options in file, then sname (RFC 2131 4.1), ignoring a nested option 52 (RFC 2132 9.3)."""
         overload = self.options.pop(c.OPT_OVERLOAD)
         if overload not in _OVERLOADS:
             return
@@ -142,17 +141,17 @@ class Message:
         self.options.pop(c.OPT_OVERLOAD, None)
 
     def repeated(self, xid: int, secs: int) -> Message:
-        """The same message in another transaction. The two share their options, which nobody may change any more."""
+        """Return a copy for another transaction. Both share their options, which must no longer be modified."""
         return Message(
             self.op, self.htype, self.hlen, self.hops, xid, secs, self.flags, self.ciaddr, self.yiaddr, self.siaddr,
             self.giaddr, self.chaddr, self.sname, self.file, self.options,
         )  # fmt: skip
 
     def encode(self, *, min_size: int = 0) -> bytes:
-        """The message as bytes: options in the map's order, long ones split (RFC 3396), End, zeros up to ``min_size``.
+        """Encode the message, splitting long options (RFC 3396) and padding it to ``min_size``.
 
-        No limit on the size is applied and no field is used for options. Raises ValueError for an option code that
-        cannot be one (0, 255) and struct.error for a field out of its range.
+        Options keep their order; there is no size limit and no option overload. Raises ValueError for option codes 0
+        and 255, and struct.error for a field out of range.
         """
         fixed = _FIXED.pack(
             self.op, self.htype, self.hlen, self.hops, self.xid, self.secs, self.flags, self.ciaddr, self.yiaddr,
@@ -166,15 +165,15 @@ class Message:
 
     @property
     def hardware_address(self) -> bytes:
-        """The used part of chaddr, ``hlen`` bytes but never more than there are (rule A2)."""
+        """The first ``hlen`` bytes of chaddr, 16 at most."""
         return self.chaddr[: self.hlen]
 
     @property
     def broadcast_flag(self) -> bool:
-        """Whether the client cannot take unicast before it has an address (RFC 2131 section 2)."""
+        """Whether the client cannot receive unicast before it has an address (RFC 2131 section 2)."""
         return bool(self.flags & c.FLAG_BROADCAST)
 
-    # --- options of one size; of another they count as absent (rule A7) ---------------------------
+    # --- fixed-size options; a wrong size counts as absent ----------------------------------------
 
     def _fixed_size(self, code: int) -> bytes | None:
         value = self.options.get(code)
@@ -184,7 +183,7 @@ class Message:
         value = self.options.get(code)
         if value is None or len(value) != _SIZES[code]:
             return None
-        if len(value) == 4:  # by hand: calling from_bytes takes longer
+        if len(value) == 4:  # faster than int.from_bytes
             return value[0] << 24 | value[1] << 16 | value[2] << 8 | value[3]
         return int.from_bytes(value, "big")
 
@@ -211,7 +210,7 @@ class Message:
 
     @property
     def lease_time_s(self) -> int | None:
-        """Option 51, in seconds: the lease the client would like, or the server grants (RFC 2132 9.2)."""
+        """Option 51: the requested or granted lease time, in seconds (RFC 2132 9.2)."""
         return self._number(c.OPT_LEASE_TIME)
 
     @property
@@ -226,17 +225,17 @@ class Message:
 
     @property
     def max_size(self) -> int | None:
-        """Option 57: the largest datagram the client takes, in bytes with IP and UDP headers (RFC 2132 9.10)."""
+        """Option 57: the client's maximum message size, including IP and UDP headers (RFC 2132 9.10)."""
         return self._number(c.OPT_MAX_SIZE)
 
     @property
     def rapid_commit(self) -> bool:
-        """Option 80: the client would take an ACK to its DISCOVER (RFC 4039)."""
+        """Option 80: the client accepts an ACK in reply to its DISCOVER (RFC 4039)."""
         return self._fixed_size(c.OPT_RAPID_COMMIT) is not None
 
     @property
     def ipv6_only_wait_s(self) -> int | None:
-        """Option 108: how long to do without IPv4, in seconds (RFC 8925 3.1)."""
+        """Option 108: how long the client disables DHCPv4, in seconds (RFC 8925 3.1)."""
         return self._number(c.OPT_IPV6_ONLY)
 
     @property
@@ -253,12 +252,12 @@ class Message:
 
     @property
     def client_id(self) -> bytes | None:
-        """Option 61; one byte is accepted though RFC 2132 9.14 asks for two, none counts as absent (rule A8)."""
+        """Option 61. An empty one counts as absent; one byte is accepted although RFC 2132 9.14 requires two."""
         return self.options.get(c.OPT_CLIENT_ID) or None
 
     @property
     def duid(self) -> bytes | None:
-        """The DUID in a client identifier of type 255 (RFC 4361 6.1), for reservations by it (rule G3)."""
+        """The DUID in a client identifier of type 255 (RFC 4361 6.1)."""
         value = self.options.get(c.OPT_CLIENT_ID, b"")
         return value[_DUID_OFFSET:] if value[:1] == b"\xff" and len(value) > _DUID_OFFSET else None
 
@@ -269,10 +268,9 @@ class Message:
 
     @property
     def hostname(self) -> bytes:
-        """Option 12 without trailing NULs (RFC 2132 section 2); b"" if absent or not a name.
+        """Option 12 without trailing NULs (RFC 2132 section 2); b"" if absent or invalid.
 
-        A name is at most 255 bytes without control characters (rules A11, A12, I8, I12). It may still hold anything
-        else: escape it before showing.
+        A valid name has at most 255 bytes and no control characters. It must still be escaped for display.
         """
         value = self.options.get(c.OPT_HOSTNAME)
         if value is None:
@@ -282,8 +280,7 @@ class Message:
 
     @property
     def name(self) -> bytes:
-        """What the client calls itself, in raw bytes: the first label of option 81 (RFC 4702), else option 12; b"" if
-        it does not say."""
+        """The client's raw host name: the first label of option 81 (RFC 4702), else option 12, else b""."""
         fqdn = self.fqdn
         return fqdn.labels[0] if fqdn is not None and fqdn.labels else self.hostname
 
@@ -294,8 +291,7 @@ class Message:
 
     @property
     def user_classes(self) -> tuple[bytes, ...]:
-        """Option 77: the classes of RFC 3004's list, and the whole value, which many clients send without the list's
-        lengths."""
+        """Option 77: the classes in RFC 3004 format, plus the whole value, since many clients omit the lengths."""
         value = self.options.get(c.OPT_USER_CLASS, b"")
         classes = [value] if value else []
         position = 0
@@ -306,12 +302,12 @@ class Message:
 
     @property
     def text(self) -> bytes:
-        """Option 56 without trailing NULs: a server's words on a NAK (RFC 2132 9.9); b"" if absent. Raw bytes."""
+        """Option 56, the error message of a NAK, as raw bytes without trailing NULs (RFC 2132 9.9); b"" if absent."""
         return self.options.get(c.OPT_MESSAGE, b"").rstrip(b"\0")
 
     @property
     def fqdn(self) -> Fqdn | None:
-        """Option 81, None if absent or malformed (RFC 4702, rule A12)."""
+        """Option 81 (RFC 4702); None if absent or malformed."""
         value = self.options.get(c.OPT_FQDN)
         return None if value is None else decode_fqdn(value)
 
@@ -333,12 +329,12 @@ class Message:
 
     @property
     def server_identifier_override(self) -> int | None:
-        """Option 82's sub-option 11: what the relay wants as option 54 of the answer (RFC 5107, rule C3)."""
+        """Option 82's sub-option 11: the server identifier that the relay requests for the reply (RFC 5107)."""
         return self._relay_address(c.RELAY_SERVER_ID_OVERRIDE)
 
 
 def _read_area(data: bytes, position: int, options: dict[int, bytes]) -> None:
-    """Add the options of one area to ``options``. A truncated tail ends the reading and what was read is kept (A4)."""
+    """Parse the options of one field into ``options``, stopping at a truncated option."""
     size = len(data)
     repeated: dict[int, list[bytes]] | None = None
     try:
@@ -353,7 +349,7 @@ def _read_area(data: bytes, position: int, options: dict[int, bytes]) -> None:
             if code not in options:
                 options[code] = data[start:position]
                 continue
-            # RFC 3396 section 7. Joined at the end: a packet full of fragments must cost no more than another.
+            # RFC 3396 section 7. Joining once at the end keeps the cost linear in the number of fragments.
             if repeated is None:
                 repeated = {}
             repeated.setdefault(code, [options[code]]).append(data[start:position])
@@ -365,7 +361,7 @@ def _read_area(data: bytes, position: int, options: dict[int, bytes]) -> None:
 
 
 def pack_option(code: int, value: bytes) -> bytes:
-    """One option; a value over 255 bytes in several instances (RFC 3396 section 6)."""
+    """Encode one option, splitting a value longer than 255 bytes (RFC 3396 section 6)."""
     size = len(value)
     if size <= _MAX_INSTANCE:
         return bytes((code, size)) + value
@@ -376,5 +372,5 @@ def pack_option(code: int, value: bytes) -> bytes:
 
 
 def pack_options(options: Mapping[int, bytes]) -> bytes:
-    """Options in the map's order, without End."""
+    """Encode options in order, without End."""
     return b"".join([pack_option(code, value) for code, value in options.items()])

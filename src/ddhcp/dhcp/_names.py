@@ -6,25 +6,25 @@ from dataclasses import dataclass
 
 _MAX_LABEL = 63
 _MAX_NAME = 255
-_MAX_NAMES = 128  # in one option; a search list that is used holds a handful
+_MAX_NAMES = 128  # per option; real search lists hold a handful
 _POINTER = 0xC0
 _CONTROLS = bytes((*range(32), 127))
 
 FQDN_SERVER_UPDATES = 1  # S: the server updates the A record
-FQDN_OVERRIDE = 2  # O: the server overrode the client's wish
+FQDN_OVERRIDE = 2  # O: the server overrode the client's preference
 FQDN_ENCODED = 4  # E: the name is in DNS wire format
 FQDN_NO_UPDATES = 8  # N: the server updates nothing
 _FQDN_PREFIX_SIZE = 3  # flags and the two obsolete response codes
-_RCODE = 255  # what a server sends as response codes (RFC 4702 2.2)
+_RCODE = 255  # sent by servers in both response codes (RFC 4702 2.2)
 
 
 def has_controls(data: bytes) -> bool:
-    """Whether ``data`` has control characters, which no name needs and which deceive logs and files (rule I12)."""
+    """Return whether ``data`` contains control characters, which could forge lines in logs and files."""
     return len(data.translate(None, _CONTROLS)) != len(data)
 
 
 def encode_name(name: str) -> bytes:
-    """A domain name in wire format, without compression. Raises ValueError."""
+    """Encode a domain name in wire format, without compression. Raises ValueError."""
     try:
         labels = name.removesuffix(".").encode("ascii").split(b".")
     except UnicodeEncodeError:
@@ -38,9 +38,9 @@ def encode_name(name: str) -> bytes:
 
 
 def decode_names(data: bytes) -> list[tuple[bytes, ...]]:
-    """The labels of each name of a list in wire format, compressed or not (RFC 3397 2). Raises ValueError.
+    """Decode a list of possibly compressed names into their labels (RFC 3397 2). Raises ValueError.
 
-    A compression pointer must lead backwards, so there are no cycles (rule I7).
+    Compression pointers must point backwards, which rules out cycles.
     """
     names = []
     position = 0
@@ -53,7 +53,7 @@ def decode_names(data: bytes) -> list[tuple[bytes, ...]]:
 
 
 def _read_name(data: bytes, position: int) -> tuple[tuple[bytes, ...], int]:
-    """One complete name from ``position``, and the position after it."""
+    """Decode the name at ``position``; return its labels and the position after it."""
     labels: list[bytes] = []
     size = 1
     after = 0
@@ -109,7 +109,7 @@ class Fqdn:
 
 
 def decode_fqdn(data: bytes) -> Fqdn | None:
-    """Read option 81; None if it is malformed, which must not cost the client its address (rules A12, I7, I8)."""
+    """Decode option 81. A malformed value gives None, so that the client still gets a lease."""
     if len(data) < _FQDN_PREFIX_SIZE:
         return None
     flags = data[0] & 15
@@ -128,7 +128,7 @@ def decode_fqdn(data: bytes) -> Fqdn | None:
 
 
 def _read_partial_name(wire: bytes) -> tuple[list[bytes] | None, bool]:
-    """Labels in wire format, where a name without the final empty label is a partial one (RFC 4702 2.3.1)."""
+    """Decode labels, and whether the root label marks the name as fully qualified (RFC 4702 2.3)."""
     labels: list[bytes] = []
     position = 0
     while position < len(wire):
@@ -144,11 +144,10 @@ def _read_partial_name(wire: bytes) -> tuple[list[bytes] | None, bool]:
 
 
 def encode_fqdn_reply(fqdn: Fqdn, *, updates_a: bool = False, updates_ptr: bool = False, domain: str = "") -> bytes:
-    """The value of option 81 in the answer to a client that sent ``fqdn`` (RFC 4702 4, rule C18).
+    """Encode option 81 for the reply to a client that sent ``fqdn`` (RFC 4702 4).
 
-    ``updates_a`` and ``updates_ptr``: which of the client's DNS records this server updates. ``domain``: completes a
-    partial name. The name is encoded as the client did. Raises ValueError when ``domain`` is no domain name or
-    makes the name too long.
+    ``updates_a``, ``updates_ptr``: which DNS records the server updates. ``domain`` qualifies a partial name. The reply
+    uses the client's encoding. Raises ValueError if ``domain`` is invalid or makes the name too long.
     """
     flags = fqdn.flags & FQDN_ENCODED
     if updates_a:
@@ -162,7 +161,7 @@ def encode_fqdn_reply(fqdn: Fqdn, *, updates_a: bool = False, updates_ptr: bool 
         suffix = decode_names(encode_name(domain))[0]
         if (
             _join(labels[-len(suffix) :]).lower() != _join(list(suffix)).lower()
-        ):  # Windows sends the whole name, without a dot at its end
+        ):  # Windows sends the full name without a trailing dot
             labels += suffix
         is_complete = True
         if len(_join(labels)) + 1 > _MAX_NAME:

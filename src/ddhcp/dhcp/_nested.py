@@ -1,4 +1,4 @@
-"""Options inside options: bounded readers that take any bytes (rules I19, I22, Q24), used on demand only."""
+"""Parse encapsulated options on demand. The parsers accept any bytes."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ _ENTERPRISE_SIZE = 4
 
 
 def suboptions(data: bytes, *, has_pad_and_end: bool = False) -> dict[int, bytes]:
-    """Code, length, value: the first value of each code. A sub-option that runs past the end stops the reading.
+    """Parse sub-options, keeping the first value of each code and stopping at a truncated one.
 
-    ``has_pad_and_end``: codes 0 and 255 are single bytes, as in vendor-specific information (RFC 2132 8.4) but not in
-    the relay agent's option (RFC 3046 2.0).
+    ``has_pad_and_end``: codes 0 and 255 are single bytes, as in option 43 (RFC 2132 8.4) but not in option 82 (RFC 3046
+    2.0).
     """
     found: dict[int, bytes] = {}
     position = 0
@@ -29,7 +29,7 @@ def suboptions(data: bytes, *, has_pad_and_end: bool = False) -> dict[int, bytes
 
 
 def vendor_identifying(data: bytes) -> dict[int, bytes]:
-    """Enterprise number to data, of option 124 or 125 (RFC 3925). One that runs past the end stops the reading."""
+    """Parse option 124 or 125 into data by enterprise number (RFC 3925), stopping at a truncated entry."""
     found: dict[int, bytes] = {}
     position = 0
     while position + _ENTERPRISE_SIZE + 1 <= len(data):

@@ -1,4 +1,4 @@
-"""What a server checks before it thinks: the packet's shape, who sent it, and under which identity it is known."""
+"""Validate incoming requests and derive the client's identity."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final
 from . import constants as c
 from ._message import DecodeError, Message, is_unicast
 
-# RFC 3396 would allow longer ones; no client needs them and each is kept in memory (rules A8, I3).
+# RFC 3396 allows longer identifiers, but no client needs them and each is held in memory.
 MAX_CLIENT_ID: Final = 255
 
 REASONS: Final = frozenset(
@@ -16,29 +16,28 @@ REASONS: Final = frozenset(
         "message-type", "client-id-too-long", "no-identity", "bad-giaddr", "bad-ciaddr",
     )
 )  # fmt: skip
-"""Every reason that :func:`parse_request` can give.
+"""All drop reasons of :func:`parse_request`.
 
-"reply" is a BOOTREPLY on the server's port: another server's answer, which an operator wants to know of (rule I28).
+"reply" is a BOOTREPLY on the server port, which reveals another DHCP server.
 """
 
-_ETHERNET_KEY: Final = b"\x01\x01"  # what the key of a client known by its Ethernet address begins with
+_ETHERNET_KEY: Final = b"\x01\x01"  # key prefix of a client identified by its Ethernet address
 _REQUEST_TYPES: Final = frozenset(c.REQUEST_TYPES)
 
 
 def parse_request(data: bytes, *, leasequery: bool = False) -> Message:
-    """Read what a client or relay sent to a server (rules A1-A13, I28, I31).
+    """Decode and validate a message from a client or relay.
 
-    ``leasequery``: accept DHCPLEASEQUERY too, which needs no identity (RFC 4388 6.1). A ciaddr where the client's state
-    has none (in DISCOVER, or beside option 50 in REQUEST) is set to 0 (rule A13); a server identifier in DISCOVER is
-    left in place, for the caller to ignore (rule A14). Raises :class:`DecodeError` with a reason of :data:`REASONS`,
-    and nothing else whatever the bytes.
+    ``leasequery``: also accept DHCPLEASEQUERY, which needs no identity (RFC 4388 6.1). ciaddr is cleared where it must
+    be zero (in DISCOVER, or beside option 50 in REQUEST; RFC 2131 Table 5). A server identifier in DISCOVER is left for
+    the caller to ignore. Raises only :class:`DecodeError`, with one of :data:`REASONS`.
     """
     message = Message.decode(data)
     if message.op != c.BOOTREQUEST:
         raise DecodeError("reply" if message.op == c.BOOTREPLY else "not-a-request")
     kind = message.message_type
     if kind not in _REQUEST_TYPES and not (leasequery and kind == c.LEASEQUERY):
-        raise DecodeError(_why_not(message, kind))
+        raise DecodeError(_type_drop_reason(message, kind))
     htype, hlen, chaddr = message.htype, message.hlen, message.chaddr
     if hlen != c.ETHERNET_ADDRESS_SIZE or htype != c.HTYPE_ETHERNET:
         _check_hardware(message)
@@ -60,15 +59,15 @@ def parse_request(data: bytes, *, leasequery: bool = False) -> Message:
     return message
 
 
-def _why_not(message: Message, kind: int) -> str:
-    """The reason to refuse a message type (rule A10)."""
+def _type_drop_reason(message: Message, kind: int) -> str:
+    """Return the drop reason for a missing or unsupported message type."""
     if c.OPT_MESSAGE_TYPE not in message.options:
         return "bootp"  # see parse_bootp
     return "message-type" if kind else "bad-message-type"
 
 
 def _check_hardware(message: Message) -> None:
-    """Hardware other than Ethernet with its 6 bytes (rule A2). None at all is as good as an address of zeros."""
+    """Validate a hardware address other than 6-byte Ethernet. An empty one is treated like all zeros."""
     htype, hlen = message.htype, message.hlen
     if hlen > c.CHADDR_SIZE:
         raise DecodeError("hlen")
@@ -77,23 +76,22 @@ def _check_hardware(message: Message) -> None:
 
 
 def _repeats_hardware(message: Message, client_id: bytes) -> bool:
-    """Whether the client identifier says no more than hardware type and address do."""
+    """Return whether the client identifier is just the hardware type and address."""
     return client_id[0] == message.htype and client_id[1:] == message.chaddr[: message.hlen]
 
 
 def hardware_identity(htype: int, hardware_address: bytes) -> bytes:
-    """The key of a client known by its hardware type (one byte) and address alone (rule G1)."""
+    """Return the key of a client identified only by its hardware type (one byte) and address."""
     if htype == c.HTYPE_ETHERNET:
         return _ETHERNET_KEY + hardware_address
     return b"\x01" + bytes((htype,)) + hardware_address
 
 
 def identity(message: Message, *, ignore_client_id: bool = False) -> bytes:
-    """The client's key: its client identifier if it sent one, else its hardware address (RFC 2131 4.2, rule G1).
+    """Return the client's key: its client identifier if present, else its hardware address (RFC 2131 4.2).
 
-    The two key spaces cannot collide. A client identifier that merely repeats hardware type and address is the same
-    client as one that sends none (rule G2). ``ignore_client_id``: go by the hardware address alone, if there is one
-    (rule G4).
+    The two key spaces cannot collide. An identifier that only repeats hardware type and address counts as absent.
+    ``ignore_client_id``: use the hardware address whenever there is one.
     """
     hardware_address = message.chaddr[: message.hlen]
     client_id = message.options.get(c.OPT_CLIENT_ID)

@@ -9,12 +9,12 @@ _MAX_PREFIX_LEN = 32
 
 
 def encode_route(prefix: int, prefix_len: int, gateway: bytes) -> bytes:
-    """One route: the prefix's length in bits, its significant bytes only, the gateway's 4 bytes."""
+    """Encode one route: prefix length, significant prefix bytes, and gateway."""
     return bytes((prefix_len,)) + prefix.to_bytes(_ADDRESS_SIZE, "big")[: (prefix_len + 7) // 8] + gateway
 
 
 def decode_routes(data: bytes) -> list[tuple[int, int, bytes]]:
-    """The routes as prefix, its length in bits, and gateway (4 bytes). Raises ValueError."""
+    """Decode routes into prefix, prefix length and gateway (4 bytes). Raises ValueError."""
     routes = []
     position = 0
     while position < len(data):
@@ -32,8 +32,7 @@ def decode_routes(data: bytes) -> list[tuple[int, int, bytes]]:
 
 
 def routes_through(routes: bytes, is_reachable: Callable[[int], bool]) -> bytes:
-    """Those of ``routes`` whose gateway can be reached, and those without one. Malformed values are left as they
-    are."""
+    """Keep on-link routes and those with a reachable gateway. A malformed value is returned unchanged."""
     try:
         found = [(*route, int.from_bytes(route[2], "big")) for route in decode_routes(routes)]
     except ValueError:
@@ -46,7 +45,7 @@ def routes_through(routes: bytes, is_reachable: Callable[[int], bool]) -> bytes:
 
 
 def route_gateways(routes: bytes) -> list[int]:
-    """The gateways of routes, but for those of routes without one; none of malformed values."""
+    """Return the non-zero gateways of the routes; none for a malformed value."""
     try:
         found = [int.from_bytes(gateway, "big") for _, _, gateway in decode_routes(routes)]
     except ValueError:
@@ -55,7 +54,7 @@ def route_gateways(routes: bytes) -> list[int]:
 
 
 def default_gateway(routes: bytes) -> int:
-    """The gateway of the default route among ``routes``, 0 if there is none."""
+    """Return the gateway of the default route, or 0 if there is none."""
     try:
         return next((int.from_bytes(gateway, "big") for _, length, gateway in decode_routes(routes) if not length), 0)
     except ValueError:
@@ -63,10 +62,9 @@ def default_gateway(routes: bytes) -> int:
 
 
 def with_default_route(routes: bytes, routers: bytes) -> bytes:
-    """``routes`` with a default route through the first of ``routers``, if they have none.
+    """Add a default route through the first of ``routers``, unless there is one.
 
-    A client that understands option 121 must ignore option 3 (RFC 3442), so what 3 says has to be in 121 as well (rule
-    C15). Malformed values are left as they are.
+    A client that supports option 121 must ignore option 3 (RFC 3442). A malformed value is returned unchanged.
     """
     try:
         if len(routers) < _ADDRESS_SIZE or any(prefix_len == 0 for _, prefix_len, _ in decode_routes(routes)):

@@ -1,4 +1,4 @@
-"""The known options: their codes, their names, and what their values are."""
+"""The codes, names and value types of the known options."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from ._aliases import ALIASES
 
 _MAX_CODE = 254
-_MAX_NAME = 60  # characters of a name that a message repeats
+_MAX_NAME = 60  # characters of a name quoted in an error message
 
 
 class Kind(enum.Enum):
-    """What an option's value is; the text tells how it is written."""
+    """An option's value type; the text describes its syntax."""
 
     ADDRESS = "an IPv4 address"
     ADDRESSES = "a list of IPv4 addresses"
@@ -219,7 +219,7 @@ _PREFIXES = ("option:", "option-", "dhcp-")
 
 
 def option_code(option: int | str) -> int:
-    """The code of an option given by number, by its name, or by what other programs call it. Raises ValueError."""
+    """Return the code of an option given by number, name or alias. Raises ValueError."""
     if isinstance(option, str):
         code = _code_of(option)
         if code is None:
@@ -245,8 +245,8 @@ def _code_of(name: str) -> int | None:
 
 
 def _suggestion(name: str) -> str:
-    """What somebody may mean who wrote ``name``, or what to write."""
-    from difflib import get_close_matches  # only now: nothing else needs it
+    """Return a hint for an unknown option name."""
+    from difflib import get_close_matches  # imported lazily: only errors need it
 
     near = get_close_matches(name.lower().replace("_", "-")[:_MAX_NAME], list(_CODES), n=1, cutoff=0.7)
     if near:
@@ -255,17 +255,17 @@ def _suggestion(name: str) -> str:
 
 
 def option_name(code: int) -> str:
-    """The option's name, or "option-" and its number if it has none."""
+    """Return the option's name, or "option-N" for an unknown code."""
     info = OPTIONS.get(code)
     return info.name if info is not None else f"option-{code}"
 
 
 def kind_of(code: int) -> Kind:
-    """What the values of an option are."""
+    """Return an option's value type."""
     info = OPTIONS.get(code)
     return info.kind if info is not None else Kind.BYTES
 
 
 def option_aliases(code: int) -> tuple[str, ...]:
-    """What else the option may be called."""
+    """Return an option's alternative names."""
     return ALIASES.get(code, ())

@@ -1,4 +1,4 @@
-"""Option values and messages as text, for people: what is on the wire, whatever it is."""
+"""Format option values and messages, including malformed ones, as human-readable text."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ _ADDRESS_SIZE = 4
 
 
 def message_type_name(message_type: int) -> str:
-    """For example "DISCOVER"; "type 99" for what is none (rule I18)."""
+    """Return a name such as "DISCOVER", or "type 99" for an unknown type."""
     return c.MESSAGE_TYPE_NAMES.get(message_type, f"type {message_type}")
 
 
 def printable(data: bytes) -> str:
-    """Bytes from outside as text that is safe to log or show: one line, nothing but printable characters (rule I12)."""
+    """Convert untrusted bytes to one line of printable text that is safe to log."""
     text = data.decode("utf-8", "backslashreplace")
     if text.isprintable():
         return text
@@ -29,10 +29,7 @@ def printable(data: bytes) -> str:
 
 
 def format_option(code: int, data: bytes) -> str:
-    """An option's value as text, in one line without control characters, whatever the bytes (rules I11, I12).
-
-    What is not well-formed for its option is shown in hexadecimal.
-    """
+    """Format an option value as one printable line. Malformed values are shown in hexadecimal."""
     try:
         return _FORMATTERS[kind_of(code)](data)
     except ValueError:
@@ -40,7 +37,7 @@ def format_option(code: int, data: bytes) -> str:
 
 
 def option_text(code: int, value: bytes) -> str:
-    """An option's value as text that :func:`~ddhcp.dhcp.encode_option` makes the same bytes of."""
+    """Format an option value so that :func:`~ddhcp.dhcp.encode_option` restores the same bytes."""
     text = format_option(code, value)
     if text == _format_hex(value) and len(value) > _ADDRESS_SIZE and value.isascii() and value.decode().isprintable():
         return f"text:{value.decode()}"
@@ -53,7 +50,7 @@ def option_text(code: int, value: bytes) -> str:
 
 
 def format_message(message: Message) -> str:
-    """A message in one line, for logs and traces: what it is, whose, which addresses, which options."""
+    """Format a message's type, client, addresses and options as one line for logs and traces."""
     words = [message_type_name(message.message_type), f"xid={message.xid:#010x}"]
     words.append(f"chaddr={message.hardware_address.hex(':') or '-'}")
     for name in ("ciaddr", "yiaddr", "siaddr", "giaddr"):
@@ -139,7 +136,7 @@ def _format_hex(data: bytes) -> str:
 
 
 def _format_tagged(tagged: Mapping[int, bytes], encode: Callable[[object], bytes], data: bytes) -> str:
-    """Numbers with their bytes, if that is all there is in ``data``."""
+    """Format tagged values, provided that they account for all of ``data``."""
     text = ", ".join(f"{tag}={value.hex()}" for tag, value in tagged.items())
     if encode(text) != data:
         raise ValueError

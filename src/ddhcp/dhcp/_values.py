@@ -1,7 +1,7 @@
-"""Option values from what people write into a configuration.
+"""Encode option values from their configuration syntax.
 
-For a well-formed value of any option but 81, :func:`encode_option` gives the bytes back that
-:func:`~ddhcp.dhcp.format_option` made a text of.
+:func:`encode_option` is the inverse of :func:`~ddhcp.dhcp.format_option` for well-formed values of every option except
+81.
 """
 
 from __future__ import annotations
@@ -17,12 +17,11 @@ _ADDRESS_SIZE = 4
 
 
 def encode_option(option: int | str, value: object) -> bytes:
-    """The bytes of an option's value from what a person wrote.
+    """Encode a configured option value in wire format.
 
-    ``option``: a name of :data:`OPTIONS` or a code. ``value``: as its :class:`Kind` tells: a number, a bool, a string,
-    or a list of those; a string with commas does for a list. For any option, ``text:`` and text, ``hex:`` and bytes in
-    hexadecimal, and ``bytes`` are taken as they are. Raises ValueError with one line that names the option and what it
-    takes.
+    ``option``: a name from :data:`OPTIONS`, or a code. ``value``: a number, bool, string or list, according to the
+    option's :class:`Kind`; a comma-separated string counts as a list. Every option also accepts ``bytes``, ``text:...``
+    and ``hex:...`` verbatim. Raises ValueError with one line that names the option and its syntax.
     """
     code = option_code(option)
     if isinstance(value, bytes):
@@ -31,15 +30,15 @@ def encode_option(option: int | str, value: object) -> bytes:
     if isinstance(value, list | tuple) and len(value) == 1 and kind in _SINGLE:
         value = value[0]
     try:
-        return _as_it_is(value) or _ENCODERS[kind](value)
+        return _verbatim(value) or _ENCODERS[kind](value)
     except ValueError as error:
         detail = f": {error}" if error.args else ""
         name = f"{option_name(code)} ({code})" if code in OPTIONS else str(code)
         raise ValueError(f"option {name} takes {kind.value}{detail}") from None
 
 
-def _as_it_is(value: object) -> bytes | None:
-    """The bytes of what says itself that it is text, or bytes; None for anything else."""
+def _verbatim(value: object) -> bytes | None:
+    """Return the bytes of a verbatim value (``bytes``, ``text:`` or ``hex:``), else None."""
     if not isinstance(value, str) or not value.startswith(("text:", "hex:")):
         return None
     what, _, rest = value.partition(":")
@@ -49,8 +48,10 @@ def _as_it_is(value: object) -> bytes | None:
 
 
 def _items(value: object, *, between: str | None = ",") -> list[object]:
-    """The elements of a list, of a string with commas, or the one value there is; at least one. ``between``: None for
-    values without blanks in them, which may stand there instead of commas."""
+    """Split a list, comma-separated string or single value into at least one element.
+
+    ``between``: None also splits at whitespace.
+    """
     items: list[object]
     if isinstance(value, str):
         items = [item.strip() for item in value.split("," if "," in value else between)]
@@ -186,13 +187,13 @@ def _encode_hex(value: object) -> bytes:
 
 
 def _tagged(value: object, high: int) -> list[tuple[int, bytes]]:
-    """Elements like ``1=0a0b`` as number and bytes."""
+    """Parse elements like ``1=0a0b`` into number and bytes."""
     found = []
     for item in _items(value):
         tag, equals, data = _text(item).partition("=")
         if not equals:
             raise ValueError(f"{item!r} is not a number, = and up to 255 bytes; write text:... for text")
-        payload = _as_it_is(data) or _encode_hex(data)
+        payload = _verbatim(data) or _encode_hex(data)
         if len(payload) > 255:
             raise ValueError(f"{item!r} has more than 255 bytes")
         found.append((_number(tag, 0, high), payload))
@@ -200,17 +201,17 @@ def _tagged(value: object, high: int) -> list[tuple[int, bytes]]:
 
 
 def _whole(value: object) -> bytes | None:
-    """The bytes of a value that is given as a whole, without a tag."""
+    """Return the bytes of an untagged value."""
     return _hex(value) if isinstance(value, str) and "=" not in value else None
 
 
 def encode_suboptions(value: object) -> bytes:
-    """Codes and their data, each with its length."""
+    """Encode sub-options as code, length and data."""
     return _whole(value) or b"".join(bytes((tag, len(data))) + data for tag, data in _tagged(value, 255))
 
 
 def encode_vendor(value: object) -> bytes:
-    """Enterprise numbers and their data, each with its length (RFC 3925)."""
+    """Encode enterprise number, length and data for each vendor (RFC 3925)."""
     return _whole(value) or b"".join(
         tag.to_bytes(4, "big") + bytes((len(data),)) + data for tag, data in _tagged(value, 0xFFFFFFFF)
     )

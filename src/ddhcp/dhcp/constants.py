@@ -21,7 +21,7 @@ LEASEUNKNOWN: Final = 12
 LEASEACTIVE: Final = 13
 
 REQUEST_TYPES: Final = (DISCOVER, REQUEST, DECLINE, RELEASE, INFORM)
-"""What clients send to servers."""
+"""The message types that clients send."""
 
 MESSAGE_TYPE_NAMES: Final = {
     DISCOVER: "DISCOVER",
@@ -85,7 +85,7 @@ OPT_RAPID_COMMIT: Final = 80
 OPT_FQDN: Final = 81
 OPT_RELAY_AGENT: Final = 82
 OPT_CLIENT_LAST_TRANSACTION_TIME: Final = 91
-OPT_LAST_TRANSACTION: Final = 91  # of a client: how many seconds ago it was
+OPT_LAST_TRANSACTION: Final = 91  # seconds since the client's last transaction (RFC 4388 6.1)
 OPT_ASSOCIATED_ADDRESS: Final = 92
 OPT_CLIENT_ARCHITECTURE: Final = 93
 OPT_IPV6_ONLY: Final = 108
@@ -119,4 +119,4 @@ FIXED_SIZES: Final = {
     OPT_AUTO_CONFIGURE: 1,
     OPT_SUBNET_SELECTION: 4,
 }
-"""Options whose value has one possible size in bytes; of any other size they count as absent (rule A7)."""
+"""Sizes in bytes of fixed-size options; a value of another size counts as absent."""
