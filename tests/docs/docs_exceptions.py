@@ -62,7 +62,6 @@ NOT_RUN = {
     "/etc/init.d/ddhcpd restart": ROUTER,
     "logread -e ddhcp": ROUTER,
     "pip install rich": ROUTER,
-    "unbound-control reload_keep_cache": "Debian's unbound starts a server on port 53 when it is installed",
 }
 
 # What is run in a shorter form, or so that it ends.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from ..dhcp import FqdnPolicy
 from ..swarm import KeyRing
 from .errors import ConfigError
 from .policy import Policy
@@ -52,6 +53,7 @@ class NodeConfig:
     ``lead_time_s``: the longest lease that is granted before a replica has stored it (MCLT, RFC 8156 4.4).
     ``peer_down_after_s``: after how long a silent peer is declared down; None for two lease times of the subnet and
     100 s, or :data:`NEVER`. ``heartbeat_s``: the interval at which idle failover partners probe each other.
+    ``fqdn_policy``: which DNS records the daemon updates, for option 81.
     """
 
     pool: Pool
@@ -77,6 +79,7 @@ class NodeConfig:
     lead_time_s: int = DEFAULT_LEAD_TIME_S
     peer_down_after_s: int | None = None
     heartbeat_s: float = DEFAULT_HEARTBEAT_S
+    fqdn_policy: FqdnPolicy = field(default_factory=FqdnPolicy)
 
     def __post_init__(self) -> None:
         if self.tentative_timeout_s < MIN_TENTATIVE_TIMEOUT_S:

@@ -103,6 +103,7 @@ def node_config(
             prefer_availability=settings[schema.PREFER_AVAILABILITY],
             max_new_blocks_per_min=settings[schema.MAX_NEW_BLOCKS],
             lease_time_s=settings[dhcp.LEASE_TIME_OF_ALL],
+            fqdn_policy=names.fqdn_policy(settings),
             options=names.global_options(settings),
             serves_clients=bool(settings[schema.CLIENT_INTERFACES]),
             renewal_slack_s=settings[schema.RENEWAL_SLACK],

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Mapping
 from typing import Final
 
-from ...dhcp import Message, build_bootp_reply, build_reply, delivery, encode_fqdn_reply, format_option
+from ...dhcp import FqdnPolicy, Message, build_bootp_reply, build_reply, delivery, format_option
 from ...dhcp import constants as c
 from ..effects import Log, RunHook, SendDhcp
 from ..formatting import dotted_or_none, mac_text
@@ -133,7 +133,9 @@ class ReplySender(Component):
         forced: tuple[int, ...] = ()
         has_selected = c.OPT_SUBNET_SELECTION in sent and self._context.config.policy.subnet_selection
         if c.OPT_FQDN in sent or has_selected or is_rapid:
-            answers = _answers(request, terms, is_rapid=is_rapid, has_selected=has_selected)
+            answers = _answers(
+                request, terms, self._context.config.fqdn_policy, is_rapid=is_rapid, has_selected=has_selected
+            )
             given, forced = {**options, **answers}, options.forced
         omitted: list[int] = []
         payload = build_reply(
@@ -185,15 +187,15 @@ def relayed(request: Message) -> dict[str, object]:
     return fields
 
 
-def _answers(request: Message, terms: ClientPolicy, *, is_rapid: bool, has_selected: bool) -> dict[int, bytes]:
+def _answers(
+    request: Message, terms: ClientPolicy, fqdn_policy: FqdnPolicy, *, is_rapid: bool, has_selected: bool
+) -> dict[int, bytes]:
     """Options that answer the client's own: RFC 4702 4, RFC 3011 2, RFC 4039 4 (rule C17-C19)."""
     answers: dict[int, bytes] = {}
     fqdn = request.fqdn
     if fqdn is not None:
-        try:
-            answers[c.OPT_FQDN] = encode_fqdn_reply(fqdn, domain=terms.domain)
-        except ValueError:  # name and domain together are too long, or the domain is none
-            answers[c.OPT_FQDN] = encode_fqdn_reply(fqdn)
+        reserved_name = terms.reservation.hostname if terms.reservation is not None else b""
+        answers[c.OPT_FQDN] = fqdn_policy.reply(fqdn, terms.domain, request.name, reserved_name)
     if has_selected:
         answers[c.OPT_SUBNET_SELECTION] = request.options[c.OPT_SUBNET_SELECTION]
     if is_rapid:

@@ -39,8 +39,8 @@ class LoopCall(Protocol):
 class NameCollector:
     """Feeds the name table from all sources. One thread calls its methods.
 
-    Other threads append to ``peer_listings`` and ``peer_rankings``, and read ``rankings``. ``holders_path``: where
-    first-use times are persisted, if anywhere.
+    Other threads append to ``peer_listings`` and ``peer_rankings``, and read ``rankings`` and ``domains``.
+    ``holders_path``: where first-use times are persisted, if anywhere.
     """
 
     def __init__(
@@ -83,7 +83,7 @@ class NameCollector:
             if lease is None:
                 self._table.remove(address)
             else:
-                self._table.put(lease, self._domains.of(address), now, wall_offset)
+                self._table.put(lease, self.domains.of(address), now, wall_offset)
         for _ in range(len(self.peer_rankings)):
             self._table.merge(self.peer_rankings.popleft())
         changes = self._table.resolve()
@@ -104,7 +104,7 @@ class NameCollector:
 
     def _configure(self, config: NodeConfig) -> None:
         self._config = config
-        self._domains = Domains(config, self._default_domain)
+        self.domains = Domains(config, self._default_domain)
         self._directory.set_reservations(config.policy.reservations)
         self._reserved_labels = {host_label(host.hostname) for host in config.policy.reservations}
         self._scan_at = 0.0
@@ -132,6 +132,6 @@ class NameCollector:
         nobody = frozenset[int]()
         self._table.protect(
             {label: nobody for name in nodes if (label := host_label(name.encode()))}
-            | static_names(read_text(ETC_HOSTS), self._domains.all)
+            | static_names(read_text(ETC_HOSTS), self.domains.all)
             | {label: nobody for label in self._reserved_labels if label}
         )

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 
-from ...dhcp import FqdnPolicy
 from ...errors import StartError
 from ...settings import Settings, blaming, names
 from ..process.secret_files import how_to_make, read_secret
@@ -24,7 +23,6 @@ class NamesConfig:
     domain: str | None = None
     hosts_file: HostsFile | None = None
     dns_updates: Updates | None = None
-    fqdn_policy: FqdnPolicy = field(default_factory=FqdnPolicy)
 
 
 def names_config(settings: Settings) -> NamesConfig:
@@ -34,7 +32,6 @@ def names_config(settings: Settings) -> NamesConfig:
         settings[names.DOMAIN],
         HostsFile(Path(path), settings[names.FORMAT]) if path is not None else None,
         _dns_updates(settings) if settings[names.DDNS_SERVERS] else None,
-        names.fqdn_policy(settings),
     )
 
 

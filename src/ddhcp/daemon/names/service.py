@@ -7,6 +7,7 @@ import math
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from queue import Empty, Queue
 from typing import TypeVar
@@ -66,7 +67,9 @@ class NameService:
         self._reconciler: Reconciler | None = None
         steps = {"names": self.publish, "names-poll": self._poll}
         if config.dns_updates is not None:
-            self._reconciler = Reconciler(config.dns_updates, Journal(journal), config.fqdn_policy, self._log_conflict)
+            self._reconciler = Reconciler(
+                config.dns_updates, Journal(journal), node.config.fqdn_policy, self._log_conflict
+            )
             steps["ddns"] = self._update_dns
         self._threads = [
             threading.Thread(target=self._repeat, args=(step,), name=f"ddhcp-{name}", daemon=True)
@@ -80,7 +83,11 @@ class NameService:
     @property
     def ddns(self) -> DdnsStatus:
         """The state of dynamic DNS; all zero if that is off."""
-        return self._reconciler.status if self._reconciler is not None else DdnsStatus()
+        if self._reconciler is None:
+            return DdnsStatus()
+        if not self._collector.domains.all:  # not a start-up error: the shared configuration may yet bring one
+            return replace(self._reconciler.status, error="no domain is configured; set names.domain")
+        return self._reconciler.status
 
     def statistics(self) -> dict[str, int]:
         """Return the gauges of dynamic DNS, if it is on."""

@@ -117,11 +117,21 @@ class DnsClient:
             raise UpdateError(f"{self._host} rejected the TSIG key for {domain}; {cure}") from None
         except dns.exception.DNSException as error:
             self._disconnect()
+            if self._refuses_unsigned(name := request.question[0].name):
+                raise self._no_zone(name) from None
             raise UpdateError(f"{self._host} sent an invalid response ({type(error).__name__})") from None
         is_result = response.rcode() in (dns.rcode.NOERROR, *_PREREQUISITE_FAILED)
         if self._key is not None and is_result and not response.had_tsig:  # RFC 8945 5.4
             raise UpdateError(f"{self._host} did not sign its response; configure the TSIG key on that server")
         return response
+
+    def _refuses_unsigned(self, name: dns.name.Name) -> bool:
+        """Detect a missing zone on Knot, whose unsigned refusal of a signed query dnspython does not parse."""
+        try:
+            return self._round_trip(dns.message.make_query(name, dns.rdatatype.SOA, flags=0)).rcode() in _REFUSALS
+        except (OSError, EOFError, dns.exception.DNSException):
+            self._disconnect()
+            return False
 
     def _round_trip(self, request: dns.message.Message) -> dns.message.Message:
         if self._socket is not None:
