@@ -28,7 +28,8 @@ LAYERS = {
         "classification subnets renewal_cache exchange replies admission conflicts allocation handlers"
     ),
     "ddhcp.daemon": (
-        "logs process runtime hooks links registry host_names effect_runner cluster api names http control_socket"
+        "logs process runtime hooks links registry host_names effect_runner shared_config "
+        "cluster api names http control_socket"
     ),
 }
 # The same, for packages whose unlisted modules include shared definitions that any layer may import.

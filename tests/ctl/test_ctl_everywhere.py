@@ -79,10 +79,12 @@ def answering(asked: list[dict[str, Any]], **answers: dict[str, Any]) -> Any:
 def test_a_device_is_reserved_the_address_that_it_has(run: Run, daemon: Daemon) -> None:  # noqa: F811
     asked: list[dict[str, Any]] = []
     leases = {"leases": ROWS[:1], "next": None, "nodes": {"asked": 2, "waiting": 0, "missing": []}}
-    daemon.answer = answering(asked, reservations={"shared": []}, leases=leases, reserve_host={"shared": []})
+    daemon.answer = answering(
+        asked, reservations={"hosts": [], "shared": []}, leases=leases, reserve_host={"shared": []}
+    )
     status, out, _ = run("reserve", "b8-27-eb-0-0-1")
-    assert (status, "10.0.0.9 on all nodes" in out) == (0, True)
-    assert asked[-1] == {"command": "reserve-host", "mac": "b8-27-eb-0-0-1", "address": "10.0.0.9"}
+    assert (status, "Reserved 10.0.0.9" in out) == (0, True)
+    assert asked[-1] == {"command": "reserve-host", "mac": PI, "address": "10.0.0.9"}
     status, _, err = run("reserve", "02:00:00:00:00:09")
     assert (status, err.count("\n"), "has no address now" in err) == (2, 1, True)
 

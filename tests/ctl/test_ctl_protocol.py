@@ -79,7 +79,7 @@ def test_a_classic_tool_may_send_its_whole_buffer() -> None:
         (b"\x40" + b"[" * 4000, "JSON"),
         (b'\x40{"command":"x","a":NaN}', "JSON"),
         (b'\x40{"command":"\\ud800"}', "JSON"),
-        (b"\x01" * (MAX_REQUEST + 1), "longer"),
+        pytest.param(b"\x01" * (MAX_REQUEST + 1), "longer", id="too-long"),
     ],
 )
 def test_what_is_not_a_request_is_refused_with_a_reason(data: bytes, reason: str) -> None:

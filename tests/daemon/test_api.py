@@ -16,7 +16,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ddhcp.core import Node, NodeConfig, Pool
-from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.inspection import MAX_LOOKED_AT, in_order
 from ddhcp.core.policy import Policy, Reservation
@@ -27,6 +26,7 @@ from ddhcp.daemon.logs.recent import MAX_EVENTS, RecentEvents
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import SwarmCodec
+from support.shared_config import config_manager
 from support.virtual_swarm import VirtualSwarm
 
 POOL = Pool(0x0A000000, 20, 32)
@@ -43,17 +43,14 @@ class Host:
         self.recent = RecentEvents()
         self.node = swarm.nodes[number]
         self.drained = False
-        self.remembered: list[f.StoreEffect] = []
         self.uptime_s = 10.0
         self.store_error: str | None = None
         self.names_error: str | None = None
+        self.shared_config = config_manager(self.node, self.feed_event)
         self.api = Api(swarm.nodes[number], self, self.recent, clock=lambda: swarm.now)
 
     def feed_event(self, event: e.Event) -> None:
         self.swarm.feed(self.number, event)
-
-    def remember(self, effect: f.StoreEffect) -> None:
-        self.remembered.append(effect)
 
     def statistics(self) -> dict[str, int]:
         return self.swarm.nodes[self.number].statistics()
@@ -318,12 +315,6 @@ def test_a_lease_that_went_to_another_client_is_not_ended_for_the_one_before(hos
     with pytest.raises(RequestError, match="hardware address"):
         host.ask("release", address=address, mac="me")
     assert host.ask("release", address=address, mac="0200-0000-0201", client_id="")["released"] == address
-
-
-def test_release_names_the_owner_of_another_nodes_address(host: Host) -> None:
-    elsewhere = lease(host.swarm, 1, 1)
-    with pytest.raises(RequestError, match="fe80::2"):
-        host.ask("release", address=elsewhere)
 
 
 def test_a_held_address_is_leased_to_nobody_until_it_is_let_go(host: Host) -> None:

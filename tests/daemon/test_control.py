@@ -89,8 +89,9 @@ def test_an_answer_longer_than_the_socket_buffers_arrives_whole(served: Served) 
 
 @pytest.mark.parametrize(("found", "text"), [("here\n", b"here\n"), (ValueError("not today"), b"error: not today\n")])
 def test_an_answer_that_takes_a_while_keeps_nobody_waiting(
-    served: Served, found: str | ValueError, text: bytes
+    served: Served, found: str | ValueError, text: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setitem(globals(), "LATER", Deferred())
     with served.connect() as patient, served.connect() as gone, served.connect() as other:
         for connection in (patient, gone):
             connection.send(Request(Command.JSON, arguments={"command": "reload"}).encode())
@@ -103,10 +104,12 @@ def test_an_answer_that_takes_a_while_keeps_nobody_waiting(
         assert served.receive(patient) == text
 
 
-@pytest.mark.parametrize("request_bytes", [b"\xff", b"\x06", b"\x03\x00\x01\x01", b"\x40" * (MAX_REQUEST + 1)])
+@pytest.mark.parametrize("request_bytes", [b"\xff", b"\x06", b"\x03\x00\x01\x01", b"\x40" * (MAX_REQUEST + 1)], ids=len)
 def test_what_cannot_be_done_gets_one_line(served: Served, request_bytes: bytes) -> None:
     with served.connect() as connection:
-        connection.send(request_bytes)
+        for start in range(0, len(request_bytes), 1 << 16):
+            served.turn()
+            connection.send(request_bytes[start : start + (1 << 16)])
         text = served.receive(connection)
     assert text.startswith(b"error: ")
 

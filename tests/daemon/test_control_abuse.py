@@ -161,9 +161,9 @@ def test_endless_input_is_cut_off(server: Server) -> None:
             client.send(bytes([Command.JSON]))
             while sent < 100 * MAX_REQUEST:
                 server.turn()
-                sent += client.send(b"[" * 1024)
+                sent += client.send(b"[" * 65536)
         assert sent <= 3 * MAX_REQUEST
-        assert server.read(client) == b"error: request longer than 4096 bytes\n"
+        assert server.read(client) == b"error: request longer than %d bytes\n" % MAX_REQUEST
 
 
 def test_a_full_house_does_not_look_at_the_door(server: Server) -> None:

@@ -24,8 +24,8 @@ from ddhcp.daemon.api import history as module
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.api.history import FORGET_EVERY_S, WRITTEN_EVERY_S, History
 from ddhcp.daemon.cluster.dispatcher import ClusterDispatcher
-from ddhcp.daemon.cluster.lease_query import BURST, QUESTIONS_PER_S
-from ddhcp.daemon.cluster.messages import PAST_PER_MEMO, HistoryReply, HistoryRequest, read, write
+from ddhcp.daemon.cluster.lease_query import BURST, REQUESTS_PER_S
+from ddhcp.daemon.cluster.messages import HISTORY_PER_MESSAGE, HistoryReply, HistoryRequest, read, write
 from ddhcp.daemon.cluster.poll import Polls
 from ddhcp.daemon.host_names import HostNames
 from ddhcp.daemon.runtime.background_task import BackgroundTasks
@@ -34,6 +34,7 @@ from ddhcp.store.changes import pack, unpack
 from ddhcp.store.database import APPLICATION_ID, MIGRATIONS, SqliteStore
 from ddhcp.store.history import HistoryRow, read_past
 from ddhcp.swarm import Key, KeyRing
+from support.shared_config import unstarted_manager
 
 PHONE, PRINTER = bytes((2, 0, 0, 0, 0, 1)), bytes((2, 0, 0, 0, 0, 2))
 ADDRESS = 0x0A000307
@@ -88,7 +89,7 @@ def node() -> Node:
 
 
 def exchange() -> ClusterDispatcher:
-    return ClusterDispatcher(node(), lambda event: None, lambda: HostNames(()), lambda effect: None)
+    return ClusterDispatcher(node(), lambda event: None, lambda: HostNames(()), unstarted_manager())
 
 
 class Clock:
@@ -168,10 +169,10 @@ def asked_of_others(config: NodeConfig) -> tuple[dict[bytes, tuple[HistoryRow, .
     pass_time(together, 30)
     for number, host in enumerate(together.hosts):
         seen_there = HistoryRow(ADDRESS, PHONE, 100 + number, 200, None if number == 1 else 300)
-        host.api.exchange.read_past = lambda subject, at, row=seen_there: Known([row] if subject == ADDRESS else [])  # type: ignore[misc]
+        host.api.exchange.read_history = lambda subject, at, row=seen_there: Known([row] if subject == ADDRESS else [])  # type: ignore[misc]
     together.swarm.cut = lambda sender, receiver: 2 in (sender, receiver)
     found: list[Any] = []
-    together.hosts[0].api.exchange.ask_past(ADDRESS, 0, together.swarm.now).then(found.append)
+    together.hosts[0].api.exchange.query_history(ADDRESS, 0, together.swarm.now).then(found.append)
     pass_time(together, 3)
     (answer,) = found
     return answer  # type: ignore[no-any-return]
@@ -188,9 +189,9 @@ def test_without_a_key_the_past_stays_at_its_node() -> None:
     assert asked_of_others(CONFIG) == ({}, set())
     together = Together()
     node = together.hosts[1]
-    node.api.exchange.read_past = lambda subject, at: pytest.fail("a stranger asked")
+    node.api.exchange.read_history = lambda subject, at: pytest.fail("a stranger asked")
     question = HeardMemo(write(HistoryRequest(1, ADDRESS, 0)), together.swarm.addresses[0], is_trusted=True)
-    node.api.exchange.heard(question, together.swarm.now)
+    node.api.exchange.receive(question, together.swarm.now)
 
 
 def test_of_a_thousand_nodes_a_few_are_asked_at_a_time() -> None:
@@ -203,11 +204,11 @@ def test_of_a_thousand_nodes_a_few_are_asked_at_a_time() -> None:
     now = 0.0
     while not ended:
         for node, number in asked[-BURST:]:
-            polls.heard(node, number, 1)
+            polls.handle_reply(node, number, 1)
         now = polls.deadline()
         polls.run(now)
     assert len(asked) == len(set(asked)) == 1000
-    assert now >= 1000 / QUESTIONS_PER_S - 1
+    assert now >= 1000 / REQUESTS_PER_S - 1
     assert polls.deadline() == math.inf
 
 
@@ -216,6 +217,6 @@ def test_questions_about_the_past_are_read_as_they_were_written(subject: int | b
     asked = HistoryRequest(7, subject, 1_700_000_000)
     assert read(write(asked)) == asked
     told = HistoryReply(
-        7, (HistoryRow(ADDRESS, PHONE, 1, 2, None), HistoryRow(ADDRESS, PRINTER, 1, 2, 3)) * (PAST_PER_MEMO // 2)
+        7, (HistoryRow(ADDRESS, PHONE, 1, 2, None), HistoryRow(ADDRESS, PRINTER, 1, 2, 3)) * (HISTORY_PER_MESSAGE // 2)
     )
     assert read(write(told)) == told

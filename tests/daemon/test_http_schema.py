@@ -21,7 +21,6 @@ from schemathesis.specs.openapi.checks import (
 
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.core.effects import StoreEffect
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.api.bridge import Bridge
 from ddhcp.daemon.api.commands import Answer, Api
@@ -35,6 +34,7 @@ from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 from ddhcp.settings.listen_address import parse_listen
+from support.shared_config import config_manager
 
 TOKEN = "a-token-that-nobody-guesses"
 CLIENTS = 40
@@ -47,6 +47,7 @@ class Daemon:
         self._log = EventLog(logging.NullHandler(), logging.INFO)
         self._node = Node(NodeConfig(Pool(0x0A000000, 20, 32), learning_phase=False), random.Random(1))
         self._lease()
+        self.shared_config = config_manager(self._node, self.feed_event)
         self._bridge = Bridge(Api(self._node, self, self._log.recent, clock=lambda: 40.0))
         histograms = {"handling": Histogram(HANDLING_BOUNDS_S), "commit": Histogram(COMMIT_BOUNDS_S)}
         self._http = HttpServer(
@@ -83,9 +84,6 @@ class Daemon:
 
     def feed_event(self, event: e.Event) -> None:
         self._node.handle(event, 40.0)
-
-    def remember(self, effect: StoreEffect) -> None:
-        """Nothing is stored here."""
 
     def history(self, arguments: object) -> Deferred[Answer]:
         raise RequestError("nothing is remembered", "conflict")

@@ -21,6 +21,7 @@ from ddhcp.daemon.loop import Loop
 from ddhcp.store.committer import Committer
 from ddhcp.store.database import MemoryStore, SqliteStore
 from ddhcp.store.writer import Writer
+from support.shared_config import unstarted_manager
 
 
 class FailingNode:
@@ -65,7 +66,13 @@ def test_a_failing_deadline_is_told_once_and_tried_again(tmp_path: Path) -> None
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     node, store = FailingNode(failures=2), RecordingStore()
     loop = Loop(
-        cast(Node, node), log, store, server_interface="no-such-link", client_interfaces=["no-such-link"], hooks=None
+        cast(Node, node),
+        log,
+        store,
+        server_interface="no-such-link",
+        client_interfaces=["no-such-link"],
+        hooks=None,
+        config=unstarted_manager(),
     )
     loop.run()
     text = (tmp_path / "log").read_text()
@@ -85,7 +92,8 @@ def test_a_daemon_whose_writing_process_is_killed_ends_and_says_so(tmp_path: Pat
     writer = Writer()
     loop = Loop(
         cast(Node, FailingNode(failures=0)), log, SqliteStore(tmp_path / "leases.sqlite"),
-        server_interface="no-such-link", client_interfaces=["no-such-link"], hooks=None, writer=writer,
+        server_interface="no-such-link", client_interfaces=["no-such-link"], hooks=None,
+        config=unstarted_manager(), writer=writer,
     )  # fmt: skip
     os.kill(writer.pid, signal.SIGKILL)
     assert not loop.run()
@@ -109,6 +117,7 @@ def test_a_clock_that_is_set_after_the_boot_does_not_show_that_the_machine_stood
     loop = Loop(
         cast(Node, node), log, RecordingStore(), server_interface="no-such-link",
         client_interfaces=["no-such-link"], hooks=None,
+        config=unstarted_manager(),
     )  # fmt: skip
     loop._wall_minus_boot -= 3600
     loop._look_at_clocks(booted_s)

@@ -8,7 +8,7 @@ import random
 import pytest
 
 from ddhcp.daemon.cluster import lease_query
-from ddhcp.daemon.cluster.lease_query import BURST, MIN_REST_S, QUESTIONS_PER_S, LeaseQuery, QueryResult, Target
+from ddhcp.daemon.cluster.lease_query import BURST, MIN_REST_S, REQUESTS_PER_S, LeaseQuery, QueryResult, Target
 from ddhcp.daemon.cluster.messages import UNKNOWN_S, Client, ClientsReply, ClientsRequest
 
 PAGE = 20
@@ -47,7 +47,7 @@ class Nodes:
             due = [each for each in self._answers if each[0] <= self.now]
             self._answers = [each for each in self._answers if each[0] > self.now]
             for _, address, told in due:
-                self.survey.heard(address, told, self.now)
+                self.survey.handle_reply(address, told, self.now)
             self.survey.run(self.now)
         assert self.survey.found is not None
         return self.survey.found
@@ -69,7 +69,7 @@ def test_a_thousand_nodes_tell_twenty_thousand_clients_at_a_bounded_pace() -> No
     assert found.missing == {}
     assert len(many.asked) == 1000
     for began in many.asked:
-        assert sum(began <= at < began + 1 for at in many.asked) <= QUESTIONS_PER_S + BURST
+        assert sum(began <= at < began + 1 for at in many.asked) <= REQUESTS_PER_S + BURST
 
 
 def test_a_node_with_many_clients_tells_them_page_by_page() -> None:

@@ -39,6 +39,7 @@ from ddhcp.daemon.logs.recent import RecentEvents
 from ddhcp.daemon.logs.setup import EventFormatter
 from ddhcp.dhcp import constants as c
 from support.segment import NODE_ADDRESS, NODE_MAC, SERVER, SERVER_MAC, keep, mac
+from support.shared_config import config_manager
 
 POOL = Pool(0x0A000000, 26, 8)
 LINK = e.ClientLink("client0", SERVER, POOL.prefix_len, SERVER_MAC)
@@ -130,6 +131,7 @@ class Session:
 
     def _begin(self) -> None:
         self.node = Node(self.config, random.Random(1))
+        self.shared_config = config_manager(self.node, self.feed_event)
         self.api = Api(self.node, self, self.recent, clock=lambda: self.now)
         self._feed(e.ClientLinkUp(LINK))
         self._feed(e.Start(tuple(self.blocks.values()), tuple(self.leases.values())))

@@ -32,6 +32,7 @@ from ddhcp.settings import Settings, loader, schema
 from ddhcp.store.committer import Committer
 from ddhcp.store.database import MemoryStore
 from support.segment import POOL, Segment
+from support.shared_config import config_manager
 
 SOURCE = b"\xfe\x80" + bytes(13) + b"\x09"
 RECEIVED = ("dhcp.recv_pkg", "mcast.recv_pkg", "direct.recv_pkg")
@@ -160,7 +161,7 @@ class ControlTarget:
         self._operator = ControlHandler(
             segment.node, log, _Links(), performer=self._effect_runner, is_durable=False, counters=counters,  # type: ignore[arg-type]
             hooks=None, statistics=segment.node.statistics, stop=lambda reason, now: None, reload=lambda: {},
-            history=lambda arguments: {},
+            history=lambda arguments: {}, config=config_manager(segment.node, segment.feed),
         )  # fmt: skip
 
     def __call__(self, data: bytes) -> None:

@@ -13,6 +13,7 @@ from ddhcp.daemon.api.bridge import Bridge
 from ddhcp.daemon.api.commands import Answer, Api
 from ddhcp.daemon.api.health import Facts
 from ddhcp.daemon.logs.event_log import EventLog
+from support.shared_config import config_manager
 
 
 class BridgedNode:
@@ -24,6 +25,7 @@ class BridgedNode:
         self.now = now
         self.drained = threading.Event()
         self.store_error: str | None = None
+        self.shared_config = config_manager(self.node, self.feed_event)
         self.api = Api(self.node, self, self.log.recent, clock=lambda: self.now)
         self.bridge = Bridge(self.api)
         self._ending = os.eventfd(0)

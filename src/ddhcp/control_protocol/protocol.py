@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NoReturn
 
-MAX_REQUEST = 4096  # bytes; the longest classic request has 258, and nothing of ours needs more
+MAX_REQUEST = 16 << 20  # bytes; fits the largest shared configuration
 MIN_OPTION_CODE = 1  # 0 is padding and 255 ends the options (RFC 2132 3.1, 3.2): neither carries a value
 MAX_OPTION_CODE = 254
 MAX_OPTION_LEN = 255
@@ -96,7 +96,7 @@ def parse_request(data: bytes) -> Request:
             return Request(command)
 
 
-def request_is_complete(data: bytes) -> bool:
+def request_is_complete(data: bytes | bytearray) -> bool:
     """Whether ``data``, the beginning of a request, needs no more bytes. Classic tools do not half-close, so
     the daemon must answer as soon as a classic request is whole; a JSON request ends with the half-close.
     Garbage is complete: nothing that follows makes it better."""

@@ -9,7 +9,8 @@ from datetime import time as time_of_day
 from typing import NoReturn
 
 from ..control_protocol.client_search import COLUMNS
-from . import commands
+from . import client_commands, commands
+from .cluster_arguments import CLIENT_HELP, add_client_commands, add_config_commands
 from .commands import DEFAULT_ROWS, EXIT_FAILURE, Handler
 
 MAX_MISTYPED = 100  # characters that are compared with what there is
@@ -37,7 +38,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         parser_class=Parser,
     )
 
-    def add(name: str, handler: Handler, summary: str, examples: str = "") -> argparse.ArgumentParser:
+    def add(name: str, handler: Handler | None, summary: str, examples: str = "") -> argparse.ArgumentParser:
         epilog = f"examples:\n{examples}" if examples else None
         sub: argparse.ArgumentParser = made.add_parser(
             name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.", epilog=epilog, parents=[common],
@@ -109,36 +110,16 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     top = add("top", commands.top, "a live view of the node, full screen", "  ddhcpctl top        q or Ctrl-C ends it")
     top.add_argument("--interval", type=_seconds, default=1.0, metavar="SECONDS", help="between two looks (default 1)")
     top.add_argument("--once", action="store_true", help="print one picture and end")
-    release = add(
-        "release",
-        commands.release,
-        "end a lease of this node, as if its client had given it back",
-        "  ddhcpctl release 10.0.0.5",
-    )
-    release.add_argument("address", metavar="ADDRESS", help="an address that this node leases")
-    reserve = add(
-        "reserve", commands.reserve, "give a device its address on all nodes, or hold an address back on this one",
-        "  ddhcpctl reserve                            what is reserved and held back\n"
-        "  ddhcpctl reserve 02:00:00:00:00:01          the address that it has now\n"
-        "  ddhcpctl reserve 02:00:00:00:00:01 10.0.0.9 --name printer\n"
-        "  ddhcpctl reserve --remove 02:00:00:00:00:01\n"
-        "  ddhcpctl reserve 10.0.0.5                   lease it to nobody until the\n"
-        "                                              next start of this node\n"
-        "  ddhcpctl reserve --remove 10.0.0.5\n"
-        "What a node's configuration file says of a device or an address goes before it.",
-    )  # fmt: skip
-    reserve.add_argument("subject", nargs="?", metavar="MAC|ADDRESS", help="a device, or an address to hold back")
-    reserve.add_argument("address", nargs="?", metavar="ADDRESS", help="what the device gets")
-    reserve.add_argument("--name", help="what the device is called")
-    reserve.add_argument("--remove", action="store_true", help="no more")
+    add_client_commands(add)
     history = add(
-        "history", commands.history, "who had an address, and which addresses a device had",
+        "history", client_commands.history, "who had an address, and which addresses a device had",
         "  ddhcpctl history 10.0.3.7 --at 14:12\n"
         "  ddhcpctl history 02:00:00:00:00:01\n"
         "This node remembers it only if store.history says for how long.",
     )  # fmt: skip
-    history.add_argument("subject", metavar="ADDRESS|MAC", help="an IPv4 address or a hardware address")
+    history.add_argument("subject", metavar="CLIENT", help=CLIENT_HELP)
     history.add_argument("--at", type=_instant, metavar="TIME", help='at that moment: 14:12, or "2026-05-01 14:12"')
+    add_config_commands(add, common)
     options = add(
         "options", commands.dhcp_options, "the DHCP options that clients get, and changes to them until the next start",
         "  ddhcpctl options\n"

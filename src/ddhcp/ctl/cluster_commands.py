@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 import argparse
-import re
 import sys
 from collections.abc import Callable
-from ipaddress import AddressValueError, IPv4Address
 from typing import Any
 
 from ..control_protocol.client_search import Ranking, is_in_order, matcher, with_maker
-from .connection import CtlError
 from .daemon import ClassicDaemon, Daemon
 from .rows import show_rows
 
 Object = dict[str, Any]
-_MAC_SIZE = 6
 
 
 def show(options: argparse.Namespace, render: Callable[[], Any]) -> None:
@@ -85,51 +81,3 @@ def ask_all_nodes(daemon: Daemon) -> Object:
             is_told = True
             answered = nodes["asked"] - nodes["waiting"]
             print(f"\r{answered} of {nodes['asked']} nodes have answered", end="", file=sys.stderr, flush=True)
-
-
-def is_address(subject: str) -> bool:
-    """Whether this is an IPv4 address, not a hardware address."""
-    try:
-        IPv4Address(subject)
-    except AddressValueError:
-        return False
-    return True
-
-
-def reserve_host(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """Reserve an address for a device on all nodes, or no more."""
-    from .text import safe
-
-    mac = options.subject
-    if not re.fullmatch(r"[0-9a-fA-F]{1,2}([:.-]?[0-9a-fA-F]{1,2}){5}", mac):
-        raise CtlError(f"{mac!r} is neither a hardware address (02:00:00:00:00:01) nor an IPv4 address (10.0.0.5)")
-    if options.remove:
-        found = daemon.ask("unreserve-host", mac=mac)
-        if not options.json:
-            print(f"{safe(mac)} is reserved no more, on all nodes")
-        return found
-    address = options.address or _address_of(daemon, mac)
-    found = daemon.ask("reserve-host", mac=mac, address=address, name=options.name)
-    if not options.json:
-        called = f", called {options.name}," if options.name else ""
-        what = (
-            f"gets {address} on all nodes when it next asks"
-            if options.address
-            else f"keeps {address or 'its address'} on all nodes"
-        )
-        print(safe(f"{mac}{called} {what}"))
-    return found
-
-
-def _address_of(daemon: Daemon, mac: str) -> str | None:
-    """The address that is reserved for a device already (None: it stays), else the one that it has."""
-    groups = re.split("[:.-]", mac)
-    joined = "".join(group.zfill(2) for group in groups) if len(groups) == _MAC_SIZE else "".join(groups)
-    digits = bytes.fromhex(joined).hex(":").upper()
-    if any(host["mac"] == digits for host in daemon.reservations().get("shared", ())):
-        return None
-    ask_all_nodes(daemon)
-    for row in daemon.rows("leases", "leases", everywhere=True):
-        if row["mac"] == digits and row["state"] == "leased":
-            return str(row["address"])
-    raise CtlError(f"{mac} has no address now; say which: ddhcpctl reserve {mac} 10.0.0.9")

@@ -19,14 +19,12 @@ from ..control_protocol.client_search import about, address_of, is_called, only_
 from ..control_protocol.protocol import Command, Request
 from .cluster_commands import (
     ask_all_nodes,
-    is_address,
     leases_everywhere,
     no_classic_leases,
-    reserve_host,
     show,
     tell_missing,
 )
-from .connection import CtlError
+from .connection import CtlError, find_socket
 from .daemon import PAGE, ClassicDaemon, Daemon, map_of_blocks
 from .rows import print_json, show_rows
 
@@ -39,18 +37,24 @@ MAP_CELLS = 1024
 EXIT_FAILURE = 2
 
 
-def run(daemon: Daemon, options: argparse.Namespace) -> int:
+def run(options: argparse.Namespace) -> int:
     """Run one subcommand; returns the exit status. Raises :class:`CtlError`."""
+    answer = options.offline_handler(options) if options.handler is None else _run_online(options)
+    if options.json and answer is not None:
+        print_json(answer)
+    return 0
+
+
+def _run_online(options: argparse.Namespace) -> Object | None:
+    daemon = Daemon(find_socket(options.socket))
+    handler: Handler = options.handler
     try:
-        answer = options.handler(daemon, options)
+        return handler(daemon, options)
     except (KeyError, TypeError, IndexError, AttributeError) as error:
         raise CtlError(
             f"the answer of the daemon at {daemon.path} is not understood ({type(error).__name__}: {error}); is its "
             "version that of this tool?"
         ) from None
-    if options.json and answer is not None:
-        print_json(answer)
-    return 0
 
 
 def status(daemon: Daemon, options: argparse.Namespace) -> Object:
@@ -281,43 +285,6 @@ def _act(daemon: Daemon, options: argparse.Namespace, command: str, text: str, *
     return found
 
 
-def release(daemon: Daemon, options: argparse.Namespace) -> Object:
-    return _act(daemon, options, "release", "{released} of {mac} is free again", address=options.address)
-
-
-def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
-    from . import views
-
-    if options.subject is not None and not is_address(options.subject):
-        return reserve_host(daemon, options)
-    if options.address is not None or options.name is not None:
-        raise CtlError("which device? for example: ddhcpctl reserve 02:00:00:00:00:01 10.0.0.9 --name printer")
-    if options.subject is not None:
-        command, done = ("unreserve", "may be leased again") if options.remove else ("reserve", "is held back")
-        return _act(daemon, options, command, f"{options.subject} {done}", address=options.subject)
-    if options.remove:
-        raise CtlError("which address or device? for example: ddhcpctl reserve --remove 10.0.0.5")
-    try:
-        found = daemon.reservations()
-    except ClassicDaemon:
-        raise ClassicDaemon("a classic daemon reserves nothing") from None
-    show(options, lambda: views.reservations(found))
-    return found
-
-
-def history(daemon: Daemon, options: argparse.Namespace) -> Object:
-    from . import views
-
-    try:
-        found = daemon.ask("history", subject=options.subject, at=options.at)
-    except ClassicDaemon:
-        raise ClassicDaemon("a classic daemon remembers nothing") from None
-    show(options, lambda: views.history(found["history"]))
-    if found.get("silent"):
-        tell_missing({"missing": [{"name": name, "address": None, "why": "silent"} for name in found["silent"]]})
-    return found
-
-
 def drain(daemon: Daemon, options: argparse.Namespace) -> Object:
     found = _act(daemon, options, "drain", "The daemon hands its blocks over and stops. Blocks: {blocks}.")
     if not options.json and found["blocks"] and found.get("takers") == 0:
@@ -360,6 +327,10 @@ def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Object:
     except ClassicDaemon:
         found = daemon.classic_options(request)
     show(options, lambda: views.options(found))
+    if options.change is not None and not options.json:
+        permanent = f"ddhcpctl config {'set NAME=VALUE' if options.change == 'set' else 'unset NAME'}"
+        print("\nThis change is local and temporary: it applies to this node until it restarts.")
+        print(f"To change all nodes permanently: {permanent}")
     return found
 
 

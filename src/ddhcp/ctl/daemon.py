@@ -15,7 +15,8 @@ from .connection import TIMEOUT_S, CtlError, ask, collect
 Object = dict[str, Any]
 PAGE = 1000  # rows at most that a daemon gives at a time
 ROWS_AT_ONCE = 250  # asked for of a long list, so that its clients hardly wait
-LONG_TIMEOUT_S = {"reload": 120.0}  # of commands that may take a while
+LONG_TIMEOUT_S = 120.0
+_SLOW_PREFIXES = ("reload", "config-", "import-hosts", "reserve-host", "unreserve-host", "deny", "allow")
 
 
 class ClassicDaemon(CtlError):
@@ -32,10 +33,10 @@ class Daemon:
     def ask(self, command: str, **arguments: object) -> Object:
         """The answer to one API request."""
         given = {name: value for name, value in arguments.items() if value is not None}
-        timeout_s = max(self._timeout_s, LONG_TIMEOUT_S.get(command, 0.0))
+        timeout_s = max(self._timeout_s, LONG_TIMEOUT_S if command.startswith(_SLOW_PREFIXES) else 0.0)
         answer = collect(ask(self.path, Request(Command.JSON, arguments={"command": command, **given}), timeout_s))
         if not answer:
-            raise ClassicDaemon(f"the daemon at {self.path} is a classic one: it knows nothing of {command!r}")
+            raise ClassicDaemon(f"the classic daemon at {self.path} does not support {command!r}")
         try:
             value = json.loads(answer)
         except (ValueError, RecursionError):
@@ -63,7 +64,7 @@ class Daemon:
         found = self.ask("reservations")
         while (following := found.pop("next", None)) is not None:
             page = self.ask("reservations", skip=following)
-            found |= page | {name: found[name] + page[name] for name in ("hosts", "shared")}
+            found |= page | {name: found[name] + page[name] for name in ("hosts", "shared", "denied") if name in page}
         return found
 
     def count_clients(self, first: str) -> int:

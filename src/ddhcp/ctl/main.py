@@ -17,7 +17,6 @@ from ..missing import how_to_get
 from .arguments import Parser, add_subcommands
 from .commands import EXIT_FAILURE, run
 from .connection import CLASSIC_SOCKET_PATH, CtlError, ask, collect, find_socket, printable
-from .daemon import Daemon
 
 _ACTIONS = (
     "blocks", "dhcp_options", "statistics", "reset_statistics", "set_option", "remove_option", "lease_time",
@@ -170,7 +169,7 @@ def _run(options: argparse.Namespace) -> int:
             raise ValueError(
                 f"--{given.replace('_', '-')} and {options.subcommand} exclude each other; give one of them"
             )
-        return run(Daemon(find_socket(options.socket)), options)
+        return run(options)
     request, parser = build_request(options)
     path = find_socket(options.socket)
     chunks = ask(path, request)

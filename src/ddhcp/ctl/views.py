@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
 from typing import Any
 
+from .change_report import summary
 from .poolmap import PoolMap
 from .text import (
     Console,
@@ -79,6 +80,10 @@ def status(found: Object) -> RenderableType:
     if registry := found.get("registry"):
         state = f"has not answered for {duration(registry['away_s'])}" if registry["is_away"] else "answers"
         rows.append(("registry", text(f"{state}; blocks stand there for {duration(registry['left_s'])}")))
+    if "config" in found:
+        key = found["key"]
+        rows.append(("key", text(f"{key['id']}, {key['mode']} mode" if key else "none: peers are not authenticated")))
+        rows.append(("config", text(summary(found["config"]))))
     return Group(pairs(rows), *problem_lines(found["problems"]))
 
 

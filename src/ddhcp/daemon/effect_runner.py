@@ -4,7 +4,7 @@ on disk before the ACK leaves."""
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, MutableMapping
+from collections.abc import Callable, MutableMapping
 from time import perf_counter
 from typing import Final, Protocol
 
@@ -50,7 +50,7 @@ class EffectRunner(Outbox):
     ``send(effect, now)`` sends a datagram. ``report(error)``: tells what the node raised on an event from outside. What
     is to be stored gathers until :meth:`flush`, one commit for all of it. ``has_stopped``: the node is through.
     ``listeners``: told of every hook call, whether or not there are hooks. ``on_memo``: told of other nodes' memos.
-    ``others()``: what the store is to remember beside what the node knows. ``handling``: how long DHCP messages took,
+    ``handling``: how long DHCP messages took,
     without the disk. ``store_error``: why the latest commit failed, None if it did not."""
 
     def __init__(
@@ -78,7 +78,6 @@ class EffectRunner(Outbox):
         self._withheld = 0  # answers since the failure was last told
         self.listeners: list[Callable[[tuple[str, ...]], None]] = []
         self.on_memo: Callable[[f.HeardMemo, float], None] = lambda effect, now: None
-        self.others: Callable[[], Iterable[f.StoreEffect]] = tuple
         self.has_stopped = False
         self.store_error: str | None = None
         self.handling = Histogram(HANDLING_BOUNDS_S)
@@ -174,8 +173,6 @@ class EffectRunner(Outbox):
             self.store(f.SaveClaim(claim))
         for peer in self._node.peers_of_ours():
             self.store(f.SavePeer(peer))
-        for effect in self.others():
-            self.store(effect)
         for block in self._node.block_views(now):
             if block.state == BlockState.OURS:
                 # Views count whole seconds, rounded up: what is remembered must not exceed what was promised.

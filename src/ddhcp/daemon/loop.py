@@ -9,22 +9,24 @@ import selectors
 import signal
 import socket
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING
 
 from ..clock import boot_time, wall_minus_boot
-from ..core import Node
+from ..core import Node, NodeConfig
 from ..core import effects as f
 from ..core import events as e
-from ..settings import Settings, dhcp, schema
+from ..settings import Settings, schema
 from ..store.committer import Committer
 from ..store.database import Remembered, Store
 from ..store.writer import Writer
 from .api.bridge import Bridge
 from .api.history import History
 from .assemble import misfits
+from .cluster.legacy_reservations import migrate_hosts
 from .control_socket.handler import ControlHandler
 from .control_socket.server import ControlSocket
 from .effect_runner import EffectRunner
@@ -40,6 +42,7 @@ from .reload import Change, Reloader, Reloads
 from .runtime.background_task import BackgroundTasks
 from .runtime.exception_guard import Callback, ExceptionGuard
 from .runtime.timer import BootTimer
+from .shared_config.manager import ConfigManager, Runtime
 
 if TYPE_CHECKING:  # what most daemons do without is imported when it is opened
     from ..settings.listen_address import ListenAddress
@@ -86,12 +89,12 @@ class Loop:
         server_interface: str,
         client_interfaces: Iterable[str],
         hooks: Hooks | None,
+        config: ConfigManager,
         reloader: Reloader | None = None,
         service: ServiceManager | None = None,
         writer: Writer | None = None,
         registry: RegistryClient | None = None,
         shares_clients: bool = True,
-        shares_reservations: bool = True,
         history_s: int = 0,
         look_around: Callable[[Interface], e.Surroundings] | None = None,
     ) -> None:
@@ -129,18 +132,21 @@ class Loop:
             stop=self._stop,
             reload=self._reloads.start,
             history=lambda arguments: self._history.answer(arguments),
+            config=config,
         )
         self._exchange = self._operator.api.exchange
         tasks = BackgroundTasks(self._watch, self._unwatch)
         self._history = History(node, self._effect_runner.store, store.path, tasks, self._exchange)
         self._history_s = history_s
         self._effect_runner.listeners.append(self._history.note)
-        self._exchange.tells_leases = shares_clients
-        self._exchange.hosts.is_on = shares_reservations
+        self._exchange.shares_leases = shares_clients
+        self._config = config
+        config.start(Runtime(node, tasks.run, self._activate_shared, log.write))
         leases = LocalLeases(node, lambda lease: self._operator.api.host_names().configured(lease), boot_time)
-        self._name_exchange = NameExchange(node, leases, self._operator.feed_event, lambda: self._exchange.tells_leases)
+        self._name_exchange = NameExchange(
+            node, leases, self._operator.feed_event, lambda: self._exchange.shares_leases
+        )
         self._effect_runner.on_memo = self._on_memo
-        self._effect_runner.others = lambda: map(f.SaveHost, self._exchange.hosts.roster.rows())
         self._control: ControlSocket | None = None
         self._bridge: Bridge | None = None
         self._http: HttpServer | None = None
@@ -179,7 +185,7 @@ class Loop:
 
     def _on_memo(self, memo: f.HeardMemo, now: float) -> None:
         if not self._name_exchange.receive(memo, now):
-            self._exchange.heard(memo, now)
+            self._exchange.receive(memo, now)
 
     def _make_bridge(self) -> Bridge:
         if self._bridge is None:
@@ -270,7 +276,7 @@ class Loop:
         self._links.announce_adopted(now)
         blocks, leases = tuple(remembered.blocks), tuple(remembered.leases)
         self._effect_runner.take(e.Start(blocks, leases, tuple(remembered.claims), tuple(remembered.peers)), now)
-        self._exchange.hosts.restore(remembered.hosts)
+        migrate_hosts(remembered.hosts, self._config, self._effect_runner.store)
         self._history.keep(self._history_s, now, has_past=remembered.has_past)
         self._links.look(now)
         self._effect_runner.flush()
@@ -377,15 +383,21 @@ class Loop:
             self._stop_by = now + STOP_WITHIN_S
             self._effect_runner.feed(e.Stop(), now)
 
+    def _activate_shared(self, settings: Settings, config: NodeConfig) -> None:
+        self._reconfigure(settings, replace(config, keys=self._node.config.keys), boot_time())
+
+    def _reconfigure(self, settings: Settings, config: NodeConfig, now: float) -> None:
+        if config.options != self._node.config.options:
+            self.tell_sources(settings)
+        self._effect_runner.feed(e.Reconfigure(config), now)
+
     def _take(self, change: Change, now: float) -> None:
         """Put a new configuration into force."""
-        self._exchange.hosts.is_on = change.settings[schema.SHARED_RESERVATIONS]
         if schema.HISTORY.key in change.applied:
             self._history.keep(change.settings[schema.HISTORY], now)
-        self._effect_runner.feed(e.Reconfigure(self._exchange.hosts.added_to(change.config)), now)
-        self._exchange.tells_leases = change.settings[schema.SHARE_CLIENTS]
-        if dhcp.OPTIONS_OF_ALL.key in change.applied:
-            self.tell_sources(change.settings)
+        self._config.finish_reload()
+        self._reconfigure(self._config.effective.settings, change.config, now)
+        self._exchange.shares_leases = change.settings[schema.SHARE_CLIENTS]
         if self._hooks is not None:
             self._hooks.command = change.hook
             self._hooks.events = frozenset(change.settings[schema.HOOK_EVENTS])

@@ -37,6 +37,9 @@ from .process.daemonize import Background, PidFile
 from .process.privileges import Identity, drop, find_identity, give_directories
 from .process.sd_notify import ServiceManager
 from .reload import Reloader, level_number
+from .shared_config.manager import ConfigManager
+from .shared_config.overlay import Build
+from .shared_config.storage import ConfigFile
 
 if TYPE_CHECKING:
     from .registry import RegistryClient
@@ -58,7 +61,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         clients = [_client_interface(name) for name in settings[schema.CLIENT_INTERFACES]]
         # It may appear later; clients' interfaces may not.
         server = look(settings[schema.SERVER_INTERFACE]) if not settings[schema.REGISTRY_ENDPOINTS] else None
-        config = _config(settings, pool_network(settings, clients), clients)
+        config = _with_keys(settings, _config(settings, pool_network(settings, clients), clients))
         if settings[schema.DAEMONIZE]:
             background = Background()
         return _run(settings, config, command, server, clients, background, invocation, identity)
@@ -105,6 +108,8 @@ def _run(
     open_http, registry = _http(settings), _registry(settings, config.pool)
     # By default they are where whoever starts the daemon has such files, also if it becomes another user.
     control, store = _control_path(settings), _store_path(settings, config.pool)
+    shared = ConfigManager(settings, ConfigFile(store), _builder(settings, config))
+    config = replace(shared.effective.config, keys=config.keys)
     with contextlib.ExitStack() as stack:
         if identity is not None:  # before the pid file makes one of them, which would be root's
             give_directories([path.parent for path in (control, store) if path is not None], identity)
@@ -113,11 +118,10 @@ def _run(
         if identity is not None:
             _import_rest(settings)
             drop(identity)  # before there are threads
-        loop = _make_loop(
-            settings, config, store, hook, log, service, _reloader(invocation, settings, config), registry
-        )
+        reloader = _reloader(invocation, settings, shared)
+        loop = _make_loop(shared, config, store, hook, log, service, reloader, registry)
         stack.callback(loop.close)
-        loop.tell_sources(settings)
+        loop.tell_sources(shared.effective.settings)
         loop.open_control(control)
         open_http(loop)
         open_names(loop, store)
@@ -145,6 +149,9 @@ def _import_rest(settings: Settings) -> None:
     Python's files, if they are in root's home."""
     if settings[schema.HOOK] is not None:
         import subprocess  # noqa: F401
+    if settings[schema.KEY_FILE] is not None:  # for config-apply
+        import difflib  # noqa: F401
+        import tomllib  # noqa: F401
     if settings[schema.HTTP_LISTEN] is not None:
         from .http.service import require_libraries
 
@@ -205,33 +212,41 @@ def _log_handler(settings: Settings) -> logging.Handler:
 
 
 def _config(settings: Settings, network: ipaddress.IPv4Network, clients: list[Interface] | None) -> NodeConfig:
-    """What the node is told, the swarm's keys included, which are read now."""
+    return replace(node_config(settings, network, clients), software=f"ddhcp {__version__}", name=node_name(settings))
+
+
+def _with_keys(settings: Settings, config: NodeConfig) -> NodeConfig:
+    """Read the swarm keys into a configuration."""
     keys = key_source(settings)
-    config = node_config(settings, network, clients)
-    return replace(
-        config, software=f"ddhcp {__version__}", name=node_name(settings), keys=keys() if keys is not None else None
-    )
+    return config if keys is None else replace(config, keys=keys())
 
 
-def _reloader(invocation: Invocation, settings: Settings, config: NodeConfig) -> Reloader | None:
-    if invocation.config is None and settings[schema.KEY_FILE] is None:
-        return None  # there is nothing to read again
+def _builder(settings: Settings, config: NodeConfig) -> Build:
+    """Return a function that builds the node's configuration. That of ``settings`` is known to be ``config``."""
     pool = config.pool
     network = ipaddress.IPv4Network((pool.prefix, pool.prefix_len))
 
     def make_config(new: Settings) -> NodeConfig:
+        if new is settings:
+            return config
         clients = [look(name) for name in new[schema.CLIENT_INTERFACES]]
         known = [interface for interface in clients if interface is not None and interface.ipv4 is not None]
         return _config(new, network, known if len(known) == len(clients) else None)
 
+    return make_config
+
+
+def _reloader(invocation: Invocation, settings: Settings, shared: ConfigManager) -> Reloader | None:
+    if invocation.config is None and settings[schema.KEY_FILE] is None:
+        return None  # there is nothing to read again
     return Reloader(
-        settings, invocation.settings, make_config=make_config, make_hook=hook_command,
-        make_handler=_log_handler,
+        settings, invocation.settings, make_config=lambda new: _with_keys(new, shared.prepare_reload(new)),
+        make_hook=hook_command, make_handler=_log_handler,
     )  # fmt: skip
 
 
 def _make_loop(
-    settings: Settings,
+    shared: ConfigManager,
     config: NodeConfig,
     store: Path | None,
     hook: list[str] | None,
@@ -240,6 +255,7 @@ def _make_loop(
     reloader: Reloader | None,
     registry: RegistryClient | None,
 ) -> Loop:
+    settings = shared.effective.local
     writer = make_writer() if store is not None else None  # before all leases are in memory
     return Loop(
         Node(config, random.Random(os.urandom(16))),
@@ -253,7 +269,7 @@ def _make_loop(
         writer=writer,
         registry=registry,
         shares_clients=settings[schema.SHARE_CLIENTS],
-        shares_reservations=settings[schema.SHARED_RESERVATIONS],
+        config=shared,
         history_s=settings[schema.HISTORY],
         look_around=look_around if settings.file else None,  # flags mean what they mean to the classic daemon
     )

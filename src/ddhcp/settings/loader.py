@@ -30,6 +30,14 @@ Place = tuple[str | int, ...]
 T = TypeVar("T")
 
 
+class InvalidSettings(SettingsError):
+    """Settings that contradict each other. ``problems`` locates each contradiction."""
+
+    def __init__(self, lines: Sequence[str], problems: Sequence[Problem]) -> None:
+        super().__init__(lines)
+        self.problems = problems
+
+
 class _Reader:
     """Reads the tables of one file. What is wrong gathers in ``problems``."""
 
@@ -175,7 +183,7 @@ def blaming(settings: Settings, setting: Setting[object], make: Callable[[], T])
 
 
 def _refusal(settings: Settings, problems: Sequence[Problem]) -> SettingsError:
-    return SettingsError(tell(settings, problems))
+    return InvalidSettings(tell(settings, problems), problems)
 
 
 def tell(settings: Settings, problems: Iterable[Problem]) -> list[str]:

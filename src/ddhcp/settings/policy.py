@@ -202,6 +202,7 @@ def _reservation(entry: Entry) -> core.Reservation:
         profile=_profile(entry),
         deny=entry.get(dhcp.DENIED),
         name=entry.get(dhcp.NAME) or "",
+        is_shared=entry.is_shared,
     )
 
 

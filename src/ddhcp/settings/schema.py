@@ -168,10 +168,14 @@ SHARE_CLIENTS = Setting(
     reloadable=True,
 )  # fmt: skip
 
+SHARED_CONFIG = Setting(
+    "swarm.shared-config", SWITCH, True,
+    "Use the swarm's shared configuration. Without a key only reservations are shared, and any host on the server "
+    "link can change them", reloadable=True,
+)  # fmt: skip
 SHARED_RESERVATIONS = Setting(
-    "swarm.shared-reservations", SWITCH, True,
-    "Keep the reservations that `ddhcpctl reserve` makes on any node. Without a key, whoever reaches the server "
-    "interface can make them", reloadable=True,
+    "swarm.shared-reservations", SWITCH, True, "Earlier name of `shared-config`; setting either to false opts out",
+    reloadable=True,
 )  # fmt: skip
 
 # --- nodes without a common link --------------------------------------------------------------------
@@ -334,7 +338,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     SERVER_INTERFACE, CLIENT_INTERFACES, NETWORK_SETTING, BLOCK_BITS, NODE_NAME,
     TENTATIVE_TIMEOUT, BLOCK_TIMEOUT, NEEDLESS_TIMEOUT, SPARE_LEASES, LEARNING_PHASE, PREFER_AVAILABILITY,
     MAX_NEW_BLOCKS,
-    KEY_FILE, KEY_MODE, REPLICAS, REPLICAS_BEFORE_ACK, SHARE_CLIENTS, SHARED_RESERVATIONS,
+    KEY_FILE, KEY_MODE, REPLICAS, REPLICAS_BEFORE_ACK, SHARE_CLIENTS, SHARED_CONFIG, SHARED_RESERVATIONS,
     REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
     REGISTRY_PASSWORD_FILE,
     HOOK, HOOK_EVENTS, STORE_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,

@@ -63,6 +63,7 @@ class Entry:
 
     values: Mapping[str, object]
     place: tuple[str | int, ...]
+    is_shared: bool = False  # comes from the shared configuration
 
     def get(self, setting: Setting[T]) -> T:
         """The value of one of its settings."""

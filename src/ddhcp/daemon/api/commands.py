@@ -19,9 +19,7 @@ from ...control_protocol.answers import STATE_NAMES
 from ...control_protocol.protocol import MAX_OPTION_CODE, MAX_OPTION_LEN, MIN_OPTION_CODE
 from ...core import Node, Pool, dotted
 from ...core import events as e
-from ...core.effects import StoreEffect
 from ...core.policy import OWN_OPTIONS
-from ...core.records import StoredLease
 from ...core.state.blocks import BlockState
 from ...core.state.lease import LeaseState
 from ...core.views import PeerView
@@ -30,8 +28,11 @@ from ..cluster.dispatcher import ClusterDispatcher
 from ..host_names import HostNames
 from ..logs.recent import RecentEvents
 from ..runtime.deferred import Deferred
+from ..shared_config.manager import ConfigManager
 from .arguments import MAX_NUMBER, MAX_SEARCH, Answer, Arguments, RequestError, address_in, number, switch, text
+from .client_commands import ClientCommands
 from .client_list import ClientList
+from .config_commands import ConfigCommands
 from .explain import explain_address, explain_client
 from .health import Facts, level_of, problems
 from .lease_list import LeaseList
@@ -39,9 +40,6 @@ from .reservation_list import MAX_SHOWN, ReservationList
 from .rows import (
     address_text,
     block_row,
-    client_id_text,
-    mac_text,
-    node_text,
     parse_mac,
     peer_row,
     reservation_row,
@@ -70,11 +68,10 @@ def check_option(code: int, value: bytes) -> None:
 class Host(Protocol):
     """What the API needs of the daemon around the node."""
 
+    shared_config: ConfigManager
+
     def feed_event(self, event: e.Event) -> None:
         """Have the node handle an event and perform the effects."""
-
-    def remember(self, effect: StoreEffect) -> None:
-        """Have the store remember something of the daemon's own."""
 
     def history(self, arguments: Arguments) -> Deferred[Answer]:
         """Who had an address, or which ones a device had."""
@@ -119,9 +116,20 @@ class Api:
             "reservations": self._reservations,
             "reserve": self._reserve,
             "unreserve": self._unreserve,
-            "reserve-host": lambda arguments: self._hosts.reserve(arguments),
-            "unreserve-host": lambda arguments: self._hosts.unreserve(arguments),
-            "release": self._release,
+            "reserve-host": lambda arguments: self._client_commands.reserve(arguments),
+            "unreserve-host": lambda arguments: self._client_commands.unreserve(arguments),
+            "import-hosts": lambda arguments: self._client_commands.import_hosts(arguments),
+            "deny": lambda arguments: self._client_commands.deny(arguments),
+            "allow": lambda arguments: self._client_commands.allow(arguments),
+            "release": lambda arguments: self._client_commands.release(arguments),
+            "config-status": lambda arguments: self._config.details(arguments),
+            "config-show": lambda arguments: self._config.show(arguments),
+            "config-apply": lambda arguments: self._config.apply(arguments),
+            "config-set": lambda arguments: self._config.set_values(arguments),
+            "config-rollback": lambda arguments: self._config.rollback(arguments),
+            "config-resolve": lambda arguments: self._config.resolve(arguments),
+            "subnet-settings": lambda arguments: self._config.subnet_settings(arguments),
+            "set-subnet": lambda arguments: self._config.set_subnet(arguments),
             "drain": self._drain,
             "reload": self._reload,
         }
@@ -138,9 +146,7 @@ class Api:
     @cached_property
     def exchange(self) -> ClusterDispatcher:
         """What other nodes' daemons are told and asked."""
-        return ClusterDispatcher(
-            self._node, self._host.feed_event, self.host_names, lambda effect: self._host.remember(effect)
-        )
+        return ClusterDispatcher(self._node, self._host.feed_event, self.host_names, self._host.shared_config)
 
     @cached_property
     def clients(self) -> ClientList:
@@ -149,7 +155,15 @@ class Api:
 
     @cached_property
     def _hosts(self) -> ReservationList:
-        return ReservationList(self._node, self.exchange.hosts, self._recent, self._clock)
+        return ReservationList(self._node, self._host.shared_config, self._recent)
+
+    @cached_property
+    def _config(self) -> ConfigCommands:
+        return ConfigCommands(self._node, self._host.shared_config, self.exchange.confirmations, self._clock)
+
+    @cached_property
+    def _client_commands(self) -> ClientCommands:
+        return ClientCommands(self._node, self._config, self.exchange, self._hosts, self._clock)
 
     def host_names(self) -> HostNames:
         """What hosts are called, by the configuration in force."""
@@ -166,7 +180,7 @@ class Api:
         if handler is None:
             raise RequestError(f"unknown command in the request; this daemon knows: {', '.join(self._commands)}")
         answer = handler(arguments)
-        return answer.made(_with_version) if isinstance(answer, Deferred) else _with_version(answer)
+        return answer.made(_with_version).unwrapped() if isinstance(answer, Deferred) else _with_version(answer)
 
     # --- questions ------------------------------------------------------------------------------
 
@@ -175,7 +189,7 @@ class Api:
         view, totals, peers = node.view(), inspect.totals(), inspect.peers(now)
         registry, others = inspect.registry(now), inspect.other_swarms(now)
         wrong = problems(view, inspect.address, totals, peers, facts, self._recent, others, registry)
-        wrong += self._hosts.problems()
+        wrong += self._config.problems()
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
         return {
@@ -233,6 +247,7 @@ class Api:
                 "orphans": totals.orphans,
                 "held": totals.held,
             },
+            **self._config.status(),
             "latest_event": self._recent.latest,
             "statistics": self._host.statistics(),
         }
@@ -376,13 +391,14 @@ class Api:
         """A page of each list."""
         hosts, skip = self._node.reservations(), number(arguments, "skip", 0, MAX_NUMBER)
         end = skip + MAX_PAGE
-        shared = self._hosts.rows(skip)
+        shared, denied = self._hosts.rows(skip), self._hosts.denied(skip)
         return {
             "hosts": [reservation_row(host) for host in hosts[skip:end]],
             "left_out": max(0, len(hosts) - end),
             "held": [dotted(address) for address in self._node.held()],
             "shared": shared,
-            "next": end if len(hosts) > end or len(shared) == MAX_SHOWN else None,
+            "denied": denied,
+            "next": end if len(hosts) > end or MAX_SHOWN in (len(shared), len(denied)) else None,
         }
 
     # --- actions --------------------------------------------------------------------------------
@@ -403,24 +419,6 @@ class Api:
         self._host.feed_event(e.RemoveOption(code))
         self._set_here.add(code)
         return self._options(arguments)
-
-    def _release(self, arguments: Arguments) -> Answer:
-        address = address_in(arguments, "address")
-        lease = self._node.inspect.lease(address)
-        if lease is None or lease.state != "leased":
-            owner = (
-                self._node.inspect.block(self._pool.index_of(address), self._clock()) if address in self._pool else None
-            )
-            hint = ""
-            if owner is not None and owner.state == BlockState.CLAIMED:
-                hint = f"; its block belongs to {node_text(owner.owner_name, owner.owner_address)}, ask that one"
-            raise RequestError(f"{dotted(address)} is not leased by this node{hint}", "not-found")
-        if not _is_holder(lease, arguments):
-            raise RequestError(
-                f"{dotted(address)} is leased to another client by now: {mac_text(lease.chaddr)}", "conflict"
-            )
-        self._host.feed_event(e.EndLease(address))
-        return {"released": dotted(address), "mac": mac_text(lease.chaddr)}
 
     def _reserve(self, arguments: Arguments) -> Answer:
         address = address_in(arguments, "address")
@@ -452,18 +450,6 @@ class Api:
 
 def _with_version(answer: Answer) -> Answer:
     return {"api": API_VERSION} | answer
-
-
-def _is_holder(lease: StoredLease, arguments: Arguments) -> bool:
-    """Whether a lease is of the client that ``mac`` and ``client_id`` name, where they are given."""
-    mac, client_id = text(arguments, "mac", MAX_SEARCH), arguments.get("client_id")
-    if mac:
-        chaddr = parse_mac(mac)
-        if chaddr is None:
-            raise RequestError(f'"mac" has to be a hardware address such as 02:00:00:00:00:01, not {mac!r}')
-        if chaddr != lease.chaddr:
-            return False
-    return client_id is None or text(arguments, "client_id", 2 * MAX_OPTION_LEN).lower() == client_id_text(lease)
 
 
 def _peer_counts(peers: list[PeerView]) -> dict[str, int]:

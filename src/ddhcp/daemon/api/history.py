@@ -39,7 +39,7 @@ class History:
         exchange: ClusterDispatcher,
     ) -> None:
         self._exchange = exchange
-        exchange.read_past = self.read
+        exchange.read_history = self.read
         self._node = node
         self._save = save
         self._path = path
@@ -108,11 +108,11 @@ class History:
             wanted = chaddr[:ETHERNET_SIZE] if chaddr is not None else int(IPv4Address(subject))
         except AddressValueError:
             raise RequestError(f"{subject!r} is neither an IPv4 address nor a hardware address") from None
-        if not self.kept_s and not self._exchange.tells_past:
+        if not self.kept_s and not self._exchange.shares_history:
             raise RequestError(
                 "this node does not remember who had an address; set store.history to a time such as 30d", "conflict"
             )
-        others = self._exchange.ask_past(wanted, at or 0, boot_time())
+        others = self._exchange.query_history(wanted, at or 0, boot_time())
         return both(self.read(wanted, at), others).made(lambda found: self._told(*found))
 
     def _told(self, own: list[HistoryRow], others: tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]) -> Answer:

@@ -8,7 +8,7 @@ from ...control_protocol.answers import STATE_NAMES
 from ...core import Pool, dotted
 from ...core.inspection import Inspection
 from ...core.policy import Reservation
-from ...core.records import StoredHost, StoredLease
+from ...core.records import StoredLease
 from ...core.state import peers
 from ...core.views import BlockView, PeerView, Sighting
 from ...settings.addresses import read_mac
@@ -106,19 +106,9 @@ def reservation_row(reservation: Reservation) -> dict[str, object]:
         "name": reservation.name,
         "address": None if reservation.address is None else dotted(reservation.address),
         "macs": [mac_text(mac) for mac in reservation.hardware_addresses],
+        "hostname": hostname_text(reservation.hostname),
         "deny": reservation.deny,
         "shared": reservation.is_shared,
-    }
-
-
-def host_row(host: StoredHost, overruled: str | None) -> dict[str, object]:
-    """A reservation of the list that all nodes keep. ``overruled``: why it is not in force at this node."""
-    return {
-        "mac": mac_text(host.mac),
-        "address": None if host.address is None else dotted(host.address),
-        "name": hostname_text(host.name),
-        "in_force": overruled is None,
-        "why_not": overruled,
     }
 
 

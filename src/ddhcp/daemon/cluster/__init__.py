@@ -1,1 +1,1 @@
-"""Management traffic between daemons. The core transports it without interpreting it."""
+"""Management traffic between daemons: configuration, lease queries and history. The core only transports it."""

@@ -1,4 +1,4 @@
-"""The memos that this daemon sends and gets: who is told what, and who deals with what comes."""
+"""Routes management messages to their handlers, after checking the sender's trust and the rate limit."""
 
 from __future__ import annotations
 
@@ -9,168 +9,200 @@ from typing import Final
 
 from ...core import Node
 from ...core import events as e
-from ...core.effects import HeardMemo, StoreEffect
+from ...core.effects import HeardMemo
 from ...store.history import HistoryRow
 from ..host_names import HostNames
-from ..runtime.deferred import Deferred
+from ..runtime.deferred import Deferred, settled
+from ..shared_config.manager import ConfigManager
+from . import messages as m
+from .config_sync import SMALL_SWARM, ConfigSync
+from .confirmation import Confirmations
 from .lease_query import LeaseQuery, Target
 from .lease_responder import LeaseResponder
-from .messages import (
-    PAST_PER_MEMO,
-    ClientsReply,
-    ClientsRequest,
-    HistoryReply,
-    HistoryRequest,
-    Memo,
-    MessageError,
-    ReservationsDigest,
-    ReservationsUpdate,
-    read,
-    write,
-)
 from .poll import Polls
-from .reservation_sync import ReservationSync
 
-WAIT_S: Final = 1.5  # for nodes that do not answer at once; whoever asks then asks again
-ANSWERS_PER_S: Final = 200  # each of some 0.1 ms and 1.1 kB at most
+WAIT_S: Final = 1.5  # for slow nodes in a lease query; the caller then asks again
+REPLIES_PER_S: Final = 200  # each costs about 0.1 ms and at most 1.1 kB
 BURST: Final = 200
-COSTLY: Final = 10  # answers that one counts for which reads the store, or tells many reservations
-GONE_AFTER_S: Final = 3600.0  # a node that was silent for longer has no leases any more
+GONE_AFTER_S: Final = 3600.0  # of silence, after which a node is no longer queried
 
-
-_QUESTIONS: Final = (ClientsRequest, ReservationsDigest, HistoryRequest)
+# Rate-limit tokens per request: more for those that read the store or take many datagrams to answer.
+_COSTS: Final = {
+    m.ClientsRequest: 1, m.LeaseRequest: 1, m.ConfigSummary: 1, m.ConfigRequest: 4, m.ReservationsDigest: 10,
+    m.HistoryRequest: 10,
+}  # fmt: skip
 
 
 class ClusterDispatcher:
-    """``feed(event)``: has the node handle an event. ``names()``: what hosts are called. ``save(effect)``: has the
-    store remember something. ``read_past(subject, at)``: who had an address, by this node's store. ``tells_leases``:
-    whether other nodes are told of this one's leases; one that lacks the swarm's key, if there is one, never is."""
+    """Sends and receives management messages. ``feed`` passes an event to the node.
+
+    ``shares_leases``: whether trusted peers may list this node's leases. ``read_history(subject, at)`` reads the
+    local store.
+    """
 
     def __init__(
-        self, node: Node, feed: Callable[[e.Event], None], names: Callable[[], HostNames],
-        save: Callable[[StoreEffect], None],
-    ) -> None:  # fmt: skip
+        self, node: Node, feed: Callable[[e.Event], None], names: Callable[[], HostNames], config: ConfigManager
+    ) -> None:
         self._node = node
         self._feed = feed
-        self.tells_leases = True
+        self._config = config
+        self.shares_leases = True
         self.survey = LeaseQuery(self._targets, self._send)
-        self._answering = LeaseResponder(node, names)
-        self._tokens, self._filled_at = float(BURST), -math.inf  # for answers
-        self.read_past: Callable[[int | bytes, float | None], Deferred[list[HistoryRow]]] = _nothing_past
-        self._polls: Polls[tuple[HistoryRow, ...]] = Polls()
-        self.hosts = ReservationSync(node, feed, save, self._send, self._able, random.Random())
-        self._waiting: list[tuple[float, Deferred[float]]] = []  # for the end of a round, until when
+        self.read_history: Callable[[int | bytes, float | None], Deferred[list[HistoryRow]]] = lambda *_: settled([])
+        self._sync = ConfigSync(config, self._send, self._reachable, random.Random())
+        self.confirmations = Confirmations(config, self._sync)
+        self._responder = LeaseResponder(node, names)
+        self._history_polls: Polls[tuple[HistoryRow, ...]] = Polls()
+        self._lease_polls: Polls[tuple[m.Client, ...]] = Polls()
+        self._timed = (self.survey, self._sync, self.confirmations, self._history_polls, self._lease_polls)
+        self._tokens, self._filled_at = float(BURST), -math.inf
+        self._waiting: list[tuple[float, Deferred[float]]] = []  # for the end of a lease query, with their deadlines
 
     def deadline(self) -> float:
-        """When :meth:`run` wants to be called next; infinity if never."""
-        waited_until = min((until for until, _ in self._waiting), default=math.inf)
-        return min(self.survey.deadline(), self.hosts.deadline(), self._polls.deadline(), waited_until)
+        """Return when :meth:`run` is due; infinity if never."""
+        return min([part.deadline() for part in self._timed] + [until for until, _ in self._waiting])
 
     def run(self, now: float) -> None:
-        """Do what is due."""
-        self.survey.run(now)
-        self.hosts.run(now)
-        self._polls.run(now)
+        """Run the timers that are due."""
+        for part in self._timed:
+            part.run(now)
         self._settle(now)
 
-    def ask_all(self, now: float) -> Deferred[float] | None:
-        """Have the other nodes asked for their clients, unless that was done just now. What comes of it is an instant:
-        when all have answered, or those who ask have waited for long enough. None if there is nothing to wait for."""
-        self.survey.want(now)
-        if not self.survey.waiting:
-            return None
-        later: Deferred[float] = Deferred()
-        self._waiting.append((now + WAIT_S, later))
-        return later
-
-    def _settle(self, now: float) -> None:
-        if self._waiting:
-            due = [later for until, later in self._waiting if until <= now or not self.survey.waiting]
-            self._waiting = [each for each in self._waiting if each[1] not in due]
-            for later in due:
-                later.settle(now)
-
-    def heard(self, effect: HeardMemo, now: float) -> None:
-        """Another node's daemon said something."""
+    def receive(self, effect: HeardMemo, now: float) -> None:
+        """Handle a message from another daemon."""
         try:
-            memo = read(effect.data)
-        except MessageError:
+            message = m.read(effect.data)
+        except m.MessageError:
             return
-        if isinstance(memo, _QUESTIONS):
-            if self._may_answer(memo, now):
-                self._answer(effect.source, memo, now, is_trusted=effect.is_trusted)
-        elif not effect.is_trusted:
+        if not self._admit(message, now):
             return
-        elif isinstance(memo, ClientsReply):
-            self.survey.heard(effect.source, memo, now)
-            self._settle(now)
-        elif isinstance(memo, ReservationsUpdate):
-            self.hosts.told(effect.source, memo, now)
-        else:
-            self._polls.heard(effect.source, memo.number, memo.rows)
-            self._polls.run(now)
+        if effect.is_trusted and (self.shares_leases or not isinstance(message, m.ClientsRequest)):
+            self._dispatch(effect.source, message, now)
+        elif isinstance(message, m.ClientsRequest):
+            self._send(effect.source, m.ClientsReply(message.number, is_private=True))
 
-    def _may_answer(self, memo: ClientsRequest | ReservationsDigest | HistoryRequest, now: float) -> bool:
-        """Whether there were not too many questions lately, whoever asks. Some cost more than others."""
-        self._tokens = min(BURST, self._tokens + (now - self._filled_at) * ANSWERS_PER_S)
+    def _admit(self, message: m.Message, now: float) -> bool:
+        """Apply one token bucket to the requests of all peers."""
+        self._tokens = min(BURST, self._tokens + (now - self._filled_at) * REPLIES_PER_S)
         self._filled_at = now
-        cost = 1 if isinstance(memo, ClientsRequest) else COSTLY
+        is_reply = isinstance(message, m.ConfigSummary) and not message.wants_reply
+        is_ignored = isinstance(message, m.ReservationsDigest) and message.is_fallback
+        cost = 0 if is_reply or is_ignored else _COSTS.get(type(message), 0)
         if self._tokens < cost:
             return False
         self._tokens -= cost
         return True
 
-    def _answer(
-        self, source: bytes, memo: ClientsRequest | ReservationsDigest | HistoryRequest, now: float, *, is_trusted: bool
-    ) -> None:
-        if isinstance(memo, ClientsRequest):
-            is_open = self.tells_leases and is_trusted
-            told = self._answering.answer(memo, now) if is_open else ClientsReply(memo.number, is_private=True)
-            self._send(source, told)
-        elif not is_trusted:
-            return
-        elif isinstance(memo, ReservationsDigest):
-            self.hosts.compared(source, memo)
-        else:
-            self._tell_past(source, memo)
+    def _dispatch(self, source: bytes, message: m.Message, now: float) -> None:
+        match message:
+            case m.ClientsRequest():
+                self._send(source, self._responder.page(message, now))
+            case m.ClientsReply():
+                self.survey.handle_reply(source, message, now)
+                self._settle(now)
+            case m.LeaseRequest():
+                self._reply_lease(source, message, now)
+            case m.LeaseReply():
+                self._lease_polls.handle_reply(source, message.number, message.clients)
+                self._lease_polls.run(now)
+            case m.HistoryRequest():
+                self._reply_history(source, message)
+            case m.HistoryReply():
+                self._history_polls.handle_reply(source, message.number, message.rows)
+                self._history_polls.run(now)
+            case _:
+                self._sync.handle(source, message, now)
+                if isinstance(message, m.ConfigSummary):
+                    self.confirmations.handle_summary(source, message, now)
 
-    # --- the past -------------------------------------------------------------------------------
+    # --- all leases -----------------------------------------------------------------------------
 
-    @property
-    def tells_past(self) -> bool:
-        """Whether nodes tell each other who had an address: that is more than whoever reaches the server link may know,
-        so only with a key."""
-        return self._node.config.keys is not None and self.tells_leases
+    def ask_all(self, now: float) -> Deferred[float] | None:
+        """Query all nodes for their leases, unless the last result is recent.
 
-    def ask_past(
-        self, subject: int | bytes, at: int, now: float
-    ) -> Deferred[tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]]:
-        """Ask the other nodes who had an address, or which ones a device had."""
-        nodes = self._able(now) if self.tells_past else []
-        return self._polls.begin(nodes, lambda node, number: self._send(node, HistoryRequest(number, subject, at)), now)
+        The result is the time at which all had replied or the wait timed out. None if there is nothing to wait for.
+        """
+        self.survey.want(now)
+        if not self.survey.waiting:
+            return None
+        result: Deferred[float] = Deferred()
+        self._waiting.append((now + WAIT_S, result))
+        return result
 
-    def _tell_past(self, source: bytes, memo: HistoryRequest) -> None:
-        if not self.tells_past:
-            return
-
-        def tell(rows: list[HistoryRow] | Exception) -> None:
-            told = () if isinstance(rows, Exception) else tuple(rows[:PAST_PER_MEMO])
-            self._send(source, HistoryReply(memo.number, told))
-
-        self.read_past(memo.subject, memo.at or None).then(tell)
-
-    def _send(self, address: bytes, memo: Memo) -> None:
-        self._feed(e.SendMemo(write(memo), address))
+    def _settle(self, now: float) -> None:
+        if self._waiting:
+            due = [result for until, result in self._waiting if until <= now or not self.survey.waiting]
+            self._waiting = [each for each in self._waiting if each[1] not in due]
+            for result in due:
+                result.settle(now)
 
     def lost(self, now: float) -> set[bytes]:
-        """The nodes that do not tell their clients, because they are silent or of an earlier version."""
+        """Return the nodes that cannot list their leases because they are unreachable or too old."""
         found = self.survey.found
         missing = found.missing if found is not None else {}
         silent = {peer.address for peer in self._node.inspect.peers(now) if peer.state == "silent"}
         return silent | {address for address, why in missing.items() if why in ("silent", "older")}
 
-    def _able(self, now: float) -> list[bytes]:
-        """The nodes that are there and read memos."""
+    # --- one lease ------------------------------------------------------------------------------
+
+    def find_lease(self, address: int, now: float) -> Deferred[tuple[bytes, m.Client] | None]:
+        """Find the active lease of an address, and the peer that holds it (empty for this node)."""
+        if (client := self._responder.active(address, now)) is not None:
+            return settled((b"", client))
+        peers, pool = self._reachable(now), self._node.config.pool
+        if len(peers) > SMALL_SWARM:
+            block = self._node.inspect.block(pool.index_of(address), now) if address in pool else None
+            peers = [peer for peer in peers if block is not None and peer == block.owner_address]
+        poll = self._lease_polls.begin(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
+        return poll.made(lambda found: next(((peer, c[0]) for peer, c in found[0].items() if c), None))
+
+    def release_lease(self, holder: bytes, client: m.Client, now: float) -> Deferred[bool]:
+        """Release a lease that :meth:`find_lease` returned. The result is whether its node confirmed."""
+        if not holder:
+            self._feed(e.EndLease(client.address))
+            return settled(True)
+        poll = self._lease_polls.begin(
+            [holder], lambda peer, number: self._send(peer, m.LeaseRequest(number, client.address, client.mac)), now
+        )
+        return poll.made(lambda found: any(found[0].values()))
+
+    def _reply_lease(self, source: bytes, request: m.LeaseRequest, now: float) -> None:
+        client = self._responder.active(request.address, now) if self.shares_leases else None
+        if client is not None and request.release:
+            if client.mac == request.release and self._config.is_enabled:
+                self._feed(e.EndLease(request.address))
+            else:
+                client = None
+        self._send(source, m.LeaseReply(request.number, (client,) if client else ()))
+
+    # --- history --------------------------------------------------------------------------------
+
+    @property
+    def shares_history(self) -> bool:
+        """Whether lease history is exchanged. It is personal data, so this needs the swarm key."""
+        return self._node.config.keys is not None and self.shares_leases
+
+    def query_history(
+        self, subject: int | bytes, at: int, now: float
+    ) -> Deferred[tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]]:
+        """Query all peers for the history of an IPv4 or MAC address."""
+        peers = self._reachable(now) if self.shares_history else []
+        return self._history_polls.begin(peers, lambda peer, n: self._send(peer, m.HistoryRequest(n, subject, at)), now)
+
+    def _reply_history(self, source: bytes, request: m.HistoryRequest) -> None:
+        def reply(rows: list[HistoryRow] | Exception) -> None:
+            page = () if isinstance(rows, Exception) else tuple(rows[: m.HISTORY_PER_MESSAGE])
+            self._send(source, m.HistoryReply(request.number, page))
+
+        if self.shares_history:
+            self.read_history(request.subject, request.at or None).then(reply)
+
+    # --- peers ----------------------------------------------------------------------------------
+
+    def _send(self, address: bytes, message: m.Message) -> None:
+        self._feed(e.SendMemo(m.write(message), address))
+
+    def _reachable(self, now: float) -> list[bytes]:
         return [peer.address for peer in self._node.inspect.peers(now) if peer.reads_memos and peer.state == "up"]
 
     def _targets(self, now: float) -> Iterator[Target]:
@@ -179,7 +211,3 @@ class ClusterDispatcher:
                 continue
             reason = "" if peer.reads_memos else "classic" if peer.is_ours is False else "older"
             yield Target(peer.address, reason, is_doubtful=peer.state == "silent")
-
-
-def _nothing_past(subject: int | bytes, at: float | None) -> Deferred[list[HistoryRow]]:
-    raise ValueError("nothing is remembered here")

@@ -1,4 +1,4 @@
-"""What this node tells others of its leases."""
+"""Answers other nodes' queries about this node's leases."""
 
 from __future__ import annotations
 
@@ -9,42 +9,47 @@ from typing import Final
 from ...core import Node
 from ...core.records import StoredLease
 from ..host_names import HostNames
-from .messages import ROOM, UNKNOWN_S, Client, ClientsReply, ClientsRequest, client_size
+from .messages import CLIENTS_BYTES, UNKNOWN_S, Client, ClientsReply, ClientsRequest, client_size
 
-_LEASES: Final = 30  # looked at for one answer; about as many as fit
-_LONGEST_S: Final = 0x7FFFFFFF
+_PAGE_LEASES: Final = 30  # about as many as fit in one reply
+_MAX_DURATION_S: Final = 0x7FFFFFFF
 
 
 class LeaseResponder:
-    """``names()``: what hosts are called."""
+    """Converts leases to their wire form. ``names()`` returns the current host names."""
 
     def __init__(self, node: Node, names: Callable[[], HostNames]) -> None:
         self._node = node
         self._names = names
 
-    def answer(self, asked: ClientsRequest, now: float) -> ClientsReply:
-        """As many leases as fit, and where to go on."""
-        leases, following = self._node.inspect.leases(asked.first, _LEASES)
-        told: list[Client] = []
-        room = ROOM
+    def page(self, request: ClientsRequest, now: float) -> ClientsReply:
+        """Return as many leases as fit, and the start of the next page."""
+        leases, following = self._node.inspect.leases(request.first, _PAGE_LEASES)
+        clients: list[Client] = []
+        space = CLIENTS_BYTES
         for lease in leases:
-            client = self._told(lease, now)
-            room -= client_size(client)
-            if room < 0:
+            client = self._client(lease, now)
+            space -= client_size(client)
+            if space < 0:
                 following = lease.address
                 break
-            told.append(client)
-        return ClientsReply(asked.number, tuple(told), following or 0)
+            clients.append(client)
+        return ClientsReply(request.number, tuple(clients), following or 0)
 
-    def _told(self, lease: StoredLease, now: float) -> Client:
+    def active(self, address: int, now: float) -> Client | None:
+        """Return the active lease of an address, if this node has one."""
+        lease = self._node.inspect.lease(address)
+        return self._client(lease, now) if lease is not None and lease.state == "leased" else None
+
+    def _client(self, lease: StoredLease, now: float) -> Client:
         seen = self._node.inspect.sighting(lease.address)
-        left_s = max(-_LONGEST_S, min(_LONGEST_S, math.ceil(lease.expires_at - now)))
+        left_s = math.ceil(max(-_MAX_DURATION_S, min(_MAX_DURATION_S, lease.expires_at - now)))
         client_id = lease.identity[1:] if lease.identity[:1] == b"\0" else b""
         return Client(
-            lease.address, lease.chaddr[:6], lease.state, left_s, _ago(seen.since, now), _ago(seen.heard_at, now),
+            lease.address, lease.chaddr[:6], lease.state, left_s, _age(seen.since, now), _age(seen.heard_at, now),
             seen.node, client_id, self._names().of(lease)[:255],
         )  # fmt: skip
 
 
-def _ago(at: float | None, now: float) -> int:
-    return UNKNOWN_S if at is None else max(0, min(_LONGEST_S, int(now - at)))
+def _age(at: float | None, now: float) -> int:
+    return UNKNOWN_S if at is None else max(0, min(_MAX_DURATION_S, int(now - at)))

@@ -1,48 +1,58 @@
-"""The memos that daemons send each other, as values and as bytes. Pure.
+"""Codec for the management messages that daemons exchange inside MEMO.
 
-A memo begins with its kind (1 byte). All integers are big-endian, times are durations in seconds. A reader drops a memo
-of a kind that it does not know.
+The first byte is the message type; receivers drop unknown types. Integers are big-endian. A ``number`` matches a
+reply to its request.
 """
 
 from __future__ import annotations
 
+import enum
 import struct
-from collections.abc import Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from ...core.records import StoredHost
 from ...store.history import HistoryRow
 from ...swarm import MAX_MEMO_BYTES, MAX_NAME_BYTES
-from .reservations import BUCKETS
+from ..shared_config.records import BUCKETS
 
-UNKNOWN_S: Final = 0xFFFFFFFF  # a duration that its sender does not know
-STATES: Final = ("offered", "leased", "kept", "released", "expired", "declined")  # of a lease; its number is the place
-_ASK_CLIENTS, _CLIENTS, _COMPARE_HOSTS, _HOSTS, _ASK_PAST, _PAST = range(1, 7)
-_IS_PRIVATE = 1  # CLIENTS
-_WANTS_ANSWER = 1  # COMPARE_HOSTS
-_IS_REMOVED, _HAS_ADDRESS = 1, 2  # a host
+UNKNOWN_S: Final = 0xFFFFFFFF  # a duration that the sender does not know
+STATES: Final = ("offered", "leased", "kept", "released", "expired", "declined")  # lease states by wire value
+HOST_BUCKETS: Final = 32
+CHUNK_BYTES: Final = 1024
+_MAX_NOTE_BYTES = 200
+_WANTS_REPLY, _IS_FALLBACK = 1, 2
+_IS_REMOVED, _HAS_ADDRESS = 1, 2
 _NODE_SIZE = 16
 _MAC_SIZE = 6
-_GROUP = 1  # in the first byte: no device has such a hardware address
-_ASKED: Final = struct.Struct("!BII")  # kind, number, first address
-_TOLD: Final = struct.Struct("!BIIB")  # kind, number, address to go on with or 0, flags
-_CLIENT: Final = struct.Struct("!I6sBiIIBBB")  # then the node that it is at, its client identifier and its name
+_MULTICAST_BIT = 1
 
-_COMPARED: Final = struct.Struct(f"!BB{BUCKETS}I")  # kind, flags, digests
-_PAST_ASKED: Final = struct.Struct("!BIQ")  # kind, number, Unix time or 0; then an IPv4 address or a hardware address
-_PAST_TOLD: Final = struct.Struct("!BI")  # kind, number
-_SEEN: Final = struct.Struct("!I6sQQQ")  # address, device, began, heard, ended or 0: in Unix time
-_HOST: Final = struct.Struct("!6sBQ8sIB")  # device, flags, version, author, address, size of the name; then that
+_NUMBER: Final = struct.Struct("!I")
+_CLIENTS_REQUEST: Final = struct.Struct("!II")  # number, first address
+_CLIENTS_REPLY: Final = struct.Struct("!IIB")  # number, next address or 0, flags
+_CLIENT: Final = struct.Struct("!I6sBiIIBBB")  # followed by node address, client identifier and host name
+_HOST_DIGESTS: Final = struct.Struct(f"!B{HOST_BUCKETS}I")  # flags, digests
+_HOST: Final = struct.Struct("!6sBQ8sIB")  # MAC, flags, version, author, address, length of the name that follows
+_HISTORY_REQUEST: Final = struct.Struct("!IQ")  # number, Unix time or 0; followed by an IPv4 or MAC address
+_HISTORY_ROW: Final = struct.Struct("!I6sQQQ")  # address, MAC; Unix times of start, last renewal, end or 0
+_SUMMARY: Final = struct.Struct(f"!?B{BUCKETS}Q")  # wants reply, state, digests; followed by the note
+_CONFIG_REQUEST: Final = struct.Struct(f"!I{BUCKETS}Q")  # offset, digests
+_CHUNK: Final = struct.Struct("!III")  # checksum, size, offset; followed by the data
+_LEASE_REQUEST: Final = struct.Struct("!II")  # number, address; followed by a MAC address to release the lease
+
+CLIENTS_BYTES: Final = MAX_MEMO_BYTES - 1 - _CLIENTS_REPLY.size  # available for clients in one reply
+HISTORY_PER_MESSAGE: Final = (MAX_MEMO_BYTES - 1 - _NUMBER.size) // _HISTORY_ROW.size
+HOSTS_PER_MESSAGE: Final = (MAX_MEMO_BYTES - 1) // (_HOST.size + MAX_NAME_BYTES)
 
 
 class MessageError(ValueError):
-    """What came is no memo that this version can read."""
+    """A message is malformed or of an unknown type."""
 
 
 @dataclass(slots=True, frozen=True)
 class ClientsRequest:
-    """Which leases do you have, from address ``first`` on? ``number`` comes back with the answer."""
+    """Requests a page of leases, starting at address ``first``."""
 
     number: int
     first: int
@@ -50,52 +60,49 @@ class ClientsRequest:
 
 @dataclass(slots=True, frozen=True)
 class Client:
-    """A lease as its node tells it. ``left_s``: until it ends, negative if it has. ``since_s``: for how long its client
-    has been where it is, ``heard_s``: since it last renewed; UNKNOWN_S if that is not known. ``at``: the node in whose
-    realm it is, b"" for the one that tells it. ``client_id``: what the client sends as such, b"" if nothing. ``name``:
-    as its node calls it."""
+    """A lease as reported by the node that holds it."""
 
     address: int
     mac: bytes
     state: str
-    left_s: int
-    since_s: int
-    heard_s: int
-    at: bytes
+    left_s: int  # until expiry; negative afterwards
+    since_s: int  # since the client arrived at its current node, or UNKNOWN_S
+    heard_s: int  # since its last renewal, or UNKNOWN_S
+    at: bytes  # the node that the client is attached to; empty for the sender
     client_id: bytes
     name: bytes
 
 
 @dataclass(slots=True, frozen=True)
 class ClientsReply:
-    """Leases in the order of their addresses. ``following``: where to go on, 0 if that was all. ``is_private``: that
-    node does not tell its leases."""
+    """A page of leases in address order."""
 
     number: int
     clients: tuple[Client, ...] = ()
-    following: int = 0
-    is_private: bool = False
+    following: int = 0  # first address of the next page; 0 after the last
+    is_private: bool = False  # the sender does not share its leases
 
 
 @dataclass(slots=True, frozen=True)
-class ReservationsDigest:
-    """What stands for the reservations that the sender knows. Who has others tells them; if the sender
-    ``wants_answer``, it says how it compares as well."""
+class LeaseRequest:
+    """Requests the active lease of an address, and releases it if its client has the MAC address ``release``."""
 
-    digests: tuple[int, ...]
-    wants_answer: bool
+    number: int
+    address: int
+    release: bytes = b""
 
 
 @dataclass(slots=True, frozen=True)
-class ReservationsUpdate:
-    """Reservations, and removals of some."""
+class LeaseReply:
+    """The lease that was found or released, if any."""
 
-    hosts: tuple[StoredHost, ...]
+    number: int
+    clients: tuple[Client, ...] = ()
 
 
 @dataclass(slots=True, frozen=True)
 class HistoryRequest:
-    """Who had an address (an integer), or which ones had a device (6 bytes)? ``at``: in Unix time, 0 for ever."""
+    """Requests the history of an IPv4 address (int) or MAC address (bytes) at Unix time ``at``; 0 for all times."""
 
     number: int
     subject: int | bytes
@@ -104,97 +111,81 @@ class HistoryRequest:
 
 @dataclass(slots=True, frozen=True)
 class HistoryReply:
-    """The answer, the latest first, as much of it as fits."""
+    """As many history rows as fit, newest first."""
 
     number: int
     rows: tuple[HistoryRow, ...]
 
 
-Memo = ClientsRequest | ClientsReply | ReservationsDigest | ReservationsUpdate | HistoryRequest | HistoryReply
-PAST_PER_MEMO: Final = (MAX_MEMO_BYTES - _PAST_TOLD.size) // _SEEN.size
-HOSTS_PER_MEMO: Final = (MAX_MEMO_BYTES - 1) // (_HOST.size + MAX_NAME_BYTES)
+class ConfigState(enum.IntEnum):
+    """What a node has done with its records."""
+
+    ACTIVE = 0  # saved and in force
+    OPTED_OUT = 1
+    FAILED = 2  # in force, but not saved
+
+
+@dataclass(slots=True, frozen=True)
+class ConfigSummary:
+    """The digests of the sender's shared configuration, with a note for the operator."""
+
+    digests: tuple[int, ...]
+    wants_reply: bool
+    state: ConfigState
+    note: str
+
+
+@dataclass(slots=True, frozen=True)
+class ConfigRequest:
+    """Requests, from byte ``offset`` on, a snapshot of the buckets that differ from ``digests``."""
+
+    digests: tuple[int, ...]
+    offset: int
+
+
+@dataclass(slots=True, frozen=True)
+class ConfigChunk:
+    """A part of the snapshot with this CRC-32 and size."""
+
+    checksum: int
+    size: int
+    offset: int
+    data: bytes
+
+
+@dataclass(slots=True, frozen=True)
+class ReservationsDigest:
+    """The digests of the sender's reservations, for version 0.2. ``is_fallback``: the sender is newer than that."""
+
+    digests: tuple[int, ...]
+    wants_reply: bool
+    is_fallback: bool = False
+
+
+@dataclass(slots=True, frozen=True)
+class ReservationsUpdate:
+    """Reservations and their tombstones, for version 0.2."""
+
+    hosts: tuple[StoredHost, ...]
+
+
+ConfigMessage = ConfigSummary | ConfigRequest | ConfigChunk | ReservationsDigest | ReservationsUpdate
+Message = ClientsRequest | ClientsReply | LeaseRequest | LeaseReply | HistoryRequest | HistoryReply | ConfigMessage
+Send = Callable[[bytes, Message], None]  # to a peer's address
 
 
 def client_size(client: Client) -> int:
-    """How many bytes a client takes."""
+    """Return the encoded size of a lease."""
     return _CLIENT.size + len(client.at) + len(client.client_id) + len(client.name)
 
 
-ROOM: Final = MAX_MEMO_BYTES - _TOLD.size  # for the clients of one memo
-
-
-def write(memo: Memo) -> bytes:
-    """A memo as bytes."""
-    if isinstance(memo, ClientsRequest):
-        return _ASKED.pack(_ASK_CLIENTS, memo.number, memo.first)
-    if isinstance(memo, ReservationsDigest):
-        return _COMPARED.pack(_COMPARE_HOSTS, _WANTS_ANSWER * memo.wants_answer, *memo.digests)
-    if isinstance(memo, ReservationsUpdate):
-        return bytes((_HOSTS,)) + b"".join(map(_write_host, memo.hosts))
-    if isinstance(memo, HistoryRequest):
-        subject = memo.subject if isinstance(memo.subject, bytes) else memo.subject.to_bytes(4, "big")
-        return _PAST_ASKED.pack(_ASK_PAST, memo.number, memo.at) + subject
-    if isinstance(memo, HistoryReply):
-        rows = (_SEEN.pack(x.address, x.mac, int(x.began_at), int(x.heard_at), int(x.ended_at or 0)) for x in memo.rows)
-        return _PAST_TOLD.pack(_PAST, memo.number) + b"".join(rows)
-    head = _TOLD.pack(_CLIENTS, memo.number, memo.following, _IS_PRIVATE * memo.is_private)
-    return head + _write_clients(memo.clients)
-
-
-def _write_clients(clients: Sequence[Client]) -> bytes:
+def _write_clients(clients: tuple[Client, ...]) -> bytes:
     parts = []
     for x in clients:
         sizes = (len(x.at), len(x.client_id), len(x.name))
         parts.append(_CLIENT.pack(x.address, x.mac, STATES.index(x.state), x.left_s, x.since_s, x.heard_s, *sizes))
         parts += (x.at, x.client_id, x.name)
     return b"".join(parts)
-
-
-def _write_host(x: StoredHost) -> bytes:
-    flags = _IS_REMOVED * x.is_removed | _HAS_ADDRESS * (x.address is not None)
-    return _HOST.pack(x.mac, flags, x.version, x.author, x.address or 0, len(x.name)) + x.name
-
-
-def _read_hosts(data: bytes) -> tuple[StoredHost, ...]:
-    hosts, position = [], 1
-    while position < len(data):
-        mac, flags, version, author, address, size = _HOST.unpack_from(data, position)
-        position += _HOST.size + size
-        has_address, is_removed = bool(flags & _HAS_ADDRESS), bool(flags & _IS_REMOVED)
-        name = data[position - size : position]
-        is_device = any(mac) and not mac[0] & _GROUP
-        if position > len(data) or size > MAX_NAME_BYTES or not is_device or any(not 32 < x < 127 for x in name):
-            raise MessageError("a reservation in a memo makes no sense")
-        hosts.append(StoredHost(mac, address if has_address else None, name, version, author, is_removed))
-    return tuple(hosts)
-
-
-def read(data: bytes) -> Memo:
-    """What the bytes say. Raises :class:`MessageError`."""
-    try:
-        if data[0] == _ASK_CLIENTS:
-            return ClientsRequest(*_ASKED.unpack_from(data)[1:])
-        if data[0] == _CLIENTS:
-            _, number, following, flags = _TOLD.unpack_from(data)
-            return ClientsReply(number, _read_clients(data, _TOLD.size), following, bool(flags & _IS_PRIVATE))
-        if data[0] == _COMPARE_HOSTS:
-            _, flags, *digests = _COMPARED.unpack_from(data)
-            return ReservationsDigest(tuple(digests), bool(flags & _WANTS_ANSWER))
-        if data[0] == _HOSTS:
-            return ReservationsUpdate(_read_hosts(data))
-        if data[0] == _ASK_PAST:
-            _, number, at = _PAST_ASKED.unpack_from(data)
-            subject = data[_PAST_ASKED.size :]
-            if len(subject) not in (4, _MAC_SIZE):
-                raise MessageError("a memo asks for neither an address nor a device")
-            return HistoryRequest(number, subject if len(subject) == _MAC_SIZE else int.from_bytes(subject, "big"), at)
-        if data[0] == _PAST:
-            rows = _SEEN.iter_unpack(data[_PAST_TOLD.size :])
-            past = (HistoryRow(address, mac, began, heard, ended or None) for address, mac, began, heard, ended in rows)
-            return HistoryReply(_PAST_TOLD.unpack_from(data)[1], tuple(past))
-    except (struct.error, IndexError):
-        raise MessageError("a memo is cut off") from None
-    raise MessageError("a memo of an unknown kind")
 
 
 def _read_clients(data: bytes, position: int) -> tuple[Client, ...]:
@@ -207,6 +198,133 @@ def _read_clients(data: bytes, position: int) -> tuple[Client, ...]:
             texts.append(data[position : position + size])
             position += size
         if position > len(data) or state >= len(STATES) or sizes[0] not in (0, _NODE_SIZE):
-            raise MessageError("a client in a memo makes no sense")
+            raise ValueError("invalid lease")
         clients.append(Client(address, mac, STATES[state], left_s, since_s, heard_s, *texts))
     return tuple(clients)
+
+
+def _read_clients_reply(data: bytes) -> ClientsReply:
+    number, following, flags = _CLIENTS_REPLY.unpack_from(data)
+    return ClientsReply(number, _read_clients(data, _CLIENTS_REPLY.size), following, bool(flags & 1))
+
+
+def _read_host_digests(data: bytes) -> ReservationsDigest:
+    flags, *digests = _HOST_DIGESTS.unpack_from(data)
+    return ReservationsDigest(tuple(digests), bool(flags & _WANTS_REPLY), bool(flags & _IS_FALLBACK))
+
+
+def _write_host(host: StoredHost) -> bytes:
+    flags = _IS_REMOVED * host.is_removed | _HAS_ADDRESS * (host.address is not None)
+    return _HOST.pack(host.mac, flags, host.version, host.author, host.address or 0, len(host.name)) + host.name
+
+
+def _read_hosts(data: bytes) -> ReservationsUpdate:
+    hosts, position = [], 0
+    while position < len(data):
+        mac, flags, version, author, address, size = _HOST.unpack_from(data, position)
+        position += _HOST.size + size
+        has_address, is_removed = bool(flags & _HAS_ADDRESS), bool(flags & _IS_REMOVED)
+        name = data[position - size : position]
+        is_device = any(mac) and not mac[0] & _MULTICAST_BIT
+        if position > len(data) or size > MAX_NAME_BYTES or not is_device or any(not 32 < x < 127 for x in name):
+            raise ValueError("invalid reservation")
+        hosts.append(StoredHost(mac, address if has_address else None, name, version, author, is_removed))
+    return ReservationsUpdate(tuple(hosts))
+
+
+def _write_history_request(request: HistoryRequest) -> bytes:
+    subject = request.subject if isinstance(request.subject, bytes) else request.subject.to_bytes(4, "big")
+    return _HISTORY_REQUEST.pack(request.number, request.at) + subject
+
+
+def _read_history_request(data: bytes) -> HistoryRequest:
+    number, at = _HISTORY_REQUEST.unpack_from(data)
+    subject = data[_HISTORY_REQUEST.size :]
+    return HistoryRequest(number, subject if len(subject) == _MAC_SIZE else _NUMBER.unpack(subject)[0], at)
+
+
+def _write_history_row(row: HistoryRow) -> bytes:
+    return _HISTORY_ROW.pack(row.address, row.mac, int(row.began_at), int(row.heard_at), int(row.ended_at or 0))
+
+
+def _read_history_reply(data: bytes) -> HistoryReply:
+    fields = _HISTORY_ROW.iter_unpack(data[_NUMBER.size :])
+    rows = (HistoryRow(address, mac, began, heard, ended or None) for address, mac, began, heard, ended in fields)
+    return HistoryReply(_NUMBER.unpack_from(data)[0], tuple(rows))
+
+
+def _read_summary(data: bytes) -> ConfigSummary:
+    wants_reply, state, *digests = _SUMMARY.unpack_from(data)
+    return ConfigSummary(tuple(digests), wants_reply, ConfigState(state), data[_SUMMARY.size :].decode(errors="ignore"))
+
+
+def _read_config_request(data: bytes) -> ConfigRequest:
+    offset, *digests = _CONFIG_REQUEST.unpack_from(data)
+    return ConfigRequest(tuple(digests), offset)
+
+
+def _read_chunk(data: bytes) -> ConfigChunk:
+    checksum, size, offset = _CHUNK.unpack_from(data)
+    return ConfigChunk(checksum, size, offset, data[_CHUNK.size :])
+
+
+def _read_lease_request(data: bytes) -> LeaseRequest:
+    number, address = _LEASE_REQUEST.unpack_from(data)
+    return LeaseRequest(number, address, data[_LEASE_REQUEST.size :][:_MAC_SIZE])
+
+
+# Type byte, decoder and encoder of each message.
+_CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any], bytes]]]] = {
+    ClientsRequest: (
+        1,
+        lambda data: ClientsRequest(*_CLIENTS_REQUEST.unpack_from(data)),
+        lambda m: _CLIENTS_REQUEST.pack(m.number, m.first),
+    ),
+    ClientsReply: (
+        2,
+        _read_clients_reply,
+        lambda m: _CLIENTS_REPLY.pack(m.number, m.following, m.is_private) + _write_clients(m.clients),
+    ),
+    ReservationsDigest: (
+        3,
+        _read_host_digests,
+        lambda m: _HOST_DIGESTS.pack(_WANTS_REPLY * m.wants_reply | _IS_FALLBACK * m.is_fallback, *m.digests),
+    ),
+    ReservationsUpdate: (4, _read_hosts, lambda m: b"".join(map(_write_host, m.hosts))),
+    HistoryRequest: (5, _read_history_request, _write_history_request),
+    HistoryReply: (
+        6,
+        _read_history_reply,
+        lambda m: _NUMBER.pack(m.number) + b"".join(map(_write_history_row, m.rows)),
+    ),
+    ConfigSummary: (
+        7,
+        _read_summary,
+        lambda m: _SUMMARY.pack(m.wants_reply, m.state, *m.digests) + m.note.encode()[:_MAX_NOTE_BYTES],
+    ),
+    ConfigRequest: (8, _read_config_request, lambda m: _CONFIG_REQUEST.pack(m.offset, *m.digests)),
+    ConfigChunk: (9, _read_chunk, lambda m: _CHUNK.pack(m.checksum, m.size, m.offset) + m.data),
+    LeaseRequest: (10, _read_lease_request, lambda m: _LEASE_REQUEST.pack(m.number, m.address) + m.release),
+    LeaseReply: (
+        11,
+        lambda data: LeaseReply(_NUMBER.unpack_from(data)[0], _read_clients(data, _NUMBER.size)),
+        lambda m: _NUMBER.pack(m.number) + _write_clients(m.clients),
+    ),
+}
+_DECODERS: Final = {kind: decoder for kind, decoder, _ in _CODECS.values()}
+
+
+def write(message: Message) -> bytes:
+    """Encode a message."""
+    kind, _, encoder = _CODECS[type(message)]
+    return bytes((kind,)) + encoder(message)
+
+
+def read(data: bytes) -> Message:
+    """Decode a message. Raises :class:`MessageError`."""
+    if not data or data[0] not in _DECODERS:
+        raise MessageError("unknown message type")
+    try:
+        return _DECODERS[data[0]](data[1:])
+    except (struct.error, ValueError) as error:
+        raise MessageError(f"malformed message: {error}") from None

@@ -11,7 +11,6 @@ from ...clock import boot_time
 from ...control_protocol.protocol import Command, Request
 from ...core import Node
 from ...core import events as e
-from ...core.effects import StoreEffect
 from ..api.arguments import Answer, Arguments
 from ..api.commands import Api, check_option
 from ..api.health import Facts
@@ -20,6 +19,7 @@ from ..hooks import Hooks
 from ..links.links import Links
 from ..logs.event_log import EventLog
 from ..runtime.deferred import Deferred
+from ..shared_config.manager import ConfigManager
 from . import classic_output
 
 if TYPE_CHECKING:
@@ -48,8 +48,10 @@ class ControlHandler:
         stop: Callable[[str, float], None],
         reload: Callable[[], Deferred[dict[str, object]]],
         history: Callable[[Arguments], Deferred[Answer]],
+        config: ConfigManager,
     ) -> None:
         self._node = node
+        self.shared_config = config
         self._log = log
         self._links = links
         self._is_durable = is_durable
@@ -99,10 +101,6 @@ class ControlHandler:
     def feed_event(self, event: e.Event) -> None:
         """Have the node handle an event of the operator's."""
         self._effect_runner.feed(event, boot_time())
-
-    def remember(self, effect: StoreEffect) -> None:
-        """Have the store remember something of the daemon's own."""
-        self._effect_runner.store(effect)
 
     def statistics(self) -> dict[str, int]:
         """All counters and gauges."""

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from ...control_protocol.protocol import ERROR_PREFIX, MAX_REQUEST, Request, parse_request, request_is_complete
+from ...control_protocol.protocol import ERROR_PREFIX, Request, parse_request, request_is_complete
 from ...errors import StartError
 from ..runtime.deferred import Deferred
 
@@ -19,6 +19,7 @@ MAX_CONNECTION_S = 5.0  # from accept to the last byte of the answer
 MAX_LATER_S = 120.0  # for an answer that takes a while, say to read a large configuration
 ACCEPT_PAUSE_S = 1.0  # after an accept that failed, say for want of file descriptors: the listener stays readable
 _CONNECT_TIMEOUT_S = 1.0
+_READ_BYTES = 1 << 18
 
 
 class _Connection:
@@ -26,7 +27,7 @@ class _Connection:
 
     def __init__(self, until: float) -> None:
         self.until = until
-        self.received = b""
+        self.received = bytearray()
         self.answer: memoryview | None = None
 
 
@@ -122,11 +123,11 @@ class ControlSocket:
         connection = self._connections[sock]
         try:
             if connection.answer is None:
-                data = sock.recv(MAX_REQUEST + 1)
+                data = sock.recv(_READ_BYTES)
                 connection.received += data
                 if data and not request_is_complete(connection.received):
                     return
-                answer = self._respond(connection.received)
+                answer = self._respond(bytes(connection.received))
                 if isinstance(answer, Deferred):
                     connection.until = now + MAX_LATER_S
                     self._selector.unregister(sock)  # it would be ready all the time: the client has said everything

@@ -245,6 +245,19 @@ EVENTS: tuple[LogEvent, ...] = (
     _event("stopping", _I, "The daemon hands its blocks over and ends.", signal="who wants it so"),
     _event("stopped", _I, "The daemon has ended."),
     _event(
+        "config-changed", _I, "A change of the shared configuration took effect.",
+        version="version of the latest change", by="node on which it was made", entries="number of shared entries",
+    ),
+    _event(
+        "config-conflict", _W, "Two nodes edited an entry of the shared configuration concurrently.",
+        "ddhcpctl config status shows both values.", entry="the entry", winner="node whose edit is in force",
+        loser="node whose edit was replaced",
+    ),
+    _event(
+        "config-corrupt", _E, "The stored shared configuration is unreadable. The node fetches it from its peers.",
+        "Without peers, apply a backup with ddhcpctl config apply.", set_aside="new name of the file",
+    ),
+    _event(
         "reloaded", _I, "The configuration was read anew.",
         applied="keys whose change is in force", needs_restart="keys whose change is not",
     ),

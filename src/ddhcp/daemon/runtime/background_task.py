@@ -60,9 +60,11 @@ class BackgroundTasks:
         def done(now: float) -> None:
             self._unwatch(errand.fileno())
             try:
-                later.settle(errand.result())
+                result = errand.result()
             except Exception as error:
                 later.settle(error)
+            else:
+                later.settle(result)
 
         self._watch(errand.fileno(), done)
         return later

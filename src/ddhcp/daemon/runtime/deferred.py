@@ -1,48 +1,74 @@
-"""Answers that take a while: the loop goes on meanwhile. Everything here belongs to the loop's thread."""
+"""Results that arrive later, without blocking the event loop. For use in the loop's thread only."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import Generic, TypeVar
 
 T = TypeVar("T")
 U = TypeVar("U")
 
 
 class Deferred(Generic[T]):
-    """An answer that is still to come."""
+    """A future value or exception."""
 
     def __init__(self) -> None:
-        self._waiting: list[Callable[[T | Exception], None]] = []
+        self._callbacks: list[Callable[[T | Exception], None]] = []
+        self._outcome: tuple[T | Exception] | None = None
 
     def then(self, done: Callable[[T | Exception], None]) -> None:
-        """Have ``done`` called with the answer, or with the exception that it ended in."""
-        self._waiting.append(done)
+        """Call ``done`` with the value or exception; immediately if it has already arrived."""
+        if self._outcome is None:
+            self._callbacks.append(done)
+        else:
+            done(self._outcome[0])
 
-    def settle(self, answer: T | Exception) -> None:
-        """Here it is."""
-        waiting, self._waiting = self._waiting, []
-        for done in waiting:
-            done(answer)
+    def settle(self, outcome: T | Exception) -> None:
+        """Deliver the value or exception."""
+        callbacks, self._callbacks, self._outcome = self._callbacks, [], (outcome,)
+        for done in callbacks:
+            done(outcome)
+
+    def unwrapped(self) -> T | Deferred[T]:
+        """Return the value or raise the exception if it has arrived; otherwise return this object."""
+        if self._outcome is None:
+            return self
+        if isinstance(self._outcome[0], Exception):
+            raise self._outcome[0]
+        return self._outcome[0]
 
     def made(self, make: Callable[[T], U]) -> Deferred[U]:
-        """What ``make`` makes of the answer."""
-        other: Deferred[U] = Deferred()
-        self.then(lambda answer: other.settle(answer if isinstance(answer, Exception) else make(answer)))
-        return other
+        """Transform the value."""
+        return self.chain(lambda value: settled(make(value)))
+
+    def chain(self, step: Callable[[T], Deferred[U]]) -> Deferred[U]:
+        """Continue with another deferred step. A ValueError that it raises becomes the outcome."""
+        result: Deferred[U] = Deferred()
+
+        def proceed(outcome: T | Exception) -> None:
+            try:
+                following: Deferred[U] = settled(outcome) if isinstance(outcome, Exception) else step(outcome)
+            except ValueError as error:
+                following = settled(error)
+            following.then(result.settle)
+
+        self.then(proceed)
+        return result
+
+    def map_error(self, convert: Callable[[Exception], Exception]) -> Deferred[T]:
+        """Transform the exception."""
+        result: Deferred[T] = Deferred()
+        self.then(lambda outcome: result.settle(convert(outcome) if isinstance(outcome, Exception) else outcome))
+        return result
+
+
+def settled(outcome: T | Exception) -> Deferred[T]:
+    """Return a deferred whose outcome is already known."""
+    result: Deferred[T] = Deferred()
+    result.settle(outcome)
+    return result
 
 
 def both(first: Deferred[T], second: Deferred[U]) -> Deferred[tuple[T, U]]:
-    """The answers of both, or the exception that one of them ended in."""
-    together: Deferred[tuple[T, U]] = Deferred()
-    found: dict[int, Any] = {}
-
-    def take(place: int, answer: object) -> None:
-        found[place] = answer
-        if len(found) == 2:
-            error = next((each for each in found.values() if isinstance(each, Exception)), None)
-            together.settle((found[0], found[1]) if error is None else error)
-
-    first.then(lambda answer: take(0, answer))
-    second.then(lambda answer: take(1, answer))
-    return together
+    """Combine two values, or pass on the first exception."""
+    return first.chain(lambda one: second.made(lambda other: (one, other)))

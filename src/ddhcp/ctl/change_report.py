@@ -1,0 +1,87 @@
+"""Prints what a change of the shared configuration did and which nodes confirmed it."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Iterator, Sequence
+
+from .daemon import Object
+
+MAX_CHANGES = 40  # printed after a change; --dry-run prints all that the daemon lists
+_MAX_NAMES = 12
+_REASONS = {
+    "unreachable": "unreachable; updated on return",
+    "pending": "still updating; see ddhcpctl config status",
+    "opted-out": "opted out of the shared configuration",
+    "older": "older version; upgrade it",
+    "no-key": "lacks the swarm key",
+    "failed": "could not save it",
+}
+
+
+def say(*lines: str) -> None:
+    """Print lines with control characters escaped."""
+    from .text import safe
+
+    for line in lines:
+        print(safe(line))
+
+
+def difference(reply: Object, limit: int | None = MAX_CHANGES) -> Iterator[str]:
+    """Format the changed entries like a diff, followed by totals."""
+    shown = reply["changes"][:limit]
+    for change in shown:
+        yield from _entry_lines(change["key"], change["before"], change["after"])
+    if more := len(reply["changes"]) - len(shown) + reply["changes_left_out"]:
+        yield f"... and {more} more"
+    yield (", ".join(f"{count} {what}" for what, count in reply["counts"].items() if count) or "No changes") + "."
+
+
+def _entry_lines(key: str, before: str | None, after: str | None) -> Iterator[str]:
+    from ..settings.kinds import toml
+
+    if key.startswith("deny "):
+        yield f"{'+' if after else '-'} {key}"
+    elif " " in key and (after or before or "").startswith("{"):
+        old, new = (tomllib.loads(f"v = {value or '{}'}")["v"] for value in (before, after))
+        yield f"{' ' if old and new else '+' if new else '-'} {key}"
+        for name in old | new:
+            for sign, fields in (("-", old), ("+", new)):
+                if name in fields and old.get(name) != new.get(name) and fields[name] != key.partition(" ")[2]:
+                    yield f"{sign}     {name} = {toml(fields[name])}"
+    else:
+        yield from (f"{sign} {key} = {value}" for sign, value in (("-", before), ("+", after)) if value is not None)
+
+
+def confirmations(reply: Object) -> Iterator[str]:
+    """Format which nodes have the change. Daemons before version 0.3 do not report this."""
+    if "nodes" not in reply:
+        return
+    confirmed, unconfirmed = reply["nodes"]["confirmed"], reply["nodes"]["unconfirmed"]
+    yield f"Confirmed by {len(confirmed)} of {len(confirmed) + len(unconfirmed)} nodes: {_names(confirmed)}"
+    for why in dict.fromkeys(node["why"] for node in unconfirmed):
+        yield f"Not confirmed: {_names([n for n in unconfirmed if n['why'] == why])} ({_REASONS.get(why, why)})"
+    nodes = [*confirmed, *unconfirmed]
+    for note in list(dict.fromkeys(node["note"] for node in nodes if node["note"]))[:_MAX_NAMES]:
+        yield f"On {_names([node for node in nodes if node['note'] == note])}: {note}"
+    for key in reply.get("superseded", ())[:MAX_CHANGES]:
+        yield f"Lost to a concurrent edit: {key}; see ddhcpctl config status"
+
+
+def _names(nodes: Sequence[Object]) -> str:
+    names = ", ".join(node["name"] or node["address"] or "this node" for node in nodes[:_MAX_NAMES])
+    return names + (f" and {len(nodes) - _MAX_NAMES} more" if len(nodes) > _MAX_NAMES else "")
+
+
+def summary(config: Object) -> str:
+    """Describe the ``config`` field of the status in one line."""
+    from .text import moment
+
+    if not config["enabled"]:
+        return "local only (opted out)"
+    if not config["version"]:
+        return "nothing shared"
+    when = f" {moment(config['changed_at'])}" if config["changed_at"] else ""
+    overridden = f"; {config['overridden']} not in force here" if config["overridden"] else ""
+    entries = f"{config['entries']} shared {'entry' if config['entries'] == 1 else 'entries'}"
+    return f"{entries}, changed{when} on {config['changed_by']}{overridden}"

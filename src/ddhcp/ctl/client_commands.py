@@ -1,0 +1,131 @@
+"""``ddhcpctl reserve``, ``deny``, ``release`` and ``history``, which work across the swarm."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+
+from ..durations import duration
+from .change_report import confirmations, say
+from .client_lookup import ClientLookup
+from .cluster_commands import show, tell_missing
+from .config_commands import change, read_input
+from .connection import CtlError
+from .daemon import Daemon, Object
+
+
+def _report(options: argparse.Namespace, reply: Object, *lines: str) -> Object:
+    if not options.json:
+        say(*lines, *confirmations(reply))
+    return reply
+
+
+def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """List, import, add or remove reservations, or hold an address back."""
+    has_details = options.address is not None or options.name is not None
+    if options.dry_run and options.file is None:
+        raise CtlError("--dry-run needs --import FILE")
+    if options.subject is None:
+        if has_details or options.remove:
+            raise CtlError("which address or device? for example: ddhcpctl reserve 02:00:00:00:00:01 10.0.0.9")
+        return _list(daemon, options) if options.file is None else _import(daemon, options)
+    if options.file is not None or options.csv:
+        raise CtlError("--import and --csv handle the whole list; leave out the client")
+    client = ClientLookup(daemon, options.subject)
+    if options.remove:
+        return _unreserve(daemon, options, client)
+    if client.address and not has_details:
+        reply = daemon.ask("reserve", address=client.address)
+        hint = f"To reserve it for its current client instead: ddhcpctl reserve {client.address} {client.address}"
+        return _report(options, reply, f"{client.address} is held back on this node until it restarts", hint)
+    return _reserve_host(daemon, options, client)
+
+
+def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Object:
+    macs = client.macs()
+    mac, address = macs[0], options.address or client.address
+    if address is None:
+        reserved = [(row["address"], mac) for row in client.reservations if row["address"]]
+        address, mac = next(iter(reserved or client.addresses_of(macs)), (None, mac))
+    if address is None and not options.name:
+        raise CtlError(f"{mac} has no address now; give one: ddhcpctl reserve {mac} 10.0.0.9")
+    reply = daemon.ask("reserve-host", mac=mac, address=address, name=options.name)
+    lines = [
+        f"Reserved {' and '.join(filter(None, (address, options.name and f'the name {options.name}')))} for {mac}."
+    ]
+    if lease := reply.get("blocked_by"):
+        holder = f"{lease['hostname']} ({lease['mac']})" if lease["hostname"] else lease["mac"]
+        lines.append(f"{address} is still leased to {holder} for up to {duration(lease['expires_in_s'])}.")
+        lines.append(f"If that client is gone, free it now: ddhcpctl release {address}")
+    return _report(options, reply, *lines)
+
+
+def _unreserve(daemon: Daemon, options: argparse.Namespace, client: ClientLookup) -> Object:
+    if client.address and (not client.reservations or client.address in daemon.ask("reservations")["held"]):
+        return _report(
+            options, daemon.ask("unreserve", address=client.address), f"{client.address} may be leased again"
+        )
+    mac = client.macs(prefer_reservation=True)[0]
+    reply = daemon.ask("unreserve-host", mac=mac, address=client.address)
+    return _report(options, reply, f"Removed the reservation of {mac}.")
+
+
+def _list(daemon: Daemon, options: argparse.Namespace) -> Object:
+    from . import spreadsheet, views
+
+    reply = daemon.reservations()
+    if options.csv and not options.json:
+        hosts = [host for host in reply["hosts"] if host["macs"] and not host["deny"]]
+        rows = sorted(((host["macs"][0], host["address"], host.get("hostname")) for host in hosts), key=str)
+        spreadsheet.write(sys.stdout, ("mac", "address", "name"), rows)
+        if left_out := len(reply["hosts"]) - len(hosts):
+            print(f"ddhcpctl: left out {left_out} host(s) that are denied or have no MAC address", file=sys.stderr)
+    else:
+        show(options, lambda: views.reservations(reply))
+    return reply
+
+
+def _import(daemon: Daemon, options: argparse.Namespace) -> Object:
+    from .spreadsheet import read_reservations
+
+    return change(daemon, options, "import-hosts", hosts=read_reservations(read_input(options.file), options.file))
+
+
+def deny(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """List denied devices, deny one, or serve it again."""
+    if options.subject is None:
+        if options.remove:
+            raise CtlError("which device? for example: ddhcpctl deny --remove 02:00:00:00:00:01")
+        rows = daemon.reservations()["denied"]
+        lines = [row["mac"] + ("" if row["shared"] else "  (this node's file)") for row in rows]
+        return _report(options, {"denied": rows}, *(lines or ["No device is denied."]))
+    macs = ClientLookup(daemon, options.subject).macs()
+    replies = [daemon.ask("allow" if options.remove else "deny", mac=mac) for mac in macs]
+    outcome = "is served again" if options.remove else "is denied: it gets no new lease and cannot renew"
+    return _report(options, replies[-1], *(f"{mac} {outcome}." for mac in macs))
+
+
+def release(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """End a lease on whichever node holds it."""
+    client = ClientLookup(daemon, options.subject)
+    leases = [(client.address, "")] if client.address else client.addresses_of(client.macs())
+    if not leases:
+        raise CtlError(f"{options.subject!r} has no active lease on any reachable node")
+    if len(leases) > 1:
+        raise CtlError(f"{options.subject!r} has several leases; give one of {', '.join(sorted(dict(leases)))}")
+    reply = daemon.ask("release", address=leases[0][0], mac=leases[0][1] or None)
+    return _report(options, reply, f"{reply['released']} of {reply['mac']} is free again")
+
+
+def history(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """Show who had an address, or which addresses a device had."""
+    from . import views
+
+    client = ClientLookup(daemon, options.subject)
+    subjects = [client.address] if client.address else client.macs()
+    replies = [daemon.ask("history", subject=subject, at=options.at) for subject in subjects]
+    rows = sorted((row for reply in replies for row in reply["history"]), key=lambda row: -row["began_at"])
+    show(options, lambda: views.history(rows))
+    silent = replies[0].get("silent", ())
+    tell_missing({"missing": [{"name": name, "address": None, "why": "silent"} for name in silent]})
+    return replies[0] | {"history": rows}

@@ -1,0 +1,67 @@
+"""Resolves the name, MAC address or IP address by which an operator refers to a client."""
+
+from __future__ import annotations
+
+from functools import cached_property
+
+from .cluster_commands import ask_all_nodes, tell_missing
+from .connection import CtlError
+from .daemon import Daemon, Object
+
+_MAX_LISTED = 5
+
+
+class ClientLookup:
+    """Searches reservations and the leases of all nodes. ``address`` or ``mac`` is set if the subject is one."""
+
+    def __init__(self, daemon: Daemon, subject: str) -> None:
+        from ..settings.addresses import read_ipv4, read_mac
+
+        self._daemon = daemon
+        self._subject = subject
+        self._nodes: Object = {}
+        address = read_ipv4(subject)
+        mac = read_mac(subject) if address is None else None  # 192.168.100.200 also has twelve hexadecimal digits
+        self.address = None if address is None else str(address)
+        self.mac = None if mac is None else mac.hex(":").upper()
+
+    def _matches(self, address: str | None, macs: list[str], *names: str | None) -> bool:
+        if self.address or self.mac:
+            return address == self.address if self.address else self.mac in macs
+        return self._subject.strip().lower() in (name.lower() for name in names if name)
+
+    @cached_property
+    def reservations(self) -> list[Object]:
+        """The matching reservations, including shared ones that are not in force on this node."""
+        found = self._daemon.reservations()
+        rows = found["hosts"] + [row | {"macs": [row["mac"]]} for row in found.get("shared", ()) if not row["in_force"]]
+        return [row for row in rows if self._matches(row["address"], row["macs"], row["name"], row.get("hostname"))]
+
+    @cached_property
+    def _all_leases(self) -> list[Object]:
+        self._nodes = ask_all_nodes(self._daemon)
+        return list(self._daemon.rows("leases", "leases", everywhere=True))
+
+    def addresses_of(self, macs: list[str]) -> list[tuple[str, str]]:
+        """Return address and MAC address of each active lease of these devices."""
+        return [(x["address"], x["mac"]) for x in self._all_leases if x["state"] == "leased" and x["mac"] in macs]
+
+    def macs(self, *, prefer_reservation: bool = False) -> list[str]:
+        """Return the MAC addresses of the one matching device. Raises :class:`CtlError` for none or several.
+
+        A reserved name counts before one that a client chose, and an address's current holder before its reservation.
+        """
+        if self.mac:
+            return [self.mac]
+        devices = {tuple(row["macs"]): row["address"] for row in self.reservations if row["macs"]}
+        if not devices or (self.address and not prefer_reservation):
+            rows = [row for row in self._all_leases if self._matches(row["address"], [], row["hostname"])]
+            active = {(row["mac"],): row["address"] for row in rows if row["state"] == "leased"}
+            devices = active or devices or {(row["mac"],): row["address"] for row in rows}
+        if not devices:
+            tell_missing(self._nodes)
+            raise CtlError(f"no lease or reservation matches {self._subject!r}; give a MAC address (02:00:5e:10:00:01)")
+        if len(devices) > 1:
+            listed = ", ".join(f"{macs[0]} ({address})" for macs, address in list(devices.items())[:_MAX_LISTED])
+            raise CtlError(f"{len(devices)} clients match {self._subject!r}: {listed}; give the MAC address of one")
+        return list(next(iter(devices)))

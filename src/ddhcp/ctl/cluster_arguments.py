@@ -1,0 +1,100 @@
+"""Command-line syntax and help of the subcommands that manage the whole swarm."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable
+
+from . import client_commands, config_commands, key_commands
+from .commands import Handler
+
+AddCommand = Callable[[str, Handler | None, str, str], argparse.ArgumentParser]  # name, handler, summary, examples
+CLIENT_HELP = "a client's name, MAC address or IP address"
+_DRY_RUN_HELP = "validate and show the difference only"
+
+
+def add_client_commands(add: AddCommand) -> None:
+    """Add ``release``, ``reserve`` and ``deny``."""
+    release = add(
+        "release", client_commands.release, "end a lease, as if its client had released it",
+        "  ddhcpctl release 10.0.0.5\n  ddhcpctl release laptop",
+    )  # fmt: skip
+    release.add_argument("subject", metavar="CLIENT", help=CLIENT_HELP)
+    reserve = add(
+        "reserve", client_commands.reserve, "list, add, import or remove reservations on all nodes",
+        "  ddhcpctl reserve                       list reservations and held addresses\n"
+        "  ddhcpctl reserve laptop                reserve its current address\n"
+        "  ddhcpctl reserve 02:00:00:00:00:01 10.0.0.9 --name printer\n"
+        "  ddhcpctl reserve --remove printer\n"
+        "  ddhcpctl reserve --import hosts.csv    columns: mac, address, name\n"
+        "  ddhcpctl reserve --csv > hosts.csv\n"
+        "  ddhcpctl reserve 10.0.0.5              an address alone: hold it back on\n"
+        "                                         this node until it restarts\n"
+        "Reservations in a node's own file take precedence on that node.",
+    )  # fmt: skip
+    reserve.add_argument("subject", nargs="?", metavar="CLIENT", help=CLIENT_HELP)
+    reserve.add_argument("address", nargs="?", metavar="ADDRESS", help="address to reserve (default: its current one)")
+    reserve.add_argument("--name", help="host name to assign")
+    mode = reserve.add_mutually_exclusive_group()
+    mode.add_argument("--remove", action="store_true", help="remove the reservation or hold")
+    mode.add_argument("--import", dest="file", help="add or update reservations from CSV; - for standard input")
+    mode.add_argument("--csv", action="store_true", help="print the reservations as CSV")
+    reserve.add_argument("--dry-run", action="store_true", help=f"with --import: {_DRY_RUN_HELP}")
+    deny = add(
+        "deny", client_commands.deny, "stop serving a device on all nodes",
+        "  ddhcpctl deny                 list denied devices\n"
+        "  ddhcpctl deny tablet\n"
+        "  ddhcpctl deny --remove 02:00:00:00:00:01",
+    )  # fmt: skip
+    deny.add_argument("subject", nargs="?", metavar="CLIENT", help=CLIENT_HELP)
+    deny.add_argument("--remove", action="store_true", help="serve the device again")
+
+
+def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> None:
+    """Add ``config`` and ``key``."""
+    config = add(
+        "config", config_commands.status, "show or change the DHCP policy of all nodes",
+        "  ddhcpctl config show > policy.toml       back up\n"
+        "  ddhcpctl config apply policy.toml\n"
+        "  ddhcpctl config set dns-servers=10.0.0.53 lease-time=12h\n"
+        "  ddhcpctl config rollback\n"
+        "Changes need the swarm key. A node's own file takes precedence on that node.",
+    )  # fmt: skip
+    actions = config.add_subparsers(title="actions", metavar="ACTION", dest="action")
+
+    def action(name: str, handler: Handler, summary: str) -> argparse.ArgumentParser:
+        description = f"{summary[0].upper()}{summary[1:]}."
+        parser = actions.add_parser(name, help=summary, description=description, parents=[common], allow_abbrev=False)
+        parser.set_defaults(handler=handler)
+        return parser
+
+    action("status", config_commands.status, "show up-to-date nodes, overrides and conflicts (default)")
+    show = action("show", config_commands.show, "print the shared configuration as TOML")
+    show.add_argument("--effective", action="store_true", help="include the policy of this node's own file and flags")
+    apply = action("apply", config_commands.apply, "replace it with the DHCP policy of a file")
+    apply.add_argument("file", metavar="FILE", help="a configuration file; - for standard input")
+    apply.add_argument(
+        "--prune", action="store_true", help="remove reservations and denied devices even if the file lists none"
+    )
+    assign = action("set", config_commands.set_values, "change global settings or options")
+    assign.add_argument("items", nargs="+", metavar="KEY=VALUE", help="for example lease-time=12h")
+    unset = action("unset", config_commands.set_values, "restore the defaults of global settings or options")
+    unset.add_argument("items", nargs="+", metavar="KEY", help="for example dns-servers")
+    rollback = action("rollback", config_commands.rollback, "undo the most recent change; repeat to redo it")
+    for parser in (apply, assign, unset, rollback):
+        parser.add_argument("-n", "--dry-run", action="store_true", help=_DRY_RUN_HELP)
+    action("resolve", config_commands.resolve, "accept the winners of concurrent edits")
+
+    key = add(
+        "key", None, "generate or import the swarm key",
+        f"  ddhcpctl key generate\n  ssh NODE ddhcpctl key import < {key_commands.DEFAULT_PATH}",
+    )  # fmt: skip
+    key.set_defaults(offline_handler=key_commands.key)
+    key.add_argument("action", choices=("generate", "import"), help="create a new key, or read one from standard input")
+    key.add_argument(
+        "file",
+        nargs="?",
+        metavar="FILE",
+        default=key_commands.DEFAULT_PATH,
+        help="file to create (default %(default)s)",
+    )

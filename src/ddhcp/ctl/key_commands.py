@@ -1,0 +1,53 @@
+"""``ddhcpctl key``: creates a swarm key file with the owner and mode that the daemon requires."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import secrets
+import shutil
+import sys
+from pathlib import Path
+
+from .connection import CtlError
+from .daemon import Object
+
+DEFAULT_PATH = "/etc/ddhcp/swarm.key"
+SERVICE_GROUP = "ddhcp"
+_KEY_BYTES = 32
+_MAX_INPUT_BYTES = 4096
+
+
+def key(options: argparse.Namespace) -> Object:
+    """Generate a key, or import one from standard input. An existing file is never replaced."""
+    from ..swarm import Key
+
+    path = Path(options.file).absolute()
+    is_new = options.action == "generate"
+    material = secrets.token_urlsafe(_KEY_BYTES).encode() if is_new else sys.stdin.buffer.read(_MAX_INPUT_BYTES + 1)
+    if len(material) > _MAX_INPUT_BYTES:
+        raise CtlError(f"the input is longer than {_MAX_INPUT_BYTES} bytes; is it a key?")
+    key_id = Key.derive(material.strip()).key_id.hex()
+    try:
+        _write(path, material.strip() + b"\n")
+    except FileExistsError:
+        raise CtlError(f"{path} already exists; name another file, or remove it first") from None
+    except OSError as error:
+        raise CtlError(f"cannot write {path}: {error.strerror}; run as root or name another file") from None
+    if not options.json:
+        print(f'Wrote key {key_id}. Add this to the configuration file and restart:\n  swarm.key-file = "{path}"')
+        if is_new:
+            print(f"Copy it to each other node:\n  ssh NODE ddhcpctl key import < {path}")
+    return {"file": str(path), "id": key_id}
+
+
+def _write(path: Path, content: bytes) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        file.write(content)
+        file.flush()
+        os.fsync(file.fileno())
+    with contextlib.suppress(LookupError, OSError):  # without the packaged service, the owner alone reads it
+        shutil.chown(path, group=SERVICE_GROUP)
+        path.chmod(0o640)

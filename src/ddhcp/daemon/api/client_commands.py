@@ -1,0 +1,163 @@
+"""Control commands that reserve, deny and release clients across the swarm."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from ipaddress import IPv4Address
+from typing import Final
+
+from ...core import Node, dotted
+from ...settings import dhcp
+from ...swarm import MAX_NAME_BYTES
+from ..cluster.dispatcher import ClusterDispatcher
+from ..cluster.messages import Client
+from ..runtime.deferred import Deferred, both, settled
+from ..shared_config import edits
+from ..shared_config.entries import DENY
+from ..shared_config.records import MAX_ENTRIES, Changes, RecordMap
+from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, address_in, mac_in, switch, text
+from .config_commands import CONFIRM_BULK_S, ConfigCommands
+from .reservation_list import ReservationList
+from .rows import hostname_text, mac_text, node_text
+
+_MAX_CLIENT_ID_DIGITS: Final = 510
+
+
+class ClientCommands:
+    """Implements ``reserve-host``, ``unreserve-host``, ``import-hosts``, ``deny``, ``allow`` and ``release``."""
+
+    def __init__(
+        self, node: Node, config: ConfigCommands, cluster: ClusterDispatcher, hosts: ReservationList,
+        clock: Callable[[], float],
+    ) -> None:  # fmt: skip
+        self._node = node
+        self._config = config
+        self._cluster = cluster
+        self._hosts = hosts
+        self._clock = clock
+
+    def reserve(self, arguments: Arguments) -> Deferred[Answer]:
+        """Add or edit a reservation, and report another client's lease that still blocks its address."""
+        old_mac = mac_in(arguments, "old_mac") if arguments.get("old_mac") else None
+        host = replace(self._host(arguments), replaces=switch(arguments, "replace"), old_mac=old_mac)
+        lease: Deferred[tuple[bytes, Client] | None] = settled(None)
+        if host.address is not None:
+            address = int(host.address)
+            taken = next((each for each in self._node.reservations() if each.address == address), None)
+            if taken is not None and {host.mac, old_mac}.isdisjoint(taken.hardware_addresses):
+                raise RequestError(f"{host.address} is reserved for {taken.name} already", "conflict")
+            lease = self._cluster.find_lease(address, self._clock())
+
+        def make(shared: RecordMap) -> Changes:
+            is_empty = host.address is None and not host.name
+            if is_empty and (host.replaces or (old_mac or host.mac) not in edits.reservations_by_mac(shared.values)):
+                raise RequestError('give an "address" or a "name" to reserve')
+            return edits.reserve(shared.values, [host])[0]
+
+        def report(results: tuple[Answer, tuple[bytes, Client] | None]) -> Answer:
+            answer, found = results
+            blocker = _lease_row(found[1]) if found and found[1].mac != host.mac else None
+            return answer | {"shared": self._hosts.rows(), "blocked_by": blocker}
+
+        return both(self._config.change(make, arguments), lease).made(report)
+
+    def _host(self, arguments: Arguments) -> edits.HostEdit:
+        mac, name, inspect = mac_in(arguments, "mac"), text(arguments, "name", MAX_NAME_BYTES), self._node.inspect
+        if not name.isascii() or " " in name:
+            raise RequestError(f"{name!r} is not a host name; use the letters a to z, digits and hyphens")
+        if arguments.get("address") in (None, ""):
+            return edits.HostEdit(mac, None, name)
+        address = address_in(arguments, "address")
+        if inspect.is_reserved(address) and not inspect.is_for_a_host(address):
+            raise RequestError(f"{dotted(address)} belongs to a server or router, or is held back", "conflict")
+        return edits.HostEdit(mac, IPv4Address(address), name)
+
+    def import_hosts(self, arguments: Arguments) -> Deferred[Answer]:
+        """Add or update many reservations at once. An error names the ``label`` of its row and changes nothing."""
+        rows = arguments.get("hosts")
+        if not isinstance(rows, list) or len(rows) > MAX_ENTRIES or not all(isinstance(row, dict) for row in rows):
+            raise RequestError(f'"hosts" must be a list of at most {MAX_ENTRIES} objects with mac, address and name')
+        labels = [text(row, "label", MAX_SEARCH) or f"row {number}" for number, row in enumerate(rows, 1)]
+        hosts = []
+        for label, row in zip(labels, rows, strict=True):
+            try:
+                hosts.append(self._host(row))
+            except RequestError as error:
+                raise RequestError(f"{label}: {error}", error.kind) from None
+        label_of: dict[str, str] = {}
+
+        def make(shared: RecordMap) -> Changes:
+            changes, keys = edits.reserve(shared.values, hosts)
+            label_of.update(zip(keys, labels, strict=True))
+            return changes
+
+        def name_row(error: Exception) -> Exception:
+            key, _, reason = str(error).partition(": ")
+            return RequestError(f"{label_of[key]}: {reason}") if key in label_of else error
+
+        return self._config.change(make, arguments, CONFIRM_BULK_S).map_error(name_row)
+
+    def unreserve(self, arguments: Arguments) -> Deferred[Answer]:
+        """Remove a device's shared reservations, or only that of ``address``."""
+        mac = mac_in(arguments, "mac")
+        address = IPv4Address(address_in(arguments, "address")) if arguments.get("address") else None
+
+        def make(shared: RecordMap) -> Changes:
+            changes = edits.unreserve(shared.values, mac, address)
+            if not changes:
+                raise RequestError(f"{mac_text(mac)} has no shared reservation", "not-found")
+            return changes
+
+        return self._config.change(make, arguments).made(lambda answer: answer | {"shared": self._hosts.rows()})
+
+    def deny(self, arguments: Arguments) -> Deferred[Answer]:
+        """Add a device to the shared deny list."""
+        key = DENY + mac_in(arguments, "mac").hex(":")
+        return self._config.change(lambda shared: {key: "true"}, arguments)
+
+    def allow(self, arguments: Arguments) -> Deferred[Answer]:
+        """Remove a device from the shared deny list."""
+        mac, current = mac_in(arguments, "mac"), self._config.manager.effective
+        key = DENY + mac.hex(":")
+        if key in current.shared.values:
+            return self._config.change(lambda shared: {key: None}, arguments)
+        if mac in current.local[dhcp.DENY]:
+            source = current.local.source(dhcp.DENY)
+            raise RequestError(f"{mac_text(mac)} is denied by {source}; remove it there and reload", "conflict")
+        raise RequestError(f"{mac_text(mac)} is not on the deny list", "not-found")
+
+    def release(self, arguments: Arguments) -> Deferred[Answer]:
+        """End a lease on whichever node holds it. ``mac`` and ``client_id``, if given, must match its client."""
+        address = address_in(arguments, "address")
+        mac = mac_in(arguments, "mac") if text(arguments, "mac", MAX_SEARCH) else None
+        has_id = arguments.get("client_id") is not None
+        client_id = text(arguments, "client_id", _MAX_CLIENT_ID_DIGITS).lower() if has_id else None
+
+        def end(found: tuple[bytes, Client] | None) -> Deferred[Answer]:
+            if found is None:
+                raise RequestError(f"{dotted(address)} is not leased by any reachable node", "not-found")
+            holder, client = found
+            if mac not in (None, client.mac) or client_id not in (None, client.client_id.hex()):
+                raise RequestError(
+                    f"{dotted(address)} is leased to another client by now: {mac_text(client.mac)}", "conflict"
+                )
+            released = self._cluster.release_lease(holder, client, self._clock())
+            return released.chain(lambda is_done: self._released(holder, client, is_done=is_done))
+
+        return self._cluster.find_lease(address, self._clock()).chain(end)
+
+    def _released(self, holder: bytes, client: Client, *, is_done: bool) -> Deferred[Answer]:
+        name = self._node.inspect.name_of(holder)
+        if not is_done:
+            raise RequestError(f"{node_text(name, holder)} did not confirm; release the lease there", "conflict")
+        return settled({"released": dotted(client.address), "mac": mac_text(client.mac)})
+
+
+def _lease_row(client: Client) -> Answer:
+    return {
+        "address": dotted(client.address),
+        "mac": mac_text(client.mac),
+        "hostname": hostname_text(client.name),
+        "expires_in_s": client.left_s,
+    }

@@ -1,0 +1,252 @@
+"""Control commands that show and change the shared configuration."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from ipaddress import IPv4Network
+from itertools import islice
+from typing import Any, Final
+
+from ...control_protocol.protocol import MAX_REQUEST
+from ...core import Node
+from ...dhcp import option_text
+from ...settings import Settings, dhcp
+from ...settings.addresses import NETWORK
+from ..cluster.confirmation import CONFIRMED, Confirmations, PeerResult
+from ..runtime.deferred import Deferred, settled
+from ..shared_config import document, edits, entries
+from ..shared_config.manager import NEEDS_KEY, ConfigManager, Edit, NotEditable
+from ..shared_config.records import CONFLICT, Changes, Record, RecordMap
+from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, switch, text
+from .health import WARNING, Problem
+from .rows import address_text
+
+CONFIRM_S: Final = 8.0  # stays below the 10 s after which clients of the control socket give up
+CONFIRM_BULK_S: Final = 60.0
+MAX_LISTED: Final = 1000  # changes, conflicts or inactive entries in one reply
+_MAX_SOURCE: Final = 4096
+
+
+class ConfigCommands:
+    """Implements ``config-*``, ``set-subnet`` and ``subnet-settings``."""
+
+    def __init__(
+        self, node: Node, manager: ConfigManager, confirmations: Confirmations, clock: Callable[[], float]
+    ) -> None:
+        self._node = node
+        self.manager = manager
+        self._confirmations = confirmations
+        self._clock = clock
+
+    def change(
+        self, make: Callable[[RecordMap], Changes], arguments: Arguments, timeout_s: float = CONFIRM_S
+    ) -> Deferred[Answer]:
+        """Apply an edit and report which nodes confirmed it. Honours the argument ``dry_run``."""
+        dry_run = switch(arguments, "dry_run")
+
+        def confirm(edit: Edit) -> Deferred[Answer]:
+            if dry_run:
+                return settled(_difference(edit) | {"version": edit.before.version})
+            return self._poll(timeout_s).made(lambda nodes: _difference(edit) | self._outcome(edit) | nodes)
+
+        return self.manager.edit(make, dry_run=dry_run).map_error(_as_request_error).chain(confirm)
+
+    def _outcome(self, edit: Edit) -> Answer:
+        shared = self.manager.shared
+        lost = (key for key, value in edit.changes.items() if shared.values.get(key) != value)
+        return {"version": shared.version, "superseded": list(islice(lost, MAX_LISTED))}
+
+    def _poll(self, timeout_s: float) -> Deferred[Answer]:
+        now = self._clock()
+        peers = [peer for peer in self._node.inspect.peers(now) if peer.is_ours is not False]
+        return self._confirmations.collect(peers if self.manager.is_enabled else [], timeout_s, now).made(self._nodes)
+
+    def _nodes(self, results: list[PeerResult]) -> Answer:
+        confirmed = [_node_row(self._node.config.name, self._node.inspect.address, self.manager.note())]
+        unconfirmed = []
+        for result in sorted(results, key=lambda each: (each.peer.name, each.peer.address)):
+            row = _node_row(result.peer.name, result.peer.address, result.note)
+            if result.state == CONFIRMED:
+                confirmed.append(row)
+            else:
+                unconfirmed.append(row | {"why": result.state})
+        return {"nodes": {"confirmed": confirmed, "unconfirmed": unconfirmed}}
+
+    # --- the whole configuration ----------------------------------------------------------------
+
+    def apply(self, arguments: Arguments) -> Deferred[Answer]:
+        """Replace the shared configuration with the DHCP policy of a TOML file."""
+        toml, source = text(arguments, "toml", MAX_REQUEST), text(arguments, "source", _MAX_SOURCE) or "input"
+        prune = switch(arguments, "prune")
+        details: Answer = {}
+
+        def make(shared: RecordMap) -> Changes:
+            parsed = document.read(toml, source)
+            if not parsed.values and not prune:
+                raise RequestError(f"{source} contains no DHCP policy; to remove everything, apply it with --prune")
+            changes = edits.replace_all(shared.values, parsed.values, prune=prune)
+            details.update(ignored=parsed.ignored, kept=len(shared.values.keys() - changes.keys()))
+            return changes
+
+        return self.change(make, arguments, CONFIRM_BULK_S).made(lambda answer: answer | details)
+
+    def set_values(self, arguments: Arguments) -> Deferred[Answer]:
+        """Change global settings or options by name; null restores the default."""
+        values = arguments.get("values")
+        if not isinstance(values, dict):
+            raise RequestError('"values" must be an object such as {"dns-servers": "10.0.0.53"}')
+        return self.change(lambda shared: edits.set_values(values), arguments)
+
+    def rollback(self, arguments: Arguments) -> Deferred[Answer]:
+        """Undo the most recent change."""
+        return self.change(edits.rollback, arguments, CONFIRM_BULK_S)
+
+    def resolve(self, arguments: Arguments) -> Deferred[Answer]:
+        """Accept the winners of all concurrent edits."""
+        return self.change(lambda shared: {CONFLICT + winner.key: None for winner, _ in shared.conflicts}, arguments)
+
+    def show(self, arguments: Arguments) -> Deferred[Answer]:
+        """Format the shared configuration as TOML; with ``effective``, including this node's own policy."""
+        current, is_effective = self.manager.effective, switch(arguments, "effective")
+
+        def work() -> Answer:
+            values = document.values_of(current.settings) if is_effective else current.shared.values
+            local_only = document.values_of(current.local).keys() - values.keys()
+            return {"toml": document.write(values), "version": current.shared.version, "local_only": len(local_only)}
+
+        return self.manager.runtime.background(work)
+
+    def details(self, arguments: Arguments) -> Deferred[Answer]:
+        """Report which nodes are up to date, which entries are inactive here, and which edits lost a conflict."""
+
+        def report(nodes: Answer) -> Answer:
+            inactive, conflicts = sorted(self.manager.inactive().items()), self.manager.shared.conflicts
+            return {
+                **self.status(),
+                **nodes,
+                "inactive": [{"key": key, "why": why} for key, why in inactive[:MAX_LISTED]],
+                "conflicts": [
+                    {"key": winner.key, "winner": _edit_row(winner), "loser": _edit_row(loser)}
+                    for winner, loser in conflicts[:MAX_LISTED]
+                ],
+            }
+
+        return self._poll(CONFIRM_S).made(report)
+
+    def status(self) -> Answer:
+        """Return the ``key`` and ``config`` fields of the status."""
+        manager, keys, latest = self.manager, self._node.config.keys, self.manager.shared.latest
+        return {
+            "key": keys and {"id": keys.signing.key_id.hex(), "mode": "mixed" if keys.is_mixed else "strict"},
+            "config": {
+                "enabled": manager.is_enabled,
+                "editable": manager.is_enabled and manager.has_key,
+                "version": manager.shared.version,
+                "changed_at": latest and (latest.edited_at or None),
+                "changed_by": latest and (latest.author_name or latest.author),
+                "entries": len(manager.shared.values),
+                "overridden": len(manager.inactive()),
+                "conflicts": len(manager.shared.conflicts),
+            },
+        }
+
+    def problems(self) -> list[Problem]:
+        """Return health warnings. A local setting that overrides a shared one is intended, so it is not one."""
+        manager, found = self.manager, []
+        if manager.save_error:
+            found.append(Problem("config-not-saved", WARNING, f"This node {manager.save_error}."))
+        hosts = {key: why for key, why in manager.inactive().items() if key.startswith(entries.RESERVATION)}
+        others = {key: why for key, why in manager.effective.rejected.items() if key not in hosts}
+        conflicts = {
+            winner.key: f"the edit on {loser.author_name} lost to the one on {winner.author_name}"
+            for winner, loser in (manager.shared.conflicts if manager.is_enabled else ())
+        }
+        for name, what, reasons in (
+            ("reservations-overruled", "Shared reservations not in force on this node", hosts),
+            ("config-rejected", "Shared settings not in force on this node", others),
+            ("config-conflict", "Entries edited concurrently", conflicts),
+        ):
+            if reasons:
+                key = min(reasons)
+                message = f"{what}: {len(reasons)} ({key}: {reasons[key]}). See: ddhcpctl config status"
+                found.append(Problem(name, WARNING, message))
+        return found
+
+    # --- one subnet -----------------------------------------------------------------------------
+
+    def subnet_settings(self, arguments: Arguments) -> Answer:
+        """Return the fields that ``set-subnet`` changes, and which of them the local file fixes."""
+        network, current = NETWORK.parse(text(arguments, "network", MAX_SEARCH)), self.manager.effective
+        local = [name for name, value in _subnet_fields(_subnet(current.local, network)).items() if value]
+        return {"network": str(network), **_subnet_fields(_subnet(current.settings, network)), "local": local}
+
+    def set_subnet(self, arguments: Arguments) -> Deferred[Answer]:
+        """Change the ranges, routers, DNS servers or lease time of a subnet."""
+        network = NETWORK.parse(text(arguments, "network", MAX_SEARCH))
+        given = {name: arguments[name] for name in edits.SUBNET_FIELDS if arguments.get(name) is not None}
+        if not given:
+            raise RequestError(f"give at least one of {', '.join(edits.SUBNET_FIELDS)}")
+        if not self.manager.has_key:
+            raise RequestError(NEEDS_KEY, "conflict")
+        ((key, value),) = edits.set_subnet({}, network, given).items()
+        wanted = _subnet_fields(entries.parse(key, str(value)))
+        for name, own in _subnet_fields(_subnet(self.manager.effective.local, network)).items():
+            if own and name in given and own != wanted[name]:
+                raise RequestError(
+                    f"{name.replace('_', '-')} of {network} is set in this node's own configuration, which takes "
+                    "precedence; remove it there and reload", "conflict",
+                )  # fmt: skip
+        return self.change(lambda shared: edits.set_subnet(shared.values, network, given), arguments)
+
+
+def _subnet(settings: Settings, network: IPv4Network) -> Mapping[str, Any]:
+    return next((each.values for each in settings.all_of(dhcp.SUBNET) if each.get(dhcp.SUBNET_NETWORK) == network), {})
+
+
+def _subnet_fields(values: Mapping[str, Any]) -> Answer:
+    fields: Answer = {}
+    for field, (name, code) in edits.SUBNET_FIELDS.items():
+        value = values.get(name or "", ())
+        if code and (option := values.get(dhcp.OWN_OPTIONS.name, {}).get(code)):
+            value = option_text(code, option).replace(",", " ").split()
+        fields[field] = _lease_time(value) if name == dhcp.LEASE_TIME.name else [str(each) for each in value]
+    return fields
+
+
+def _lease_time(seconds: int) -> str | None:
+    """Format a lease time exactly, in the largest unit that divides it."""
+    if seconds == 0xFFFFFFFF:  # RFC 2131 3.3
+        return "infinite"
+    units = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
+    return next(f"{seconds // size}{unit}" for unit, size in units if not seconds % size) if seconds else None
+
+
+def _as_request_error(error: Exception) -> Exception:
+    if isinstance(error, RequestError) or not isinstance(error, ValueError):
+        return error
+    return RequestError(str(error), "conflict" if isinstance(error, NotEditable) else "bad-request")
+
+
+def _difference(edit: Edit) -> Answer:
+    before, after = edit.before.values, edit.changes
+    keys = sorted(
+        (key for key in after if not key.startswith(CONFLICT)),
+        key=lambda key: (key.startswith((entries.RESERVATION, entries.DENY)), key),
+    )
+    added, removed = sum(key not in before for key in keys), sum(after[key] is None for key in keys)
+    return {
+        "changes": [
+            {"key": key, "before": entries.display(before.get(key)), "after": entries.display(after[key])}
+            for key in keys[:MAX_LISTED]
+        ],
+        "changes_left_out": max(0, len(keys) - MAX_LISTED),
+        "counts": {"added": added, "changed": len(keys) - added - removed, "removed": removed},
+    }
+
+
+def _node_row(name: str, address: bytes, note: str) -> Answer:
+    return {"name": name or None, "address": address_text(address), "note": note or None}
+
+
+def _edit_row(record: Record) -> Answer:
+    return {"node": record.author_name or record.author, "at": record.edited_at, "value": entries.display(record.value)}

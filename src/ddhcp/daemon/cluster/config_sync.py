@@ -1,0 +1,154 @@
+"""Replicates the shared configuration by gossip and anti-entropy: nodes compare digests and pull what differs."""
+
+from __future__ import annotations
+
+import math
+import random
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from ..shared_config.manager import ConfigManager
+from .config_transfer import Digests, SnapshotClient, SnapshotServer
+from .legacy_reservations import LegacyReservations
+from .messages import ConfigChunk, ConfigMessage, ConfigRequest, ConfigState, ConfigSummary, Send
+
+FANOUT: Final = 4  # peers that are notified of a change; each passes it on
+SMALL_SWARM: Final = 8  # up to this many peers, every one is followed up until it has caught up
+STARTUP_S: Final = 15.0  # during which a node checks often, to be configured before it serves clients
+STARTUP_INTERVAL_S: Final = 0.25
+SMALL_INTERVAL_S: Final = 4.0
+LARGE_INTERVAL_S: Final = 30.0
+IDLE_INTERVAL_S: Final = 3600.0  # between comparisons with a random peer while nothing changes
+RECENT_S: Final = 600.0  # after a change, during which every check compares, as notifications can be lost
+RETURNED_SHARE: Final = 4  # if one in this many peers reappears, this node was itself cut off
+MAX_MERGED: Final = 64  # remembered states that need no download
+MAX_PENDING: Final = 16  # peers waiting for a download
+
+
+class ConfigSync:
+    """Keeps this node's records equal to those of its peers. ``peers(now)`` lists the reachable ones."""
+
+    def __init__(
+        self, manager: ConfigManager, send: Send, peers: Callable[[float], Sequence[bytes]], rng: random.Random
+    ) -> None:
+        self._manager = manager
+        self._send = send
+        self._peers = peers
+        self._rng = rng
+        self._server = SnapshotServer(manager, send)
+        self._client = SnapshotClient(manager, send)
+        self.legacy = LegacyReservations(manager, send, rng)
+        self._reported: dict[bytes, int | None] = {}  # hash of each peer's digests; None if it cannot catch up
+        self._merged = deque([manager.shared.digests], maxlen=MAX_MERGED)
+        self._pending: dict[bytes, Digests] = {}
+        self._known = frozenset[bytes]()
+        self._has_news = False
+        self._started_at = math.inf
+        self._check_at = 0.0
+        self._changed_at = self._compare_at = -math.inf
+        manager.on_change = self._on_change
+
+    def summary(self, *, wants_reply: bool = False) -> ConfigSummary:
+        """Describe this node's state."""
+        manager = self._manager
+        state = ConfigState.FAILED if manager.save_error else ConfigState.ACTIVE
+        state = state if manager.is_enabled else ConfigState.OPTED_OUT
+        return ConfigSummary(manager.shared.digests, wants_reply, state, manager.note())
+
+    def compare(self, peer: bytes) -> None:
+        """Start a comparison with a peer, in the format of version 0.2 too until its version is known."""
+        self._send(peer, self.summary(wants_reply=True))
+        if peer not in self._reported:
+            self.legacy.compare(peer)
+
+    def handle(self, source: bytes, message: ConfigMessage, now: float) -> None:
+        """Handle a message from a trusted peer."""
+        if isinstance(message, ConfigSummary):
+            self._handle_summary(source, message, now)
+        elif not self._manager.is_enabled:
+            return
+        elif isinstance(message, ConfigRequest):
+            self._server.handle_request(source, message)
+        elif isinstance(message, ConfigChunk):
+            self._client.handle_chunk(source, message, now)
+        else:
+            self.legacy.handle(source, message)
+
+    def _handle_summary(self, source: bytes, summary: ConfigSummary, now: float) -> None:
+        takes_part = summary.state is not ConfigState.OPTED_OUT
+        self.legacy.peers.discard(source)
+        self._reported[source] = hash(summary.digests) if takes_part else None
+        if summary.wants_reply:
+            self._send(source, self.summary())
+        if takes_part and self._manager.is_enabled and len(self._pending) < MAX_PENDING:
+            self._pending[source] = summary.digests
+            self._fetch_next(now)
+
+    def _fetch_next(self, now: float) -> None:
+        while self._pending and not self._client.is_busy:
+            source, digests = self._pending.popitem()
+            if any(digests) and digests != self._manager.shared.digests and digests not in self._merged:
+                self._fetch(source, digests, now)
+
+    def _fetch(self, source: bytes, digests: Digests, now: float) -> None:
+        def on_merged() -> None:
+            self._merged.append(digests)
+            self._send(source, self.summary())
+
+        self._client.fetch(source, on_merged, now)
+
+    def _on_change(self) -> None:
+        self._merged.append(self._manager.shared.digests)
+        self._has_news = True
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due."""
+        if self._has_news or (self._pending and not self._client.is_busy):
+            return 0.0
+        return min(self._check_at, self._client.deadline())
+
+    def run(self, now: float) -> None:
+        """Announce changes, continue downloads and compare with peers."""
+        self._client.run(now)
+        self._fetch_next(now)
+        if self._has_news:
+            self._has_news, self._changed_at = False, now
+            behind = self._behind(self._peers(now)) if self._manager.is_enabled else []
+            for peer in self._rng.sample(behind, min(FANOUT, len(behind))):
+                self.compare(peer)
+        if now >= self._check_at:
+            self._check(now)
+
+    def _behind(self, peers: Sequence[bytes]) -> list[bytes]:
+        current = (hash(self._manager.shared.digests), None)
+        return [peer for peer in peers if self._reported.get(peer, 0) not in current]
+
+    def _check(self, now: float) -> None:
+        peers = self._peers(now)
+        returned = [peer for peer in peers if peer not in self._known]
+        self._known = frozenset(peers)
+        self._reported = {peer: state for peer, state in self._reported.items() if peer in self._known}
+        self.legacy.peers &= self._known
+        self._started_at = min(self._started_at, now)
+        has_compared = bool(self.legacy.peers) or any(state is not None for state in self._reported.values())
+        is_starting = not has_compared and now < self._started_at + STARTUP_S
+        is_small = len(peers) <= SMALL_SWARM
+        interval_s = STARTUP_INTERVAL_S if is_starting else SMALL_INTERVAL_S if is_small else LARGE_INTERVAL_S
+        self._check_at = now + interval_s * self._rng.uniform(0.5, 1.5)
+        if self._manager.save_error and not self._manager.is_busy:
+            self._manager.refresh()
+        if not self._manager.is_enabled or not peers:
+            return
+        behind = self._behind(peers)
+        is_recent = now < self._changed_at + RECENT_S
+        if is_small:
+            targets = [p for p in behind if is_starting or is_recent or p in returned or p in self._reported]
+        elif is_starting or is_recent or RETURNED_SHARE * len(returned) >= len(peers):
+            targets = [self._rng.choice(returned or behind or peers)]
+        else:
+            targets = []
+        if targets or now >= self._compare_at:
+            self._compare_at = now + IDLE_INTERVAL_S * self._rng.uniform(0.5, 1.5)
+            for peer in targets or [self._rng.choice(peers)]:
+                self.compare(peer)

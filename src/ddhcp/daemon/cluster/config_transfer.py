@@ -1,0 +1,141 @@
+"""Transfers the records in which two nodes differ as one compressed snapshot.
+
+The receiver requests windows of chunks and merges only a complete snapshot, so it never runs with half of an edit.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Final
+from zlib import crc32
+
+from ..shared_config.entries import is_basic_record
+from ..shared_config.manager import ConfigManager
+from ..shared_config.records import decode, encode
+from .messages import CHUNK_BYTES, ConfigChunk, ConfigRequest, Send
+
+WINDOW_BYTES: Final = 16 * CHUNK_BYTES  # sent per request
+MAX_SNAPSHOT_BYTES: Final = 8 << 20
+MAX_SNAPSHOTS: Final = 8  # cached for receivers in different states
+RETRY_S: Final = 0.25
+MAX_RETRIES: Final = 20  # without progress
+
+Digests = tuple[int, ...]
+
+
+class SnapshotServer:
+    """Answers requests for records."""
+
+    def __init__(self, manager: ConfigManager, send: Send) -> None:
+        self._manager = manager
+        self._send = send
+        self._snapshots: dict[tuple[Digests, Digests], bytes] = {}  # by our digests and the receiver's
+        self._encoding: dict[tuple[Digests, Digests], dict[bytes, int]] = {}  # offsets that receivers wait for
+
+    def handle_request(self, source: bytes, request: ConfigRequest) -> None:
+        """Send a window of the snapshot, encoding it first if necessary."""
+        shared, has_key = self._manager.shared, self._manager.has_key
+        key = (shared.digests, request.digests)
+
+        def work() -> bytes:
+            return encode(each for each in shared.differing(request.digests) if has_key or is_basic_record(each))
+
+        def done(snapshot: bytes | Exception) -> None:
+            waiting = self._encoding.pop(key)
+            if isinstance(snapshot, Exception):
+                raise snapshot
+            if len(self._snapshots) >= MAX_SNAPSHOTS:
+                del self._snapshots[next(iter(self._snapshots))]
+            self._snapshots[key] = snapshot
+            for receiver, offset in waiting.items():
+                self._send_window(receiver, snapshot, offset)
+
+        if key in self._snapshots:
+            self._send_window(source, self._snapshots[key], request.offset)
+        elif key in self._encoding:
+            self._encoding[key][source] = request.offset
+        elif not self._encoding:  # one thread at a time; other receivers retry
+            self._encoding[key] = {source: request.offset}
+            self._manager.runtime.background(work).then(done)
+
+    def _send_window(self, receiver: bytes, snapshot: bytes, offset: int) -> None:
+        checksum, size = crc32(snapshot), len(snapshot)
+        start = offset if offset < size else 0
+        for at in range(start, min(size, start + WINDOW_BYTES), CHUNK_BYTES):
+            self._send(receiver, ConfigChunk(checksum, size, at, snapshot[at : at + CHUNK_BYTES]))
+
+
+@dataclass(slots=True)
+class _Download:
+    source: bytes
+    digests: Digests
+    on_merged: Callable[[], None]
+    checksum: int | None = None
+    data: bytearray = field(default_factory=bytearray)
+    early: dict[int, bytes] = field(default_factory=dict)  # chunks of the window that follow a gap, by offset
+    window_end: int = 0
+    retries: int = 0
+    retry_at: float = math.inf
+
+
+class SnapshotClient:
+    """Downloads records from one peer at a time."""
+
+    def __init__(self, manager: ConfigManager, send: Send) -> None:
+        self._manager = manager
+        self._send = send
+        self._download: _Download | None = None
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a download or a merge is in progress."""
+        return self._download is not None or self._manager.is_busy
+
+    def fetch(self, source: bytes, on_merged: Callable[[], None], now: float) -> None:
+        """Start a download."""
+        self._download = _Download(source, self._manager.shared.digests, on_merged)
+        self._request(self._download, now)
+
+    def handle_chunk(self, source: bytes, chunk: ConfigChunk, now: float) -> None:
+        """Store a chunk; request the next window or merge the snapshot when one is complete."""
+        download = self._download
+        if download is None or source != download.source or chunk.size > MAX_SNAPSHOT_BYTES:
+            return
+        if chunk.checksum != download.checksum:  # the first chunk, or the sender's records changed
+            download.checksum, download.data, download.early = chunk.checksum, bytearray(), {}
+        if 0 <= chunk.offset - len(download.data) < WINDOW_BYTES and chunk.offset % CHUNK_BYTES == 0:
+            download.early[chunk.offset] = chunk.data
+        while data := download.early.pop(len(download.data), b""):
+            download.data += data
+            download.retries = 0
+        if len(download.data) >= chunk.size:
+            self._download = None
+            self._merge(bytes(download.data), download.on_merged)
+        elif len(download.data) >= download.window_end:
+            self._request(download, now)
+
+    def _merge(self, snapshot: bytes, on_merged: Callable[[], None]) -> None:
+        has_key = self._manager.has_key
+        merged = self._manager.merge(lambda: [each for each in decode(snapshot) if has_key or is_basic_record(each)])
+        merged.then(lambda result: None if isinstance(result, Exception) else on_merged())
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due."""
+        return self._download.retry_at if self._download else math.inf
+
+    def run(self, now: float) -> None:
+        """Repeat an unanswered request, or give up."""
+        download = self._download
+        if download is None or now < download.retry_at:
+            return
+        download.retries += 1
+        if download.retries > MAX_RETRIES:
+            self._download = None
+        else:
+            self._request(download, now)
+
+    def _request(self, download: _Download, now: float) -> None:
+        download.retry_at, download.window_end = now + RETRY_S, len(download.data) + WINDOW_BYTES
+        self._send(download.source, ConfigRequest(download.digests, len(download.data)))

@@ -1,0 +1,120 @@
+"""Finds out which peers have saved and activated the current shared configuration."""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Final
+
+from ...core.views import PeerView
+from ..runtime.deferred import Deferred
+from ..shared_config.manager import ConfigManager
+from .config_sync import ConfigSync
+from .config_transfer import Digests
+from .messages import ConfigState, ConfigSummary
+
+TICK_S: Final = 0.2
+PEERS_PER_TICK: Final = 32
+SILENCE_S: Final = 3.0  # after which a peer that never replied counts as unreachable
+MAX_ROUNDS: Final = 64  # in progress; a further one ends the oldest early
+CONFIRMED: Final = "confirmed"
+
+
+@dataclass(slots=True)
+class PeerResult:
+    """``state`` is "confirmed", "unreachable", "pending", "opted-out", "older", "no-key" or "failed"."""
+
+    peer: PeerView
+    state: str = "unreachable"
+    note: str = ""
+    give_up_at: float = math.inf
+
+
+@dataclass(slots=True)
+class _Round:
+    results: dict[bytes, PeerResult]
+    waiting: deque[bytes]
+    ends_at: float
+    accepted: set[Digests]  # this node's states since the edit: each of them includes it
+    done: Deferred[list[PeerResult]] = field(default_factory=Deferred)
+
+
+class Confirmations:
+    """Polls peers until each reports the same digests as this node, or time runs out."""
+
+    def __init__(self, manager: ConfigManager, sync: ConfigSync) -> None:
+        self._manager = manager
+        self._sync = sync
+        self._rounds: list[_Round] = []
+        self._tick_at = 0.0
+
+    def collect(self, peers: Iterable[PeerView], timeout_s: float, now: float) -> Deferred[list[PeerResult]]:
+        """Start polling ``peers``."""
+        results = {peer.address: PeerResult(peer) for peer in peers}
+        keys = self._manager.runtime.node.config.keys
+        waiting: deque[bytes] = deque()
+        for address, result in results.items():
+            peer = result.peer
+            if peer.state == "up" and not peer.reads_memos:
+                result.state = "older"
+            elif peer.state == "up" and keys is not None and keys.is_mixed and not peer.is_trusted:
+                result.state = "no-key"
+            elif peer.state != "stopped":
+                waiting.append(address)
+        if len(self._rounds) >= MAX_ROUNDS:
+            self._rounds[0].ends_at = now
+        started = _Round(results, waiting, now + timeout_s, {self._manager.shared.digests})
+        self._rounds.append(started)
+        self._tick_at = now
+        self.run(now)
+        return started.done
+
+    def handle_summary(self, source: bytes, summary: ConfigSummary, now: float) -> None:
+        """Record a peer's state."""
+        for each in self._rounds:
+            if source not in each.waiting:
+                continue
+            each.accepted.add(self._manager.shared.digests)
+            result = each.results[source]
+            if summary.state is ConfigState.OPTED_OUT:
+                result.state = "opted-out"
+            elif summary.digests in each.accepted:
+                result.state = CONFIRMED if summary.state is ConfigState.ACTIVE else "failed"
+                result.note = summary.note
+            else:
+                result.state = "pending"
+                continue
+            each.waiting.remove(source)
+        self._finish(now)
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due."""
+        return self._tick_at if self._rounds else math.inf
+
+    def run(self, now: float) -> None:
+        """Poll the next peers and finish rounds that are over."""
+        if now < self.deadline():
+            return
+        self._tick_at = now + TICK_S
+        targets = set()
+        for each in self._rounds:
+            for _ in range(min(PEERS_PER_TICK, len(each.waiting))):
+                address = each.waiting.popleft()
+                result = each.results[address]
+                if result.give_up_at < math.inf and address in self._sync.legacy.peers:
+                    result.state = "older"
+                elif result.state == "pending" or now < result.give_up_at:
+                    result.give_up_at = min(result.give_up_at, now + SILENCE_S)
+                    each.waiting.append(address)
+                    targets.add(address)
+        for address in targets:
+            self._sync.compare(address)
+        self._finish(now)
+
+    def _finish(self, now: float) -> None:
+        finished = [each for each in self._rounds if not each.waiting or now >= each.ends_at]
+        self._rounds = [each for each in self._rounds if each.waiting and now < each.ends_at]
+        for each in finished:
+            each.done.settle(list(each.results.values()))

@@ -1,0 +1,90 @@
+"""Converts between a TOML configuration file and the entries of the shared configuration."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from ...settings import Settings, combine, dhcp, parse
+from ...settings.document import plain
+from ...settings.kinds import toml, toml_key
+from ...settings.options import code_of
+from ...settings.text import decode
+from .entries import DENY, FIELDS, OPTION, SCALARS, TABLES, keys_of, option_key, table_key, unused_key
+from .records import ORDER, Values
+
+_LISTS = (dhcp.OPTIONS_OF_ALL.key, dhcp.DENY.key)  # settings with one entry per item
+
+
+@dataclass(frozen=True, slots=True)
+class Document:
+    """The shareable content of a file, and the names of the local settings that were left out."""
+
+    values: Values
+    ignored: list[str]
+
+
+def read(text: str, source: str) -> Document:
+    """Parse and validate a configuration file. Raises :class:`~ddhcp.errors.SettingsError` with line numbers."""
+    import tomllib  # on demand: a daemon without a file starts faster
+
+    settings = parse(text.encode(), source)
+    ignored = [key for key in settings.given if key not in SCALARS and key not in _LISTS]
+    for key in ignored:
+        del settings.given[key]
+    combine(settings, Settings())
+    for name, tables in settings.entries.items():
+        fields = {field for entry in tables for field in entry.values}
+        ignored += sorted(f"{name}.{field}" for field in fields.difference(FIELDS.get(name, ())))
+    root = tomllib.loads(decode(text.encode()))
+
+    def as_written(place: tuple[str | int, ...], parsed: object) -> object:
+        value: Any = root
+        try:
+            for part in place:
+                value = value[part]
+        except KeyError:  # derived from other keys, or given under an alias
+            return plain(parsed)
+        return value
+
+    return Document(_values(settings, as_written), ignored)
+
+
+def values_of(settings: Settings) -> Values:
+    """Extract the shareable part of parsed settings."""
+    return _values(settings, lambda place, parsed: plain(parsed))
+
+
+def _values(settings: Settings, raw: Callable[[tuple[str | int, ...], object], Any]) -> Values:
+    found = {key: raw(each.place, settings[each]) for key, each in SCALARS.items() if settings.is_given(each)}
+    options = raw(dhcp.OPTIONS_OF_ALL.place, settings[dhcp.OPTIONS_OF_ALL])
+    found |= {option_key(code_of(name)): value for name, value in options.items()}
+    found |= {DENY + mac.hex(":"): True for mac in settings[dhcp.DENY]}
+    for name, table in TABLES.items():
+        keys = []
+        for entry in settings.all_of(table):
+            keys.append(unused_key(table_key(table, entry), found))
+            found[keys[-1]] = {k: raw((*entry.place, k), v) for k, v in entry.values.items() if k in FIELDS[name]}
+        if table is not dhcp.RESERVATION and keys != sorted(keys):
+            found[ORDER + name] = keys
+    return {key: json.dumps(value) for key, value in found.items()}
+
+
+def write(values: Values) -> str:
+    """Format entries as a configuration file that :func:`read` turns back into the same entries."""
+    sections: dict[str, dict[str, object]] = {"": {}}
+    for key in (*(key for key in SCALARS if key in values), *sorted(key for key in values if key.startswith(OPTION))):
+        section, _, name = key.rpartition(".")
+        sections.setdefault(section, {})[name] = json.loads(values[key])
+    if denied := sorted(key.removeprefix(DENY) for key in values if key.startswith(DENY)):
+        sections.setdefault(dhcp.DENY.table, {})[dhcp.DENY.name] = denied
+    parts = [(f"[{name}]\n" if name else "") + _lines(fields) for name, fields in sections.items() if fields]
+    for table in reversed(TABLES.values()):  # reservations, the longest list, come last
+        parts += [f"[[{table.name}]]\n{_lines(json.loads(values[key]))}" for key in keys_of(table, values)]
+    return "\n".join(parts)
+
+
+def _lines(fields: Mapping[str, object]) -> str:
+    return "".join(f"{toml_key(name)} = {toml(value)}\n" for name, value in fields.items())

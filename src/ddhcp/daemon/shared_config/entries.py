@@ -1,0 +1,129 @@
+"""The keys and values of the shared configuration, derived from the settings schema.
+
+Keys read as an operator would name them: ``dhcp.lease-time``, ``options.routers``, ``deny MAC``, ``subnet NETWORK``,
+``class NAME``, ``reservation MAC``. A value is the JSON form of what the operator wrote in TOML.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from functools import lru_cache
+from ipaddress import IPv4Address
+from typing import Any, Final
+
+from ...dhcp import OPTIONS, option_name
+from ...settings import Entries, Entry, Setting, dhcp, schema
+from ...settings.addresses import MAC
+from ...settings.kinds import INTERFACE, PATH, ListOf, toml
+from .records import MAX_ENTRIES, ORDER, Record, Values
+
+OPTION: Final = f"{dhcp.OPTIONS_OF_ALL.key}."
+DENY: Final = "deny "
+RESERVATION: Final = f"{dhcp.RESERVATION.name} "
+_BASIC_FIELDS: Final = {dhcp.HOST_MAC.name, dhcp.HOST_ADDRESS.name, dhcp.HOST_HOSTNAME.name}
+_IDENTIFIERS: Final = ("mac", "network", "name", "address", "hostname", "ranges")  # the first one given names a table
+
+
+def _is_portable(setting: Setting[object]) -> bool:
+    kind = setting.kind.item if isinstance(setting.kind, ListOf) else setting.kind
+    return kind not in (INTERFACE, PATH)
+
+
+# Senders and receivers both go by these tables, so no peer can set a hook, path or interface.
+SCALARS: Final = {
+    setting.key: setting
+    for setting in (schema.NETWORK_SETTING, *dhcp.SETTINGS)
+    if _is_portable(setting) and setting not in (dhcp.OPTIONS_OF_ALL, dhcp.DENY)
+}
+TABLES: Final = {table.name: table for table in dhcp.ENTRIES}
+FIELDS: Final = {
+    table.name: {setting.name: setting for setting in (*table.settings, *table.profile) if _is_portable(setting)}
+    for table in dhcp.ENTRIES
+}
+
+
+def option_key(code: int) -> str:
+    """Return the key of a global DHCP option."""
+    return OPTION + (option_name(code) if code in OPTIONS else str(code))
+
+
+def table_key(table: Entries, entry: Entry) -> str:
+    """Return the key of a subnet, class or reservation."""
+    value = next(filter(None, map(entry.values.get, _IDENTIFIERS)), "unnamed")
+    first = value[0] if isinstance(value, tuple) else value
+    return f"{table.name} {first.hex(':') if isinstance(first, bytes) else first}"
+
+
+def unused_key(key: str, taken: Mapping[str, object]) -> str:
+    """Number a key if it is taken: a host may have a reservation in each subnet."""
+    number, candidate = 1, key
+    while candidate in taken:
+        number += 1
+        candidate = f"{key} #{number}"
+    return candidate
+
+
+def keys_of(table: Entries, values: Values) -> list[str]:
+    """List the keys of one kind of table in the order of the applied file; later additions follow."""
+    prefix, order_key = f"{table.name} ", ORDER + table.name
+    positions = try_parse(order_key, values.get(order_key)) or {}
+    keys = (key for key in values if key.startswith(prefix))
+    return sorted(keys, key=lambda key: (positions.get(key, len(positions)), key))
+
+
+@lru_cache(maxsize=MAX_ENTRIES)
+def parse(key: str, value: str) -> Any:
+    """Convert a value to the type of its setting. The result is cached and must not be modified. Raises ValueError."""
+    try:
+        raw = json.loads(value)
+    except RecursionError:
+        raise ValueError("the value is nested too deeply") from None
+    kind = key.partition(" ")[0]
+    if key in SCALARS:
+        return SCALARS[key].kind.read(raw)
+    if key.startswith(OPTION):
+        return dhcp.OPTIONS_OF_ALL.kind.read({key.removeprefix(OPTION): raw})
+    if key.startswith(DENY):
+        return MAC.read(key.removeprefix(DENY))
+    if key.startswith(ORDER) and isinstance(raw, list):
+        return {str(each): position for position, each in enumerate(raw)}
+    if kind in TABLES and isinstance(raw, dict) and set(TABLES[kind].required) <= raw.keys() <= FIELDS[kind].keys():
+        return {name: FIELDS[kind][name].kind.read(each) for name, each in raw.items()}
+    raise ValueError("this version of ddhcp does not support it as a shared setting")
+
+
+def try_parse(key: str, value: str | None) -> Any:
+    """Like :func:`parse`, but return None for a missing or invalid value."""
+    try:
+        return None if value is None else parse(key, value)
+    except ValueError:
+        return None
+
+
+def reserved_address(key: str, value: str | None) -> IPv4Address | None:
+    """Return the address that an entry reserves, if any."""
+    fields = try_parse(key, value) if key.startswith(RESERVATION) else None
+    return fields.get(dhcp.HOST_ADDRESS.name) if fields else None
+
+
+def is_equivalent(key: str, first: str | None, second: str | None) -> bool:
+    """Whether two values mean the same, as "1h" and 3600 do."""
+    return first == second or ((parsed := try_parse(key, first)) is not None and parsed == try_parse(key, second))
+
+
+def is_basic(key: str, value: str | None) -> bool:
+    """Whether this sets or removes a reservation of MAC, address and host name only, which needs no swarm key."""
+    if not key.startswith(RESERVATION):
+        return False
+    return value is None or ((fields := try_parse(key, value)) is not None and fields.keys() <= _BASIC_FIELDS)
+
+
+def is_basic_record(record: Record) -> bool:
+    """Whether a record may be exchanged without the swarm key."""
+    return is_basic(record.key, record.value) and is_basic(record.key, record.previous)
+
+
+def display(value: str | None) -> str | None:
+    """Format a value as TOML."""
+    return None if value is None else toml(json.loads(value))

@@ -1,0 +1,249 @@
+"""Validates, persists and activates changes of the shared configuration, one at a time and off the event loop."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections import deque
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from ...core import Node, NodeConfig
+from ...errors import StartError
+from ...settings import Settings, schema
+from ..runtime.deferred import Deferred, settled
+from . import entries
+from .overlay import Build, Effective, overlay
+from .records import CONFLICT, EMPTY, Changes, Record, RecordMap
+from .storage import ConfigFile
+
+MAX_QUEUED: Final = 64  # edits and merges; more are refused
+_MAX_LOGGED: Final = 16  # conflicts per change
+_OPTED_OUT: Final = "this node has opted out (swarm.shared-config or swarm.shared-reservations); use another node"
+NEEDS_KEY: Final = "this change needs a swarm key; create one with: ddhcpctl key generate"
+
+
+class NotEditable(ValueError):
+    """An edit was refused because of the state of the node, not its content."""
+
+
+@dataclass(frozen=True, slots=True)
+class Edit:
+    """The changes that an edit made, or would make, to ``before``."""
+
+    before: RecordMap
+    changes: Changes
+
+
+@dataclass(frozen=True, slots=True)
+class Runtime:
+    """What the manager needs from the running daemon."""
+
+    node: Node
+    background: Callable[[Callable[[], Any]], Deferred[Any]]  # runs a function in a thread
+    activate: Callable[[Settings, NodeConfig], None]
+    log: Callable[[int, str, dict[str, object]], None]
+
+
+@dataclass(frozen=True, slots=True)
+class _Outcome:
+    edit: Edit
+    effective: Effective | None = None  # None: nothing changed
+    save_error: str = ""
+
+
+class ConfigManager:
+    """Owns the node's copy of the shared configuration.
+
+    ``effective`` is always what the node runs with and, unless ``save_error`` is set, what is on disk. Call
+    :meth:`start` before any change. The constructor raises :class:`StartError`.
+    """
+
+    def __init__(self, local: Settings, file: ConfigFile, build: Build) -> None:
+        self._file = file
+        self._build = build
+        self._queue: deque[tuple[Callable[[Effective], _Outcome], Deferred[Edit]]] = deque()
+        self.effective = self._reloaded = self._overlay(local, file.load())
+        self.save_error = ""
+        self.on_change: Callable[[], None] = lambda: None
+
+    def start(self, runtime: Runtime) -> None:
+        """Attach to the running daemon."""
+        self.runtime = runtime
+        if self._file.set_aside is not None:
+            runtime.log(logging.ERROR, "config-corrupt", {"set_aside": str(self._file.set_aside)})
+
+    @property
+    def shared(self) -> RecordMap:
+        """The current records."""
+        return self.effective.shared
+
+    @property
+    def is_enabled(self) -> bool:
+        """Whether this node takes part."""
+        return _takes_part(self.effective.local)
+
+    @property
+    def has_key(self) -> bool:
+        """Whether a swarm key is in force. Without one only basic reservations are shared."""
+        return self.runtime.node.config.keys is not None
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a change is in progress."""
+        return bool(self._queue)
+
+    def inactive(self) -> Mapping[str, str]:
+        """Return the reason for each shared entry that is not fully in force on this node."""
+        return {**self.effective.rejected, **self.effective.overridden}
+
+    def note(self) -> str:
+        """Summarise for an operator what is wrong or overridden on this node; empty if nothing is."""
+        inactive = self.inactive()
+        if self.save_error or not inactive:
+            return self.save_error
+        key = max(inactive, key=lambda each: (self.shared.records[each].version, each))
+        more = f", nor are {len(inactive) - 1} more" if len(inactive) > 1 else ""
+        return f"{key} is not in force ({inactive[key]}){more}"
+
+    # --- reloading the local file ---------------------------------------------------------------
+
+    def prepare_reload(self, local: Settings) -> NodeConfig:
+        """Build the configuration for reloaded local settings. Safe in a thread; raises :class:`StartError`."""
+        self._reloaded = self._overlay(local, self.shared)
+        return self._reloaded.config
+
+    def finish_reload(self) -> None:
+        """Note that the result of :meth:`prepare_reload` is in force."""
+        shared = self.shared
+        self.effective = replace(self._reloaded, shared=shared)
+        if shared is not self._reloaded.shared:
+            self.refresh()
+        self.on_change()
+
+    # --- changes --------------------------------------------------------------------------------
+
+    def edit(self, make: Callable[[RecordMap], Changes], *, dry_run: bool = False) -> Deferred[Edit]:
+        """Apply all of an operator's changes or none. ``make`` runs in a thread. May end in ValueError."""
+        if not self.is_enabled:
+            return settled(NotEditable(_OPTED_OUT))
+        if len(self._queue) >= MAX_QUEUED:
+            return settled(NotEditable("too many changes are in progress; try again in a moment"))
+        node, has_key = self.runtime.node, self.has_key
+        author, name = node.view().node_id.hex(), node.config.name
+
+        def work(current: Effective) -> _Outcome:
+            before = current.shared
+            changes = {
+                key: value
+                for key, value in make(before).items()
+                if key.startswith(CONFLICT) or not entries.is_equivalent(key, value, before.values.get(key))
+            }
+            if not has_key and not all(entries.is_basic(k.removeprefix(CONFLICT), v) for k, v in changes.items()):
+                raise NotEditable(NEEDS_KEY)
+            if not changes:
+                return _Outcome(Edit(before, changes))
+            effective = self._overlay(current.local, before.edited(changes, author, name, int(time.time())))
+            _require_valid(current, effective, changes)
+            if not dry_run and (error := self._save(effective.shared)):
+                raise NotEditable(f"nothing was changed: {error}")
+            return _Outcome(Edit(before, changes), None if dry_run else effective)
+
+        return self._submit(work)
+
+    def merge(self, read: Callable[[], Iterable[Record]]) -> Deferred[Edit]:
+        """Merge a peer's records. ``read`` runs in a thread. They take effect even if they cannot be saved."""
+
+        def work(current: Effective) -> _Outcome:
+            shared = current.shared.merged(read())
+            return _Outcome(Edit(shared, {})) if shared is current.shared else self._adopt(current.local, shared)
+
+        return self._submit(work)
+
+    def refresh(self) -> None:
+        """Rebuild and save the current configuration."""
+        self._submit(lambda current: self._adopt(current.local, current.shared))
+
+    def _adopt(self, local: Settings, shared: RecordMap) -> _Outcome:
+        return _Outcome(Edit(shared, {}), self._overlay(local, shared), self._save(shared))
+
+    def _overlay(self, local: Settings, shared: RecordMap) -> Effective:
+        return replace(overlay(local, shared if _takes_part(local) else EMPTY, self._build), shared=shared)
+
+    def _save(self, shared: RecordMap) -> str:
+        try:
+            self._file.save(shared)
+        except OSError as error:
+            return f"cannot save the shared configuration ({error.strerror}); check the disk"
+        return ""
+
+    def _submit(self, work: Callable[[Effective], _Outcome]) -> Deferred[Edit]:
+        result: Deferred[Edit] = Deferred()
+        self._queue.append((work, result))
+        if len(self._queue) == 1:
+            self._run_next()
+        return result
+
+    def _run_next(self) -> None:
+        work, current = self._queue[0][0], self.effective
+        self.runtime.background(lambda: work(current)).then(self._finish)
+
+    def _finish(self, outcome: _Outcome | Exception) -> None:
+        answer: Edit | Exception = RuntimeError("internal error; see the daemon's log")
+        try:
+            if isinstance(outcome, StartError):
+                answer = ValueError("; ".join(str(outcome).splitlines()))
+            elif isinstance(outcome, ValueError):
+                answer = outcome
+            elif isinstance(outcome, Exception):
+                raise outcome
+            else:
+                if outcome.effective is not None:
+                    self.save_error = outcome.save_error
+                    self._activate(outcome.effective)
+                answer = outcome.edit
+        finally:
+            _, result = self._queue.popleft()
+            if self._queue:
+                self._run_next()
+            result.settle(answer)
+
+    def _activate(self, effective: Effective) -> None:
+        before = self.effective
+        if effective.local is before.local:
+            self.runtime.activate(effective.settings, effective.config)
+            self.effective = effective
+        else:  # a reload finished meanwhile
+            self.effective = replace(before, shared=effective.shared)
+            self.refresh()
+        if effective.shared is not before.shared:
+            self._log_change(before.shared, effective.shared)
+            self.on_change()
+
+    def _log_change(self, before: RecordMap, after: RecordMap) -> None:
+        log = self.runtime.log
+        if after.latest is not None and after.values != before.values:
+            by = after.latest.author_name or after.latest.author
+            log(logging.INFO, "config-changed", {"version": after.version, "by": by, "entries": len(after.values)})
+        known = set(before.conflicts)
+        for winner, loser in [pair for pair in after.conflicts if pair not in known][:_MAX_LOGGED]:
+            log(
+                logging.WARNING, "config-conflict",
+                {"entry": winner.key, "winner": winner.author_name, "loser": loser.author_name},
+            )  # fmt: skip
+
+
+def _require_valid(before: Effective, after: Effective, changes: Changes) -> None:
+    """Raise ValueError, beginning with the key to blame, if an edit makes any entry invalid."""
+    for key, reason in after.rejected.items():
+        if key in changes:
+            raise ValueError(f"{key}: {reason}")
+        if key not in before.rejected:
+            address = entries.reserved_address(key, after.shared.values[key])
+            rival = address and next((k for k, v in changes.items() if entries.reserved_address(k, v) == address), None)
+            raise ValueError(f"{rival}: {address} is taken by {key}" if rival else f"this would break {key}: {reason}")
+
+
+def _takes_part(local: Settings) -> bool:
+    return local[schema.SHARED_CONFIG] and local[schema.SHARED_RESERVATIONS]

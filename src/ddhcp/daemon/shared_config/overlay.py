@@ -1,0 +1,196 @@
+"""Combines the shared configuration with a node's own settings, which take precedence.
+
+Entries that are valid alone can clash with the node's file or, after concurrent edits, with each other. These are
+left out and reported; the rest still applies.
+"""
+
+from __future__ import annotations
+
+import copy
+import re
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from ...core import NodeConfig
+from ...errors import StartError
+from ...settings import Entries, Entry, Settings, combine, dhcp
+from ...settings.loader import InvalidSettings
+from ...settings.options import code_of, is_option
+from ...settings.setting import Problem
+from . import entries
+from .records import RecordMap
+
+SOURCE: Final = "shared configuration"
+_MAX_ROUNDS: Final = 16  # of leaving entries out; each round can invalidate entries that depended on them
+
+Build = Callable[[Settings], NodeConfig]
+Place = tuple[str | int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Effective:
+    """The result of overlaying ``local`` on ``shared``."""
+
+    local: Settings
+    shared: RecordMap
+    settings: Settings
+    config: NodeConfig
+    overridden: Mapping[str, str]  # by key: the local setting that takes precedence
+    rejected: Mapping[str, str]  # by key: why the entry is invalid on this node
+
+
+def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
+    """Build the node's configuration. Raises :class:`StartError` only if ``local`` is invalid by itself."""
+    parsed, rejected = {}, {}
+    for key, value in shared.values.items():
+        try:
+            parsed[key] = entries.parse(key, value)
+        except ValueError as error:
+            rejected[key] = str(error)
+    rounds = 0
+    while parsed:
+        merge = _Merge(local, shared, parsed)
+        try:
+            settings = combine(merge.settings, Settings())
+            return Effective(local, shared, settings, build(settings), merge.overridden, rejected)
+        except StartError as error:
+            rounds += 1
+            problems = error.problems if isinstance(error, InvalidSettings) else [Problem(str(error))]
+            reason = str(problems[0])
+            blamed = merge.blame(problems) or dict.fromkeys(_suspects(local, shared, parsed, build), reason)
+            rejected |= blamed if rounds < _MAX_ROUNDS else dict.fromkeys(parsed, reason)
+            parsed = {key: value for key, value in parsed.items() if key not in rejected}
+    return Effective(local, shared, local, build(local), {}, rejected)
+
+
+def _suspects(local: Settings, shared: RecordMap, parsed: Mapping[str, Any], build: Build) -> list[str]:
+    """Find the cause of an error that names no shared entry, by trying the configuration without each suspect."""
+    tables = [[key for key in parsed if key.startswith(f"{name} ")] for name in entries.TABLES]
+    scalars = sorted(parsed.keys() & entries.SCALARS, key=lambda key: (-shared.records[key].version, key))
+    policy = {key: value for key, value in parsed.items() if not key.startswith(entries.RESERVATION)}
+    for group in filter(None, (tables[0], *([key] for key in scalars), scalars, *tables[1:])):
+        try:
+            rest = {key: policy[key] for key in policy.keys() - group}
+            build(combine(_Merge(local, shared, rest).settings, Settings()))
+        except StartError:
+            continue
+        return group
+    return list(parsed)
+
+
+class _Merge:
+    """One attempt at merging parsed shared entries into the local settings."""
+
+    def __init__(self, local: Settings, shared: RecordMap, parsed: Mapping[str, Any]) -> None:
+        self._local = local
+        self._parsed = parsed
+        self._keys: dict[Place, str] = {}
+        self.overridden: dict[str, str] = {}
+        self.settings = merged = copy.copy(local)
+        merged.given, merged.sources, merged.entries = dict(local.given), dict(local.sources), dict(local.entries)
+        self._add_scalars()
+        self._add_options()
+        if denied := [mac for key, mac in parsed.items() if key.startswith(entries.DENY)]:
+            merged.put(dhcp.DENY, (*local[dhcp.DENY], *denied), SOURCE)
+        for table in entries.TABLES.values():
+            keys = [key for key in entries.keys_of(table, shared.values) if key in parsed]
+            if table is dhcp.RESERVATION:
+                # Validation blames the later of two entries for one address, so the newer edit goes first.
+                keys.sort(key=lambda key: -shared.records[key].version)
+                merged.entries[table.name] = self._reservations(keys)
+            else:
+                merged.entries[table.name] = self._tables(table, keys)
+
+    def _add_scalars(self) -> None:
+        for key in self._parsed.keys() & entries.SCALARS:
+            setting = entries.SCALARS[key]
+            if not self._local.is_given(setting):
+                self.settings.put(setting, self._parsed[key], SOURCE)
+                self._keys[setting.place] = key
+            elif self._local[setting] != self._parsed[key]:
+                self.overridden[key] = f"set locally by {self._local.source(setting)}"
+
+    def _add_options(self) -> None:
+        options = dict(self._local[dhcp.OPTIONS_OF_ALL])
+        for key in sorted(key for key in self._parsed if key.startswith(entries.OPTION)):
+            for code, value in self._parsed[key].items():
+                if code not in options:
+                    options[code] = value
+                    self.settings.sources[f"{entries.OPTION}{code}"] = SOURCE
+                    self._keys[dhcp.OPTIONS_OF_ALL.key, code] = key
+                elif options[code] != value:
+                    self.overridden[key] = f"set locally by {self._local.option_source(code)}"
+        self.settings.given[dhcp.OPTIONS_OF_ALL.key] = options
+
+    def _entry(self, table: Entries, key: str) -> Entry:
+        place = (table.name, len(self._local.all_of(table)) + len(self._keys))
+        self._keys[place] = key
+        return Entry(self._parsed[key], place, is_shared=True)
+
+    def _reservations(self, keys: Iterable[str]) -> tuple[Entry, ...]:
+        found = list(self._local.all_of(dhcp.RESERVATION))
+        by_mac: dict[bytes, list[Entry]] = {}
+        for entry in found:
+            for mac in entry.get(dhcp.HOST_MAC):
+                by_mac.setdefault(mac, []).append(entry)
+        by_key = {entries.table_key(dhcp.RESERVATION, entry): entry.values for entry in found}
+        for key in keys:
+            entry = self._entry(dhcp.RESERVATION, key)
+            own = [each for mac in entry.get(dhcp.HOST_MAC) for each in by_mac.get(mac, ())]
+            if own and all(each.get(dhcp.HOST_ADDRESS) != entry.get(dhcp.HOST_ADDRESS) for each in own):
+                self.overridden[key] = f"the local file has this device as {_label(dhcp.RESERVATION, own[0])}"
+            elif not own and by_key.get(key) != entry.values:
+                found.append(entry)
+        return tuple(found)
+
+    def _tables(self, table: Entries, keys: Iterable[str]) -> tuple[Entry, ...]:
+        """Merge subnets or classes field by field, keeping the order of both lists."""
+        own = list(self._local.all_of(table))
+        positions = {entries.table_key(table, entry): position for position, entry in enumerate(own)}
+        # The first matching subnet wins, but the last matching class.
+        order = dict.fromkeys(range(len(own))) if table is dhcp.SUBNET else {}
+        placed = len(order)
+        for key in keys:
+            position = positions.get(key)
+            if position is None:
+                order[len(own)] = None
+                own.append(self._entry(table, key))
+            else:
+                own[position] = self._merge_fields(key, own[position])
+                order |= dict.fromkeys(range(placed, position + 1))
+                placed = max(placed, position + 1)
+        return tuple(own[position] for position in order | dict.fromkeys(range(len(own))))
+
+    def _merge_fields(self, key: str, own: Entry) -> Entry:
+        shared, name = self._parsed[key], dhcp.OWN_OPTIONS.name
+        values = {**shared, **own.values}
+        differing = [field for field in shared if field != name and shared[field] != values[field]]
+        if name in shared:
+            values[name] = {**shared[name], **own.get(dhcp.OWN_OPTIONS)}
+            differing += [entries.option_key(code) for code in shared[name] if shared[name][code] != values[name][code]]
+        if differing:
+            self.overridden[key] = f"the local file sets {', '.join(differing)}"
+        self._keys[own.place] = key
+        return Entry(values, own.place)
+
+    def blame(self, problems: Iterable[Problem]) -> dict[str, str]:
+        """Map validation problems to the shared entries that cause them."""
+        labels = {
+            f"{name}[{int(entry.place[1]) + 1}]": _label(table, entry)
+            for name, table in entries.TABLES.items()
+            for entry in self.settings.all_of(table)
+        }
+        blamed = {}
+        for problem in problems:
+            place = problem.place[:2]
+            if len(place) == 2 and place[0] == dhcp.OPTIONS_OF_ALL.key and is_option(str(place[1])):
+                place = (place[0], code_of(str(place[1])))
+            if place in self._keys:
+                blamed[self._keys[place]] = re.sub(r"\w+\[\d+\]", lambda m: labels.get(m[0], m[0]), str(problem))
+        return blamed
+
+
+def _label(table: Entries, entry: Entry) -> str:
+    name = entry.get(dhcp.NAME) or entry.get(dhcp.HOST_HOSTNAME)
+    return f"{table.name} {name}" if name else entries.table_key(table, entry)

@@ -1,0 +1,183 @@
+"""A replicated last-writer-wins map with one record per setting, subnet, class, reservation and denied device.
+
+Merging is commutative and idempotent, so nodes converge whatever the order of delivery. A map is immutable, so a
+background thread can build the next one while the event loop reads the current one.
+"""
+
+from __future__ import annotations
+
+import json
+import zlib
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from ...digests import blake2b
+
+MAX_ENTRIES: Final = 32_768  # that an edit may leave; concurrent edits elsewhere are merged beyond this
+MAX_TOMBSTONES: Final = 32_768  # a node that missed more removals brings the oldest entries back
+MAX_RECORDS: Final = 2 * MAX_ENTRIES + MAX_TOMBSTONES
+MAX_LEAP: Final = 1 << 32  # by which a received version may be ahead, so that no record can win forever
+MAX_VERSION: Final = 1 << 62
+MAX_ANCESTORS: Final = 8  # authors in a record's version vector
+MAX_ENCODED_BYTES: Final = 64 << 20  # uncompressed
+BUCKETS: Final = 64
+CONFLICT: Final = "conflict "  # prefixes the key of a record that preserves the loser of two concurrent edits
+ORDER: Final = "order "  # prefixes the key of a record that lists the order of subnets or classes
+_FORMAT: Final = 1
+_NODE_ID_SIZE: Final = 8
+
+Values = Mapping[str, str]  # JSON text by key
+Changes = Mapping[str, str | None]  # None removes the key
+
+
+class Record(NamedTuple):
+    """The latest edit of one key."""
+
+    key: str
+    value: str | None  # JSON text; None is a tombstone
+    version: int  # hybrid logical clock: Unix time, or more than any version that the author knew
+    author: str  # node id in hexadecimal
+    author_name: str = ""
+    edited_at: int = 0  # Unix time; 0 in records of version 0.2, which also lack the fields below
+    previous: str | None = None  # the value that a rollback restores
+    ancestors: tuple[tuple[str, int], ...] = ()  # version vector of the edits that this one knowingly replaced
+
+    @property
+    def rank(self) -> tuple[int, str, int, str]:
+        """The greater rank wins. The value only breaks ties if a node reused a version after losing its disk."""
+        return self.version, self.author, self.edited_at, self.value or ""
+
+
+@dataclass(frozen=True)
+class RecordMap:
+    """All records by key, with one digest per bucket of keys for anti-entropy."""
+
+    records: Mapping[str, Record]
+    digests: tuple[int, ...] = (0,) * BUCKETS
+
+    @cached_property
+    def values(self) -> Values:
+        """The live entries."""
+        return {k: r.value for k, r in self.records.items() if r.value is not None and not k.startswith(CONFLICT)}
+
+    @cached_property
+    def latest(self) -> Record | None:
+        """A record of the most recent edit."""
+        edits = (record for key, record in self.records.items() if not key.startswith(CONFLICT))
+        return max(edits, key=lambda record: record.rank, default=None)
+
+    @property
+    def version(self) -> int:
+        """The version of the most recent edit, 0 if there is none."""
+        return self.latest.version if self.latest else 0
+
+    @cached_property
+    def conflicts(self) -> list[tuple[Record, Record]]:
+        """Pairs of winner and loser of concurrent edits, until the key is edited again or the conflict is cleared."""
+        return [
+            (winner, loser._replace(value=loser.previous))
+            for key, loser in self.records.items()
+            if key.startswith(CONFLICT) and loser.value is not None
+            if (winner := self.records.get(key.removeprefix(CONFLICT))) and winner.version == loser.version
+        ]
+
+    def differing(self, digests: Sequence[int]) -> list[Record]:
+        """Return the records of all buckets in which another node's digests differ."""
+        differs = [ours != theirs for ours, theirs in zip(self.digests, digests, strict=True)]
+        return [record for key, record in self.records.items() if differs[_bucket(key)]]
+
+    def edited(self, changes: Changes, author: str, author_name: str, at: int) -> RecordMap:
+        """Return the map after a local edit at Unix time ``at``. Raises ValueError if it would be too large."""
+        version = max(self.version + 1, min(at, self.version + MAX_LEAP))
+        records = []
+        for key, value in changes.items():
+            old = self.records.get(key)
+            history = (old.value, _version_vector(old)) if old else (None, ())
+            records.append(Record(key, value, version, author, author_name, max(at, 1), *history))
+        result = self.merged(records)
+        if len(result.values) > max(MAX_ENTRIES, len(self.values)):
+            raise ValueError(f"the shared configuration is limited to {MAX_ENTRIES} entries; use local files for more")
+        return result
+
+    def merged(self, incoming: Iterable[Record]) -> RecordMap:
+        """Return the map with every incoming record that wins; this same object if nothing changes."""
+        records, digests = dict(self.records), list(self.digests)
+        highest = min(self.version + MAX_LEAP, MAX_VERSION) if self.version else MAX_VERSION
+        pending = [record for record in incoming if 0 < record.version <= highest]
+        while pending:
+            record = pending.pop()
+            old = records.get(record.key)
+            if old is not None:
+                if record.rank <= old.rank:
+                    continue
+                digests[_bucket(old.key)] ^= _digest(old)
+                if _is_conflict(record, old):
+                    pending.append(_conflict_record(record, old))
+            elif len(records) >= MAX_RECORDS:
+                continue
+            records[record.key] = record
+            digests[_bucket(record.key)] ^= _digest(record)
+        tombstones = sorted((record.version, key) for key, record in records.items() if record.value is None)
+        for _, key in tombstones[:-MAX_TOMBSTONES]:
+            digests[_bucket(key)] ^= _digest(records.pop(key))
+        return self if tuple(digests) == self.digests else RecordMap(records, tuple(digests))
+
+
+EMPTY: Final = RecordMap({})
+
+
+def _version_vector(record: Record) -> tuple[tuple[str, int], ...]:
+    others = (entry for entry in record.ancestors if entry[0] != record.author)
+    return ((record.author, record.version), *others)[:MAX_ANCESTORS]
+
+
+def _is_conflict(winner: Record, loser: Record) -> bool:
+    """Whether the winner replaces a different value that its author had not seen."""
+    if winner.key.startswith((CONFLICT, ORDER)) or winner.value == loser.value:
+        return False
+    is_lineage_known = winner.edited_at and loser.edited_at and len(winner.ancestors) < MAX_ANCESTORS
+    return bool(is_lineage_known) and dict(_version_vector(winner)).get(loser.author, 0) < loser.version
+
+
+def _conflict_record(winner: Record, loser: Record) -> Record:
+    """Preserve the losing edit. Every node that notices the conflict derives the same record."""
+    return loser._replace(key=CONFLICT + loser.key, value="true", version=winner.version, previous=loser.value)
+
+
+def _bucket(key: str) -> int:
+    return zlib.crc32(key.encode()) % BUCKETS
+
+
+def _digest(record: Record) -> int:
+    text = "\0".join(map(str, (record.key, *record.rank)))
+    return int.from_bytes(blake2b(text.encode(), digest_size=8).digest(), "big")
+
+
+def encode(records: Iterable[Record]) -> bytes:
+    """Serialise records for the disk or the wire: a format number, then one JSON array per line, compressed."""
+    return zlib.compress("\n".join((str(_FORMAT), *map(json.dumps, records))).encode())
+
+
+def decode(data: bytes) -> list[Record]:
+    """Parse the output of :func:`encode`. Raises ValueError."""
+    try:
+        stream = zlib.decompressobj()
+        header, *lines = stream.decompress(data, MAX_ENCODED_BYTES).split(b"\n", MAX_RECORDS)
+        if not stream.eof or int(header) != _FORMAT:
+            raise ValueError("truncated, too large or in an unknown format")
+        return [_record(json.loads(line)) for line in lines]
+    except (zlib.error, RecursionError, TypeError, OverflowError) as error:
+        raise ValueError(str(error)) from None
+
+
+def _record(row: object) -> Record:
+    match row:
+        case [
+            str(key), str() | None as value, int(version), str(author), str(name), int(at), str() | None as previous,
+            list(ancestors), *_,
+        ] if len(bytes.fromhex(author)) == _NODE_ID_SIZE and 0 <= at < MAX_LEAP * 2:  # fmt: skip
+            vector = tuple((str(node), int(number)) for node, number in ancestors[:MAX_ANCESTORS])
+            return Record(key, value, version, author, name, at, previous, vector)
+    raise ValueError("malformed record")

@@ -1,0 +1,41 @@
+"""A configuration manager for nodes that run without a daemon."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from ipaddress import IPv4Network
+from pathlib import Path
+from typing import Any
+
+from ddhcp.core import Node, NodeConfig
+from ddhcp.core import events as e
+from ddhcp.daemon.assemble import node_config
+from ddhcp.daemon.runtime.deferred import Deferred, settled
+from ddhcp.daemon.shared_config.manager import ConfigManager, Runtime
+from ddhcp.daemon.shared_config.storage import ConfigFile
+from ddhcp.errors import StartError
+from ddhcp.settings import Settings
+
+
+def _run_inline(work: Callable[[], Any]) -> Deferred[Any]:
+    try:
+        return settled(work())
+    except (ValueError, StartError) as error:
+        return settled(error)
+
+
+def unstarted_manager(network: str = "10.0.0.0/20", store: Path | None = None) -> ConfigManager:
+    return ConfigManager(Settings(), ConfigFile(store), lambda settings: node_config(settings, IPv4Network(network)))
+
+
+def config_manager(node: Node, feed: Callable[[e.Event], None], store: Path | None = None) -> ConfigManager:
+    """Return a manager without threads, whose changes replace the DHCP policy of ``node``."""
+
+    def activate(settings: Settings, new: NodeConfig) -> None:
+        feed(e.Reconfigure(replace(node.config, policy=new.policy, options=new.options, lease_time_s=new.lease_time_s)))
+
+    view = node.view()
+    manager = unstarted_manager(str(IPv4Network((view.prefix, view.prefix_len))), store)
+    manager.start(Runtime(node, _run_inline, activate, lambda *_: None))
+    return manager
