@@ -1,7 +1,7 @@
 # The OpenWrt package of this checkout, pure Python for all processors. docs/how-to/openwrt.md says how to build it.
 include $(TOPDIR)/rules.mk
 
-CHECKOUT:=$(abspath $(CURDIR)/../..)
+CHECKOUT:=$(realpath $(CURDIR)/../..)
 
 PKG_NAME:=ddhcp
 PKG_VERSION:=$(shell sed -n 's/^version = "\(.*\)"/\1/p' $(CHECKOUT)/pyproject.toml)
@@ -17,7 +17,7 @@ define Package/ddhcp
   SECTION:=net
   CATEGORY:=Network
   TITLE:=Distributed DHCP server
-  DEPENDS:=+python3-light +python3-ctypes +python3-logging +python3-sqlite3 +python3-urllib
+  DEPENDS:=+python3-light +python3-codecs +python3-ctypes +python3-logging +python3-sqlite3 +python3-urllib
   PROVIDES:=ddhcpd
   CONFLICTS:=ddhcpd ffgraz-ddhcpd
   PKGARCH:=all
@@ -48,6 +48,7 @@ endef
 define Build/Compile
 endef
 
+# Py3Package deletes empty directories, hence the README.
 define Py3Package/ddhcp/install
 	$(INSTALL_DIR) $(1)/usr/bin $(1)/usr/sbin $(1)/etc/config $(1)/etc/init.d $(1)/etc/ddhcpd.d
 	$(INSTALL_BIN) ./files/launcher $(1)/usr/bin/ddhcp
@@ -56,6 +57,7 @@ define Py3Package/ddhcp/install
 	$(LN) ../bin/ddhcp $(1)/usr/sbin/ddhcpdctl
 	$(INSTALL_BIN) ./files/ddhcpd.init $(1)/etc/init.d/ddhcpd
 	$(INSTALL_BIN) ./files/ddhcpd.hook $(1)/etc/ddhcpd.hook
+	$(INSTALL_DATA) ./files/hooks.README $(1)/etc/ddhcpd.d/README
 	$(INSTALL_CONF) ./files/ddhcpd.config $(1)/etc/config/ddhcpd
 endef
 

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 ITSELF = "it runs this very test"
-BUILT = "./ddhcp-0.2.0-py3-none-manylinux_2_36_x86_64.whl"
+BUILT = "./ddhcp-0.3.0-py3-none-manylinux_2_36_x86_64.whl"
 WHEEL = "tests/packaging/test_wheel.py takes it from the page and runs it"
 CI = "CI runs it in front of the tests"
 CI_BEHIND = "CI runs it behind the tests"
 ROUTER = "it needs OpenWrt; tests/packaging/test_openwrt.py runs what the package installs"
+ENGINE = "it needs a container engine; tests/packaging/test_platforms.py runs what the container runs"
 HOURS = "it takes minutes to hours; its parts have tests of their own: "
 
 # What is not run.
 NOT_RUN = {
     "make test": ITSELF,
+    "make test-all": ITSELF,
     "make check": ITSELF,
     "make site": CI,
     "make deb": "made in front of the tests; tests/packaging installs what it makes",
@@ -42,20 +44,27 @@ NOT_RUN = {
     "python -m bench.seal": "tests/bench/test_seal.py",
     "python -m bench.simulator": "it simulates for minutes; tests/sim run what it measures",
     "apt install make python3-venv iproute2 isc-dhcp-client": "what the machine that runs the tests starts from",
-    "apt install etcd-server python3-etcd3gw": "etcd would start; tests/docs/before/how-to/sites.sh starts one member",
+    "apt install etcd-server python3-etcd3gw": "tests/netns/test_etcd_setup.py does the same with three members",
     "systemctl restart etcd": "tests/docs/before/how-to/sites.sh starts one member",
     "systemctl edit ddhcp@mesh": "it opens an editor",
     "./network-test ctl 0 top": "it stays until a key is pressed; tests/ctl/test_ctl_commands.py does",
     f"PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install '{BUILT}[http]'": WHEEL,
     f"UV_TOOL_DIR=/opt/uv UV_TOOL_BIN_DIR=/usr/local/bin uv tool install '{BUILT}[http]'": WHEEL,
     "ddhcp-install": WHEEL,
+    'apt install ./dist/ddhcp_*_"$(dpkg --print-architecture)".deb': WHEEL,
+    'pipx install "$(ls dist/ddhcp-*manylinux*.whl)[http]"': WHEEL,
+    "docker compose -f packaging/container/compose.yaml up --detach --build": ENGINE,
+    "docker compose -f packaging/container/compose.yaml exec ddhcp ddhcpctl status": ENGINE,
     "echo 'src-link ddhcp /path/to/ddhcp/packaging' >> feeds.conf": ROUTER,
-    "./scripts/feeds update packages ddhcp": ROUTER,
+    "./scripts/feeds update -a": ROUTER,
     "./scripts/feeds install ddhcp": ROUTER,
-    "make package/ddhcp/compile": ROUTER,
+    "[ -e feeds.conf ] || cp feeds.conf.default feeds.conf": ROUTER,
+    "echo CONFIG_PACKAGE_ddhcp=m >> .config": ROUTER,
+    "make defconfig": ROUTER,
+    "make package/feeds/ddhcp/openwrt/compile": ROUTER,
     "opkg remove ddhcpd": ROUTER,
-    "opkg install ./ddhcp_0.2.0-r1_all.ipk": ROUTER,
-    "apk add --allow-untrusted ./ddhcp-0.2.0-r1.apk": ROUTER,
+    "opkg install ./ddhcp_0.3.0-r1_all.ipk": ROUTER,
+    "apk add --allow-untrusted ./ddhcp-0.3.0-r1.apk": ROUTER,
     "uci set ddhcpd.settings.enabled=1": ROUTER,
     "uci set ddhcpd.settings.block_network=10.0.0.0/16": ROUTER,
     "uci commit ddhcpd": ROUTER,

@@ -38,9 +38,8 @@ CONFIGURATION = 'server-interface = "server0"\nclient-interfaces = ["client0"]\n
 def machine(isolated: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     architecture = run("dpkg", "--print-architecture").strip()
     package = next((ROOT / "dist").glob(f"ddhcp_*_{architecture}.deb"), None)
-    assert package is not None, "no package in dist/; run make deb first (make test does)"
+    assert package is not None, "no package in dist/; run make deb first (make test-all does)"
     made = Machine(tmp_path_factory.mktemp("machine"))
-    made.path("/var/lib/man-db/auto-update").unlink(missing_ok=True)  # an index of every manual takes long
     made.path("/tmp/ddhcp.deb").write_bytes(package.read_bytes())
     made.run("dpkg", "--install", "--force-depends", "/tmp/ddhcp.deb")
     yield made

@@ -24,7 +24,7 @@ config_load() { [ "$1" = ddhcpd ] && . "$CONFIG"; }
 config_get() { eval "$1=\${value_$2_$3:-\$4}"; }
 config_get_bool() { config_get "$@"; }
 config_foreach() { for each in $sections; do [ "${each%%=*}" != "$2" ] || "$1" "${each#*=}"; done; }
-procd_append_param() { [ "$1" != command ] || { shift; printf '%s\n' "$@"; }; }
+procd_append_param() { [ "$1" != "$PARAMETER" ] || { shift; printf '%s\n' "$@"; }; }
 procd_set_param() { procd_append_param "$@"; }
 procd_open_instance() { :; }
 procd_close_instance() { :; }
@@ -38,12 +38,45 @@ EXPECTED = {
     "routers": '"10.0.0.1"', "dns-servers": '"10.0.0.1, 10.0.0.2"',
 }  # fmt: skip
 
+# The modules that OpenWrt splits off python3-light, by package (lang/python/python3/files in its packages feed).
+SPLIT = {
+    "asyncio": "asyncio", "codecs": "unicodedata", "ctypes": "ctypes _ctypes", "dbm": "dbm", "email": "email",
+    "decimal": "decimal _decimal", "logging": "logging", "lzma": "lzma _lzma", "multiprocessing": "multiprocessing",
+    "ncurses": "curses", "openssl": "_ssl _hashlib", "pydoc": "pydoc doctest", "readline": "readline",
+    "sqlite3": "sqlite3 _sqlite3", "unittest": "unittest", "urllib": "urllib", "uuid": "uuid", "xml": "xml xmlrpc",
+}  # fmt: skip
+# These need libraries from PyPI anyway.
+OPTIONAL = ("daemon/http", "daemon/registry", "daemon/names/ddns")
 
-def started(configuration: str, directory: Path) -> list[str]:
-    """The command line with which the service starts the daemon, empty if it does not."""
+
+def recipe_words(variable: str) -> list[str]:
+    return re.findall(rf"^ *{variable}:=(.*)$", (RECIPE / "Makefile").read_text(), re.MULTILINE)[0].split()
+
+
+def absent_modules() -> list[str]:
+    """Return the standard modules that a router lacks after installing the package."""
+    depends = recipe_words("DEPENDS")
+    return [name for package, names in SPLIT.items() if f"+python3-{package}" not in depends for name in names.split()]
+
+
+def test_depends_covers_every_import() -> None:
+    source, skipped = ROOT / "src" / "ddhcp", (*recipe_words("LEFT_OUT"), *OPTIONAL)
+    absent = re.compile(rf"^ *(?:import|from) ({'|'.join(absent_modules())}|ssl)\b", re.MULTILINE)
+    packaged = [path for path in source.rglob("*.py") if not str(path.relative_to(source)).startswith(skipped)]
+    assert packaged
+    assert [(path, name) for path in packaged for name in absent.findall(path.read_text())] == []
+
+
+def started(configuration: str, directory: Path, parameter: str = "command") -> list[str]:
+    """Return a parameter that the service passes to procd; empty if it starts nothing."""
     path = directory / "ddhcpd"
     path.write_text(configuration)
-    environment = {"PATH": os.environ["PATH"], "CONFIG": str(path), "SERVICE": str(FILES / "ddhcpd.init")}
+    environment = {
+        "PATH": os.environ["PATH"],
+        "CONFIG": str(path),
+        "PARAMETER": parameter,
+        "SERVICE": str(FILES / "ddhcpd.init"),
+    }
     command = ["busybox", "sh", "-e", "-c", f"sections= count=0\n{OPENWRT}"]
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout.splitlines()
 
@@ -89,6 +122,11 @@ def test_a_service_that_is_not_enabled_does_not_start(tmp_path: Path) -> None:
     assert started((FILES / "ddhcpd.config").read_text(), tmp_path) == []
 
 
+def test_reload_watches_the_configuration_file(tmp_path: Path) -> None:
+    configuration = "config ddhcpd 'settings'\noption config_file '/etc/ddhcp.toml'\n"
+    assert started(configuration, tmp_path, "file") == ["/etc/ddhcp.toml"]
+
+
 def test_one_interface_may_be_both(tmp_path: Path) -> None:
     found = settings(started("config ddhcpd 'settings'\n", tmp_path))
     assert found["server-interface"] == '"br-client"'
@@ -103,8 +141,7 @@ def test_the_shell_of_openwrt_reads_the_scripts(script: str) -> None:
 def test_it_runs_with_the_standard_library_and_without_what_is_left_out(program: str, tmp_path: Path) -> None:
     package = tmp_path / "ddhcp"
     shutil.copytree(ROOT / "src" / "ddhcp", package, ignore=shutil.ignore_patterns("__pycache__"))
-    left_out = re.findall(r"^LEFT_OUT:=(.*)$", (RECIPE / "Makefile").read_text(), re.MULTILINE)[0].split()
-    for name in left_out:
+    for name in recipe_words("LEFT_OUT"):
         path = package / name
         shutil.rmtree(path) if path.is_dir() else path.unlink()
     start = "import sys; sys.path.insert(0, sys.argv.pop(1)); sys.argv = sys.argv[1:]; "

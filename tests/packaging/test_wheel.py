@@ -41,18 +41,31 @@ def machine(isolated: None, tmp_path: Path) -> Iterator[Machine]:
     made.close()
 
 
-@pytest.mark.parametrize("installer", ["pipx", "uv"])
-def test_the_wheel_becomes_a_service_in_two_lines(installer: str, machine: Machine) -> None:
-    (command,) = re.findall(rf"^.*\b{installer} (?:tool )?install .*$", PAGE.read_text(), re.MULTILINE)
+def install(machine: Machine, directory: Path, command: str) -> None:
+    """Run an installation command without a network."""
     wheels = ROOT / "build" / "wheels"
-    assert wheels.is_dir(), "no wheels of what ddhcp needs; make test fetches them"
+    assert wheels.is_dir(), "no wheels of what ddhcp needs; make test-all fetches them"
     environment = {  # pipx, too, lets uv install where it finds it
         "HOME": "/root", "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
         "UV_PYTHON": "/usr/bin/python3", "PIPX_DEFAULT_PYTHON": "/usr/bin/python3",
         "UV_OFFLINE": "1", "UV_FIND_LINKS": str(wheels), "UV_NO_CONFIG": "1",
     }  # fmt: skip
     settings = [f"{name}={value}" for name, value in environment.items()]
-    machine.run("env", "-C", str(ROOT / "dist"), *settings, "sh", "-c", command)
+    machine.run("env", "-C", str(directory), *settings, "sh", "-c", command)
+
+
+@pytest.mark.parametrize(("installer", "program"), [("apt", "/usr/bin/ddhcp"), ("pipx", "/root/.local/bin/ddhcp")])
+def test_the_readme_installs_the_compiled_build_with_http(installer: str, program: str, machine: Machine) -> None:
+    (command,) = re.findall(rf"^{installer} install .*$", (ROOT / "README.md").read_text(), re.MULTILINE)
+    install(machine, ROOT, command)
+    assert machine.run(program, "--version").endswith("(compiled)\n")
+    machine.run(program, "--http", "8067", "--check-config", str(ROOT / "packaging" / "examples" / "mesh.toml"))
+
+
+@pytest.mark.parametrize("installer", ["pipx", "uv"])
+def test_the_wheel_becomes_a_service_in_two_lines(installer: str, machine: Machine) -> None:
+    (command,) = re.findall(rf"^.*\b{installer} (?:tool )?install .*$", PAGE.read_text(), re.MULTILINE)
+    install(machine, ROOT / "dist", command)
 
     programs = machine.path("/usr/local/bin")
     assert {path.name for path in programs.iterdir()} >= PROGRAMS

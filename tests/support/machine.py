@@ -46,6 +46,8 @@ class Machine:
         run("mount", "-t", "overlay", "overlay", "-o", layers, str(self.root))
         for name in ("var/lib/ddhcp", "etc/ddhcp"):
             run("rm", "-rf", str(self.root / name))
+        self.path("/etc/apt/apt.conf.d/offline").write_text('APT::Install-Recommends "false";\n')
+        self.path("/var/lib/man-db/auto-update").unlink(missing_ok=True)  # indexing every man page takes long
         self._mounts: list[Path] = []
         self._make_chroot()
         self._log = directory / "console"

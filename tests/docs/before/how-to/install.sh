@@ -2,7 +2,6 @@
 if [ -d /run/systemd/system ]; then
     cd /root
     cp "$ROOT"/dist/* .
-    rm -f /var/lib/man-db/auto-update # an index of all manuals takes longer than the rest of the page
 fi
 ip link add br-client type bridge
 ip address add 10.0.128.1/17 dev br-client

@@ -1,0 +1,179 @@
+"""The daemon leases an address on other processors and Pythons, on a router, and in a container's confinement."""
+
+from __future__ import annotations
+
+import json
+import os
+import random
+import re
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+import pytest
+import yaml
+from test_openwrt import absent_modules
+
+from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
+from ddhcp.testbed.waiting import wait_until
+from support.machine import run
+
+pytestmark = [pytest.mark.netns, pytest.mark.usefixtures("links")]
+
+ROOT = Path(__file__).resolve().parents[2]
+PATIENCE_S = 120  # emulated, and byte-compiled at its first start
+START = "import sys; sys.path.insert(0, {!r}); from ddhcp.daemon.main import main; sys.exit(main())"
+FROM_SOURCE = START.format(str(ROOT / "src"))
+DDHCP = [sys.executable, "-c", FROM_SOURCE]
+BEFORE_3_13 = "import sys; sys.version_info = (3, 12); "  # makes the daemon use ctypes for timerfd
+MAC = "02:00:00:00:00:77"
+
+
+@pytest.fixture
+def links(isolated: None) -> Iterator[None]:
+    """The daemon's two interfaces and a further LAN, each a veth pair."""
+    pairs = {"client0": "clt0", "server0": "far0", "lan0": "clt1"}
+    for ours, theirs in pairs.items():
+        run("ip", "link", "add", ours, "type", "veth", "peer", "name", theirs)
+        for name in (ours, theirs):
+            run("ip", "link", "set", name, "up")
+    run("ip", "address", "add", "10.0.0.1/20", "dev", "client0")
+    run("ip", "address", "add", "192.168.1.1/24", "dev", "lan0")
+    yield
+    for name in pairs:
+        run("ip", "link", "delete", name)
+
+
+@contextmanager
+def running(command: list[str], log: Path, ready: str = "blocks-claimed") -> Iterator[None]:
+    """Run a server from the moment it logs ``ready``, and expect a clean exit."""
+    environment = {**os.environ, "PYTHONPYCACHEPREFIX": str(ROOT / "build" / "bytecode")}
+    environment.pop("PYTHONDONTWRITEBYTECODE", None)
+    with log.open("wb") as output:
+        server = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+    try:
+        wait_until(lambda: ready in log.read_text() or server.poll() is not None, PATIENCE_S, ready)
+        assert server.poll() is None, log.read_text()
+        yield
+    finally:
+        server.terminate()
+        assert server.wait(PATIENCE_S) == 0, log.read_text()
+    assert "Traceback" not in log.read_text()
+
+
+def flags(directory: Path) -> list[str]:
+    files = ["-C", str(directory / "ctl"), "--store", str(directory / "leases.sqlite")]
+    return ["-L", "-t", "2", "-i", "server0", "-c", "client0", *files]
+
+
+def lease(interface: str = "clt0") -> int:
+    """Return the address that a client on the interface gets."""
+    client = DhcpClient(bytes.fromhex(MAC.replace(":", "")), random.Random(1))
+    with closing(Crowd(interface, [client])) as crowd:
+        client.start(time.monotonic())
+        crowd.run(lambda: bool(client.address), PATIENCE_S)
+    assert client.address
+    return client.address
+
+
+def lease_an_address(daemon: list[str], directory: Path) -> None:
+    """Lease with a store and a hook, which need the rarer system calls."""
+    hook = directory / "hook"
+    hook.write_text('#!/bin/sh\ntouch "$0.$1"\n')
+    hook.chmod(0o700)
+    with running([*daemon, *flags(directory), "-H", str(hook), "--hook-event", "claim"], directory / "log"):
+        lease()
+        assert MAC in run(sys.executable, "-m", "ddhcp.ctl.main", "-C", str(directory / "ctl"), "leases")
+        wait_until((directory / "hook.claim").exists, PATIENCE_S, "the hook")
+    assert (directory / "leases.sqlite").stat().st_size > 0
+
+
+def built(name: str) -> Path:
+    path = ROOT / "build" / name
+    assert path.exists(), f"{path} is missing; make test-all builds it"
+    return path
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("processor", "emulator", "before"),
+    [("armhf", "qemu-arm-static", ""), ("armhf", "qemu-arm-static", BEFORE_3_13), ("s390x", "qemu-s390x-static", "")],
+    ids=["armhf", "armhf-ctypes", "s390x"],
+)
+def test_other_processors(processor: str, emulator: str, before: str, tmp_path: Path) -> None:
+    system = built(f"roots/{processor}")
+    python = [emulator, "-L", str(system), str(system / "usr/bin/python3")]
+    lease_an_address([*python, "-s", "-c", before + FROM_SOURCE], tmp_path)
+
+
+@pytest.mark.slow
+def test_the_package_is_compiled_for_debian_13(tmp_path: Path) -> None:
+    command = [str(built("pythons/python3.13")), "-s", "-c", START.format(str(built("compiled")))]
+    assert run(*command, "--version").endswith("(compiled)\n")
+    lease_an_address(command, tmp_path)
+
+
+@pytest.mark.slow
+def test_the_newest_python(tmp_path: Path) -> None:
+    lease_an_address([str(built("newest-python")), "-s", "-c", FROM_SOURCE], tmp_path)
+
+
+def test_a_python_without_memfd_and_pidfd(tmp_path: Path) -> None:
+    remove = "import os; [vars(os).pop(name, 0) for name in ('memfd_create', 'pidfd_open', 'MFD_CLOEXEC')]; "
+    lease_an_address([sys.executable, "-c", remove + FROM_SOURCE], tmp_path)
+
+
+def test_with_only_the_modules_that_the_openwrt_package_depends_on(tmp_path: Path) -> None:
+    remove = f"import sys; sys.modules.update(dict.fromkeys({absent_modules()})); "
+    lease_an_address([sys.executable, "-S", "-c", remove + FROM_SOURCE], tmp_path)
+
+
+def dnsmasq(directory: Path, *options: str) -> list[str]:
+    return [
+        "dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--no-ping", "--no-dhcp-interface=client0",
+        "--dhcp-range=192.168.1.100,192.168.1.200", f"--dhcp-leasefile={directory}/dnsmasq.leases", *options,
+    ]  # fmt: skip
+
+
+@pytest.mark.parametrize("is_dnsmasq_first", [True, False])
+def test_beside_a_dnsmasq_for_another_interface(is_dnsmasq_first: bool, tmp_path: Path) -> None:
+    ours = running([*DDHCP, *flags(tmp_path)], tmp_path / "log")
+    theirs = running(dnsmasq(tmp_path, "--bind-dynamic"), tmp_path / "dnsmasq.log", "DHCP, IP range")
+    first, second = (theirs, ours) if is_dnsmasq_first else (ours, theirs)
+    with first, second:
+        assert (lease("clt0") >> 24, lease("clt1") >> 24) == (10, 192)
+    assert ("dhcp-port-shared" in (tmp_path / "log").read_text()) == is_dnsmasq_first
+
+
+@pytest.mark.parametrize("other", ["dnsmasq", "ddhcp"])
+def test_a_port_that_cannot_be_shared_is_refused_with_advice(other: str, tmp_path: Path) -> None:
+    second = [*DDHCP, "-i", "lan0", "-c", "client0", "--store", "memory", "-C", str(tmp_path / "second")]
+    with running(dnsmasq(tmp_path) if other == "dnsmasq" else [*DDHCP, *flags(tmp_path)], tmp_path / "log", "started"):
+        result = subprocess.run(second, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+    assert result.returncode == 2
+    assert re.search("port 67 is taken.*bind-dynamic", result.stderr)
+
+
+def test_the_containers_command_capabilities_and_health_check(tmp_path: Path) -> None:
+    files = ROOT / "packaging" / "container"
+    service = yaml.safe_load((files / "compose.yaml").read_text())["services"]["ddhcp"]
+    (arguments,) = re.findall(r"^CMD (.*)$", (files / "Containerfile").read_text(), re.MULTILINE)
+    for volume in service["volumes"]:
+        arguments = arguments.replace(volume.split(":")[1], str(tmp_path))
+    (tmp_path / "ddhcp.toml").write_text('server-interface = "server0"\nclient-interfaces = ["client0"]\n')
+    capabilities = ",".join(f"+{name.lower()}" for name in service["cap_add"])
+    confined = ["setpriv", "--no-new-privs", "--inh-caps=-all", f"--bounding-set=-all,{capabilities}"]
+
+    def is_healthy() -> bool:
+        environment = {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+        return subprocess.call(service["healthcheck"]["test"], shell=True, env=environment) == 0
+
+    assert not is_healthy()
+    with running([*confined, *DDHCP, *json.loads(arguments)], tmp_path / "log"):
+        lease()
+        assert is_healthy()
+        run("ip", "link", "set", "client0", "down")
+        wait_until(lambda: not is_healthy(), PATIENCE_S, "a failing health check")
