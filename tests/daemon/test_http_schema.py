@@ -36,6 +36,8 @@ from ddhcp.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 from ddhcp.settings.listen_address import parse_listen
 from support.shared_config import config_manager
 
+pytestmark = pytest.mark.slow
+
 TOKEN = "a-token-that-nobody-guesses"
 CLIENTS = 40
 

@@ -21,7 +21,7 @@ from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.waiting import wait_until
 from support.forwarder import Forwarder
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 NAMES = ("roof", "cellar", "yard", "tower", "barn")
 CLIENTS = 12  # at each node

@@ -1,4 +1,4 @@
-"""Prometheus metrics of a node. docs/metrics.md describes them; a test holds the two together."""
+"""Export Prometheus metrics. A test checks them against docs/metrics.md."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from ..api.health import PROBLEM_NAMES
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 
-# Statistics that are no counters, told by metrics of their own or not at all.
+# Statistics that are not counters; they are exported separately or not at all.
 _GAUGES = frozenset({"dhcp.waiting", "swarm.forwards", "ddhcp.peers"})
-# There from the start: an alert on the increase of a counter does not see it come into being, only grow.
+# Initialised to zero, because Prometheus's increase() misses a counter's first sample.
 _WATCHED_EVENTS = ("blocks_lost", "disputes_won", "claims_yielded")
 _DIRECTIONS = {"recv": "received", "send": "sent"}
 
@@ -26,7 +26,7 @@ Labelled = dict[tuple[str, ...], int]
 
 
 class Counters:
-    """The node's counters, whose names have grown with the classic tool's, sorted into metrics with labels."""
+    """Maps the node's flat, ddhcpd-compatible counter names to labelled metrics."""
 
     def __init__(self, statistics: Mapping[str, int]) -> None:
         self.dhcp_packets: Labelled = {}
@@ -42,9 +42,9 @@ class Counters:
         self.daemon_events: Labelled = {}
         for name, value in statistics.items():
             if name not in _GAUGES and not name.startswith("ddhcp."):
-                self._sort_in(name, value)
+                self._classify(name, value)
 
-    def _sort_in(self, name: str, value: int) -> None:
+    def _classify(self, name: str, value: int) -> None:
         area, _, rest = name.partition(".")
         direction = _DIRECTIONS.get(rest[:4]) if rest[4:5] == "_" else None
         subject = rest[5:]
@@ -107,12 +107,10 @@ class _Snapshot(Collector):
         yield from _node(self._status)
         yield from _counters(Counters(self._status["statistics"]))
         yield _histogram(
-            "ddhcp_dhcp_handling_seconds", "Time from a DHCP message to the decision about it, without the disk",
+            "ddhcp_dhcp_handling_seconds", "Processing time of a DHCP message, excluding disk writes",
             self._histograms["handling"],
         )  # fmt: skip
-        yield _histogram(
-            "ddhcp_store_commit_seconds", "Time that a commit to the store took", self._histograms["commit"]
-        )
+        yield _histogram("ddhcp_store_commit_seconds", "Duration of store commits", self._histograms["commit"])
         yield _counter("ddhcp_http_requests", "HTTP requests by status", ("status",), self._requests)
 
 
@@ -135,22 +133,22 @@ def _node(status: Mapping[str, Any]) -> Iterable[Metric]:
     yield _gauge("ddhcp_clients_waiting", "Clients that wait for an address", status["leases"]["waiting"])
     peers = {kind: status["peers"][kind] for kind in ("ddhcp", "classic")}
     peers["unknown"] = status["peers"]["known"] - sum(peers.values())
-    yield _gauges("ddhcp_peers", "Other nodes that were heard", "kind", peers)
+    yield _gauges("ddhcp_peers", "Known peers", "kind", peers)
     if registry := status.get("registry"):
-        yield _gauge("ddhcp_registry_up", "Whether the registry answers", not registry["is_away"])
-        yield _gauge("ddhcp_registry_left_seconds", "For how long this node's blocks stand there", registry["left_s"])
-    yield _gauge("ddhcp_server_link_up", "Whether the server link carries packets", status["server_link"] == "up")
-    yield _gauge("ddhcp_client_links_missing", "Client links that do not serve", len(status["clients_missing"]))
-    yield _gauge("ddhcp_learning", "Whether the node still only listens", status["learning"])
+        yield _gauge("ddhcp_registry_up", "Whether etcd is reachable", not registry["is_away"])
+        yield _gauge("ddhcp_registry_left_seconds", "Time until own claims expire in etcd", registry["left_s"])
+    yield _gauge("ddhcp_server_link_up", "Whether the server link is up", status["server_link"] == "up")
+    yield _gauge("ddhcp_client_links_missing", "Unavailable client interfaces", len(status["clients_missing"]))
+    yield _gauge("ddhcp_learning", "Whether the node is in its learning phase", status["learning"])
     yield _gauge("ddhcp_store_failing", "Whether the latest commit failed", status["store_error"] is not None)
     margin_s = status["promise_margin_s"]
     if margin_s is not None:
         yield _gauge(
-            "ddhcp_promise_margin_seconds", "Time until the first claim of ours ends if no refresh is heard", margin_s
+            "ddhcp_promise_margin_seconds", "Time until the first own claim expires unless refreshed", margin_s
         )
     found = {problem["name"] for problem in status["problems"]}
     yield _gauges(
-        "ddhcp_problem", "Whether something is wrong", "name", {name: name in found for name in PROBLEM_NAMES}
+        "ddhcp_problem", "Whether a health problem is present", "name", {name: name in found for name in PROBLEM_NAMES}
     )
 
 
@@ -159,18 +157,18 @@ def _counters(found: Counters) -> Iterable[Metric]:
     yield _counter("ddhcp_dhcp_bytes", "Bytes of DHCP packets", ("direction",), found.dhcp_bytes)
     yield _counter("ddhcp_dhcp_messages", "DHCP messages by type", ("direction", "type"), found.dhcp_messages)
     yield _counter("ddhcp_dhcp_drops", "DHCP packets dropped", ("reason",), found.dhcp_drops)
-    yield _counter("ddhcp_dhcp_outcomes", "What else became of DHCP requests", ("outcome",), found.dhcp_outcomes)
+    yield _counter("ddhcp_dhcp_outcomes", "Other outcomes of DHCP requests", ("outcome",), found.dhcp_outcomes)
     labels = ("direction", "channel")
     yield _counter("ddhcp_swarm_packets", "Packets between nodes", labels, found.swarm_packets)
     yield _counter("ddhcp_swarm_bytes", "Bytes of packets between nodes", labels, found.swarm_bytes)
     yield _counter("ddhcp_swarm_messages", "Messages between nodes", ("direction", "message"), found.swarm_messages)
-    yield _counter("ddhcp_swarm_drops", "Packets of nodes dropped", ("reason",), found.swarm_drops)
-    yield _counter("ddhcp_swarm_events", "What else happened between nodes", ("event",), found.swarm_events)
+    yield _counter("ddhcp_swarm_drops", "Peer packets dropped", ("reason",), found.swarm_drops)
+    yield _counter("ddhcp_swarm_events", "Other swarm protocol events", ("event",), found.swarm_events)
     yield _counter("ddhcp_daemon_events", "Errors and losses of the daemon", ("event",), found.daemon_events)
 
 
 def exposition(status: Mapping[str, Any], histograms: Mapping[str, Histogram], requests: Labelled) -> bytes:
-    """The text that Prometheus scrapes, for one status of the API. ``requests``: HTTP requests by status."""
+    """Render a status in the Prometheus text format. ``requests`` counts HTTP requests by status code."""
     registry = CollectorRegistry(auto_describe=False)
     registry.register(_Snapshot(status, histograms, requests))
     return generate_latest(registry)
