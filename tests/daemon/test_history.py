@@ -15,10 +15,10 @@ import pytest
 from test_api import CONFIG
 from test_clients_of_all import Together
 from test_shared_hosts import pass_time
-from test_store import committed, lease, remembered
+from test_store import committed, remembered
 
 from ddhcp.core import Node, NodeConfig, Pool
-from ddhcp.core.effects import HeardMemo, SaveHost, SaveLease, SavePast, StoreEffect
+from ddhcp.core.effects import HeardMemo, SaveHost, SavePast, StoreEffect
 from ddhcp.core.records import StoredHost, StoredPast
 from ddhcp.daemon.api import history as module
 from ddhcp.daemon.api.arguments import RequestError
@@ -138,10 +138,9 @@ def test_without_a_record_it_is_said_how_to_get_one() -> None:
 
 def test_a_store_of_the_released_version_is_taken_over(tmp_path: Path) -> None:
     path = tmp_path / "store"
-    committed(path, SaveLease(lease(ADDRESS)))
-    with closing(sqlite3.connect(path)) as db:  # as the release with user_version 4 left it
-        db.executescript("drop table host; drop table past; drop table pool; pragma user_version = 4;")
-        assert db.execute("pragma application_id").fetchone() == (APPLICATION_ID,)
+    with closing(sqlite3.connect(path)) as db, db:
+        db.executescript(f"{''.join(MIGRATIONS[:4])} pragma application_id = {APPLICATION_ID}; pragma user_version = 4")
+        db.execute("insert into lease values (?, x'01', zeroblob(16), 'leased', 1.0, x'', 0, 0.0)", (ADDRESS,))
     host = StoredHost(PRINTER, ADDRESS, b"printer", 7, b"author12")
     store = SqliteStore(path)
     assert [row.address for row in store.load().leases] == [ADDRESS]
@@ -150,7 +149,7 @@ def test_a_store_of_the_released_version_is_taken_over(tmp_path: Path) -> None:
     found = remembered(path)
     assert (found.hosts, found.skipped, found.has_past) == ([host], 0, True)
     with closing(sqlite3.connect(path)) as db:
-        assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (6,)
+        assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (7,)
 
 
 class Known(Deferred[list[HistoryRow]]):

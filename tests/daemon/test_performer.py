@@ -207,5 +207,5 @@ def test_a_store_that_was_begun_anew_gets_everything_before_another_ack_leaves(d
     desk.settle()
     with contextlib.closing(sqlite3.connect(desk.path)) as db:
         assert db.execute("select address from lease order by address").fetchall() == [(1,), (2,)]
-        assert db.execute("select block_index from claim").fetchall() == [(4,)]
+        assert db.execute("select first_address from claim").fetchall() == [(4,)]
         assert db.execute("select address from peer").fetchall() == [(bytes(16),)]

@@ -18,7 +18,9 @@ from ddhcp.core.effects import SaveBlock, SaveClaim, SendDhcp, StoreEffect
 from ddhcp.core.records import StoredBlock, StoredClaim
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from ddhcp.store.database import Remembered, SqliteStore
+from ddhcp.store.contents import StoreContents
+from ddhcp.store.database import SqliteStore
+from ddhcp.store.schema import APPLICATION_ID, MIGRATIONS
 from support.segment import NODE_ADDRESS, NODE_MAC, Segment, address, request
 
 BEFORE = Pool(address("10.0.1.0"), 24, 32)
@@ -30,7 +32,7 @@ POOLS = [
 ]
 
 
-def stored(path: Path, pool: Pool, *effects: StoreEffect) -> Remembered:
+def stored(path: Path, pool: Pool, *effects: StoreEffect) -> StoreContents:
     """What a daemon with this pool finds in the store, before it writes there."""
     store = SqliteStore(path, pool)
     found = store.load()
@@ -52,7 +54,7 @@ def test_a_client_renews_in_the_new_pool(tmp_path: Path, pool: Pool) -> None:
 
     found = stored(tmp_path / "leases.sqlite", pool)
     node = Node(NodeConfig(pool, learning_phase=False), random.Random(2))
-    start = e.Start(tuple(found.blocks), tuple(found.leases), tuple(found.claims), tuple(found.peers))
+    start = found.start_event()
     for event in (e.ClientLinkUp(segment.link), start, e.ServerLinkUp(NODE_MAC, NODE_ADDRESS)):
         node.handle(event, segment.now)
     renewal = e.DhcpReceived("client0", request(1, ciaddr=client).encode(min_size=300), client, segment.link.address)
@@ -95,9 +97,9 @@ def test_no_address_changes_its_owner(tmp_path_factory: pytest.TempPathFactory, 
 
 def test_a_store_of_an_earlier_version_is_taken_as_it_is(tmp_path: Path) -> None:
     path = tmp_path / "leases.sqlite"
-    stored(path, BEFORE, SaveBlock(StoredBlock(3, 500.0)))
-    with closing(sqlite3.connect(path)) as db:
-        db.executescript("drop table pool; pragma user_version = 5;")
+    with closing(sqlite3.connect(path)) as db, db:
+        db.executescript(f"{''.join(MIGRATIONS[:5])} pragma application_id = {APPLICATION_ID}; pragma user_version = 5")
+        db.execute("insert into block values (3, 500.0)")
     other = Pool(address("10.0.0.0"), 22, 32)
     assert [block.index for block in stored(path, other).blocks] == [3]
     assert [block.index for block in stored(path, BEFORE).blocks] == []

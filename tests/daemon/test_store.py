@@ -27,7 +27,8 @@ from ddhcp.core.effects import (
 from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
 from ddhcp.errors import StartError
 from ddhcp.store.committer import MAX_WAITING, Batch, Committer
-from ddhcp.store.database import Handover, MemoryStore, Remembered, SqliteStore
+from ddhcp.store.contents import StoreContents
+from ddhcp.store.database import Handover, MemoryStore, SqliteStore
 from ddhcp.store.writer import WritingThread
 
 PATIENCE_S = 10
@@ -43,7 +44,7 @@ def committed(path: Path, *effects: StoreEffect) -> None:
     store.close()
 
 
-def remembered(path: Path) -> Remembered:
+def remembered(path: Path) -> StoreContents:
     store = SqliteStore(path)
     try:
         return store.load()
@@ -106,7 +107,7 @@ def test_nodes_that_owned_nothing_are_there_after_a_restart(tmp_path: Path) -> N
     committed(path, SavePeer(peer), SavePeer(StoredPeer(b"\xfd" * 16, bytes(8), boot_time() + 60)))
     committed(path, ForgetPeer(b"\xfd" * 16))
     with sqlite3.connect(path) as db:
-        db.execute("insert into peer values ('somewhere', 'somebody', 1.0)")
+        db.execute("insert into peer values ('somewhere', 'somebody', 1.0, x'', 0, 0)")
     db.close()
     found = remembered(path)
     assert [(known.address, known.node_id) for known in found.peers] == [(peer.address, peer.node_id)]

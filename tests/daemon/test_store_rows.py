@@ -38,9 +38,16 @@ _LEASES = st.builds(
     address=st.integers(0, 2**32 - 1),
     identity=st.binary(min_size=1, max_size=300),
     chaddr=st.binary(min_size=16, max_size=16),
-    state=st.sampled_from(["leased", "released", "expired", "declined"]),
+    state=st.sampled_from(["leased", "released", "expired", "declined", "kept", "free"]),
     expires_at=_INSTANTS_S,
     hostname=st.binary(max_size=255),
+    generation=st.integers(0, 2**63 - 1),
+    allocator=st.sampled_from([b"", b"\xfe" * 16]),
+    term_s=st.integers(0, 2**32 - 1),
+    is_pending=st.booleans(),
+    has_agreed=st.booleans(),
+    relay_info=st.binary(max_size=255),
+    fqdn_flags=st.integers(-1, 255),
 )
 _BLOCKS = st.builds(StoredBlock, index=st.integers(0, 2**24), promised_until=_INSTANTS_S)
 _CLAIMS = st.builds(
@@ -127,10 +134,16 @@ def test_instants_are_wall_clock_in_the_file(tmp_path: Path, monkeypatch: pytest
         "update lease set expires_at = 9e999",
         "update lease set expires_at = -9e999",
         "update lease set address = -1",
+        "update lease set generation = -1",
+        "update lease set allocator = x'01'",
+        "update lease set term_s = 'long'",
+        "update lease set has_agreed = 'yes'",
+        "update lease set relay_info = 5",
+        "update lease set fqdn_flags = 256",
         "update lease set address = 4294967296",
         "update block set promised_until = x'00'",
         "update block set promised_until = 9e999",
-        "update block set block_index = -1",
+        "update block set first_address = -1",
     ],
 )
 def test_a_damaged_row_is_skipped_and_the_others_are_kept(tmp_path: Path, damage: str) -> None:
@@ -141,7 +154,7 @@ def test_a_damaged_row_is_skipped_and_the_others_are_kept(tmp_path: Path, damage
         + [SaveLease(StoredLease(address, b"id", bytes(16), "leased", 1.0, b"h")) for address in (1, 2)]
     )
     store.close()
-    key = "address" if "lease" in damage else "block_index"
+    key = "address" if "lease" in damage else "first_address"
     with contextlib.closing(sqlite3.connect(path)) as db, db:
         db.execute(f"{damage} where {key} = 1")
     store = SqliteStore(path)

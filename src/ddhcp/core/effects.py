@@ -13,7 +13,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from .records import StoredBlock, StoredClaim, StoredHost, StoredLease, StoredPast, StoredPeer
+from .records import (
+    StoredBlock,
+    StoredClaim,
+    StoredHost,
+    StoredLease,
+    StoredNode,
+    StoredPast,
+    StoredPeer,
+    StoredReplicaSet,
+)
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
@@ -150,6 +159,27 @@ class ForgetPeer:
 
 
 @dataclass(slots=True, frozen=True)
+class SaveReplicaSet:
+    """Insert or replace the replica set of a block."""
+
+    replica_set: StoredReplicaSet
+
+
+@dataclass(slots=True, frozen=True)
+class ForgetReplicaSet:
+    """Delete the replica set of block ``index``. Its leases are deleted by their own effects."""
+
+    index: int
+
+
+@dataclass(slots=True, frozen=True)
+class SaveNode:
+    """Insert or replace this node's identity."""
+
+    node: StoredNode
+
+
+@dataclass(slots=True, frozen=True)
 class SaveHost:
     """Remember (insert or replace, keyed by hardware address) an entry of the list of reservations. The daemon keeps
     that list; the node is told what follows from it."""
@@ -247,7 +277,7 @@ class Stopped:
 Key = tuple[str, int | bytes]  # what a row is about: its table, and its block, or its IPv4, IPv6 or hardware address
 StoreEffect = (
     SaveBlock | ForgetBlock | SaveLease | ForgetLease | SaveClaim | ForgetClaim | SavePeer | ForgetPeer | SaveHost
-    | ForgetHost | SavePast
+    | ForgetHost | SavePast | SaveReplicaSet | ForgetReplicaSet | SaveNode
 )  # fmt: skip
 Effect = (
     SendMulticast | SendUnicast | SendDhcp | ProbeAddress | AskRegistry | StoreEffect | ProlongLease | RunHook | Log
@@ -270,6 +300,12 @@ def key_of(effect: StoreEffect) -> Key:
         return "peer", effect.peer.address
     if isinstance(effect, ForgetPeer):
         return "peer", effect.address
+    if isinstance(effect, SaveReplicaSet):
+        return "replica_set", effect.replica_set.index
+    if isinstance(effect, ForgetReplicaSet):
+        return "replica_set", effect.index
+    if isinstance(effect, SaveNode):
+        return "node", 0
     if isinstance(effect, SaveHost):
         return "host", effect.host.mac
     if isinstance(effect, ForgetHost):

@@ -17,6 +17,7 @@ from .effects import (
     ForgetHost,
     ForgetLease,
     ForgetPeer,
+    ForgetReplicaSet,
     HeardMemo,
     Log,
     ProbeAddress,
@@ -26,8 +27,10 @@ from .effects import (
     SaveClaim,
     SaveHost,
     SaveLease,
+    SaveNode,
     SavePast,
     SavePeer,
+    SaveReplicaSet,
     SendDhcp,
     SendMulticast,
     SendUnicast,
@@ -42,7 +45,7 @@ _NEWS: Final = (Log, RunHook)
 _OTHER_DATAGRAMS: Final = (SendUnicast, SendMulticast)
 _STORE_EFFECTS: Final = (
     SaveBlock, ForgetBlock, SaveLease, ForgetLease, SaveClaim, ForgetClaim, SavePeer, ForgetPeer, SaveHost,
-    ForgetHost, SavePast,
+    ForgetHost, SavePast, SaveReplicaSet, ForgetReplicaSet, SaveNode,
 )  # fmt: skip
 
 

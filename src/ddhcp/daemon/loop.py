@@ -21,7 +21,8 @@ from ..core import effects as f
 from ..core import events as e
 from ..settings import Settings, schema
 from ..store.committer import Committer
-from ..store.database import Remembered, Store
+from ..store.contents import StoreContents
+from ..store.database import Store
 from ..store.writer import Writer
 from .api.bridge import Bridge
 from .api.history import History
@@ -268,14 +269,13 @@ class Loop:
     # --- one turn -------------------------------------------------------------------------------
 
     def _start(self, now: float) -> None:
-        remembered, self._remembered = self._remembered, Remembered()  # it may be much
+        remembered, self._remembered = self._remembered, StoreContents()  # it may be much
         if remembered.set_aside is not None:
             self._log.write(logging.ERROR, "store-corrupt", {"set_aside": remembered.set_aside})
         if remembered.skipped:
             self._log.write(logging.WARNING, "store-rows-skipped", {"rows": remembered.skipped})
         self._links.announce_adopted(now)
-        blocks, leases = tuple(remembered.blocks), tuple(remembered.leases)
-        self._effect_runner.take(e.Start(blocks, leases, tuple(remembered.claims), tuple(remembered.peers)), now)
+        self._effect_runner.take(remembered.start_event(), now)
         migrate_hosts(remembered.hosts, self._config, self._effect_runner.store)
         self._history.keep(self._history_s, now, has_past=remembered.has_past)
         self._links.look(now)

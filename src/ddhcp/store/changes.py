@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import marshal
 import sqlite3
-from collections.abc import Iterable, Sequence
-from typing import Final
+from collections.abc import Callable, Iterable
+from typing import Any, Final
 
 from ..core.effects import (
     ForgetBlock,
@@ -13,25 +13,50 @@ from ..core.effects import (
     ForgetHost,
     ForgetLease,
     ForgetPeer,
+    ForgetReplicaSet,
+    Key,
     SaveBlock,
     SaveClaim,
     SaveHost,
     SaveLease,
+    SaveNode,
     SavePast,
     SavePeer,
+    SaveReplicaSet,
     StoreEffect,
+    key_of,
 )
-from ..core.records import StoredBlock, StoredClaim, StoredHost, StoredLease, StoredPast, StoredPeer
+from ..core.records import (
+    StoredBlock,
+    StoredClaim,
+    StoredHost,
+    StoredLease,
+    StoredMember,
+    StoredNode,
+    StoredPast,
+    StoredPeer,
+    StoredReplicaSet,
+)
 from .history import write_past
+from .pool_change import BlockKeys
 
 ROWS_AT_ONCE: Final = 64  # by one statement; SQLite keeps as many forms of it prepared as it has room for
-_LEASE_PLACES: Final = "(?, ?, ?, ?, ?, ?, ?, ?)"
+_LEASE_PLACES: Final = "(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
+_EMPTY: Final = bytearray()
 _INSERTS: Final = [  # by the number of rows
     "insert or replace into lease values " + ",".join([_LEASE_PLACES] * rows) for rows in range(ROWS_AT_ONCE + 1)
 ]
 
-_LEASE_VALUES: Final = 8  # of one row, in the order of StoredLease's fields
+_LEASE_VALUES: Final = 16  # of one row, in the order of StoredLease's fields
 _MARSHAL_VERSION: Final = 2  # later ones look for objects that occur twice, which takes longer than writing them
+_DELETIONS: Final[dict[str, Callable[[Any], StoreEffect]]] = {
+    "lease": ForgetLease,
+    "block": ForgetBlock,
+    "claim": ForgetClaim,
+    "peer": ForgetPeer,
+    "host": ForgetHost,
+    "replica_set": ForgetReplicaSet,
+}
 
 
 def pack(effects: Iterable[StoreEffect]) -> bytes:
@@ -43,146 +68,148 @@ def pack(effects: Iterable[StoreEffect]) -> bytes:
             row = effect.lease
             leases += (
                 row.address, row.identity, row.chaddr, row.state, row.expires_at, row.hostname, row.granted_s,
-                row.held_until,
+                row.held_until, 0, row.generation, row.allocator, row.term_s, row.is_pending, row.has_agreed,
+                row.relay_info, row.fqdn_flags,
             )  # fmt: skip
-        elif isinstance(effect, SaveBlock):
-            others.append(("block", effect.block.index, effect.block.promised_until))
-        elif isinstance(effect, SaveClaim):
-            claim = effect.claim
-            others.append(("claim", claim.index, claim.owner_id, claim.owner, claim.closed_until))
-        elif isinstance(effect, SavePeer):
-            others.append(("peer", effect.peer.address, effect.peer.node_id, effect.peer.known_until))
-        elif isinstance(effect, SaveHost):
-            x = effect.host
-            others.append(("host", x.mac, x.address, x.name, x.version, x.author, x.is_removed))
-        elif isinstance(effect, ForgetHost):
-            others.append(("no-host", effect.mac))
-        elif isinstance(effect, SavePast):
-            past = effect.past
-            seen = None if past is None else (past.address, past.mac, past.at, past.until)
-            others.append(("past", seen, effect.kept_since))
-        elif isinstance(effect, ForgetLease):
-            others.append(("no-lease", effect.address))
-        elif isinstance(effect, ForgetPeer):
-            others.append(("no-peer", effect.address))
-        elif isinstance(effect, ForgetBlock):
-            others.append(("no-block", effect.index))
         else:
-            others.append(("no-claim", effect.index))
+            others.append(_flatten(effect))
     return marshal.dumps((leases, others), _MARSHAL_VERSION)
 
 
+def _flatten(effect: StoreEffect) -> tuple[object, ...]:
+    """Return an effect other than SaveLease as a tag and plain values."""
+    if isinstance(effect, SaveBlock):
+        return "block", effect.block.index, effect.block.promised_until
+    if isinstance(effect, SaveClaim):
+        claim = effect.claim
+        return "claim", claim.index, claim.owner_id, claim.owner, claim.closed_until
+    if isinstance(effect, SavePeer):
+        peer = effect.peer
+        return "peer", peer.address, peer.node_id, peer.known_until, peer.name, peer.partner_address, peer.is_down
+    if isinstance(effect, SaveHost):
+        host = effect.host
+        return "host", host.mac, host.address, host.name, host.version, host.author, host.is_removed
+    if isinstance(effect, SaveNode):
+        return "node", effect.node.address, effect.node.node_id, effect.node.sequence, effect.node.has_partner
+    if isinstance(effect, SaveReplicaSet):
+        row = effect.replica_set
+        members = [(member.node, member.rank, member.state, member.lost_at) for member in row.members]
+        return "replica_set", row.index, row.epoch, row.founder, members
+    if isinstance(effect, SavePast):
+        past = effect.past
+        return "past", None if past is None else (past.address, past.mac, past.at, past.until), effect.kept_since
+    table, key = key_of(effect)
+    return "delete", table, key
+
+
 def unpack(data: bytes) -> list[StoreEffect]:
-    """What was packed; leases to be saved come first."""
+    """Deserialize a batch. SaveLease effects come first."""
     leases, others = marshal.loads(data)
     effects: list[StoreEffect] = []
     for at in range(0, len(leases), _LEASE_VALUES):
         effects.append(SaveLease(StoredLease(*leases[at : at + _LEASE_VALUES])))
-    for kind, *values in others:
-        if kind == "block":
+    for tag, *values in others:
+        if tag == "block":
             effects.append(SaveBlock(StoredBlock(*values)))
-        elif kind == "claim":
+        elif tag == "claim":
             effects.append(SaveClaim(StoredClaim(*values)))
-        elif kind == "peer":
+        elif tag == "peer":
             effects.append(SavePeer(StoredPeer(*values)))
-        elif kind == "host":
+        elif tag == "host":
             effects.append(SaveHost(StoredHost(*values)))
-        elif kind == "no-host":
-            effects.append(ForgetHost(*values))
-        elif kind == "past":
+        elif tag == "node":
+            effects.append(SaveNode(StoredNode(*values)))
+        elif tag == "replica_set":
+            index, epoch, founder, rows = values
+            members = tuple(StoredMember(*row) for row in rows)
+            effects.append(SaveReplicaSet(StoredReplicaSet(index, epoch, founder, members)))
+        elif tag == "past":
             seen, kept_since = values
             effects.append(SavePast(None if seen is None else StoredPast(*seen), kept_since))
-        elif kind == "no-peer":
-            effects.append(ForgetPeer(*values))
-        elif kind == "no-lease":
-            effects.append(ForgetLease(*values))
-        elif kind == "no-block":
-            effects.append(ForgetBlock(*values))
         else:
-            effects.append(ForgetClaim(*values))
+            table, key = values
+            effects.append(_DELETIONS[table](key))
     return effects
 
 
 class Changes:
-    """What a batch changes: of each key the latest value, None for a row to be deleted."""
+    """The net effect of a batch: the latest change of each row."""
 
     def __init__(self, effects: Iterable[StoreEffect]) -> None:
-        self._blocks: dict[int, float | None] = {}
-        self._leases: dict[int, StoredLease | None] = {}
-        self._claims: dict[int, StoredClaim | None] = {}
-        self._peers: dict[bytes, StoredPeer | None] = {}
-        self._hosts: dict[bytes, StoredHost | None] = {}
-        self._past: list[SavePast] = []
-        self._forgets = False
+        self._leases: dict[int, StoredLease] = {}
+        self._others: dict[Key, StoreEffect] = {}
+        self._history: list[SavePast] = []
         for effect in effects:
             if isinstance(effect, SaveLease):
                 self._leases[effect.lease.address] = effect.lease
-            elif isinstance(effect, SaveBlock):
-                self._blocks[effect.block.index] = effect.block.promised_until
-            elif isinstance(effect, ForgetLease):
-                self._leases[effect.address] = None
-                self._forgets = True
-            elif isinstance(effect, ForgetBlock):
-                self._blocks[effect.index] = None
-            elif isinstance(effect, SaveClaim):
-                self._claims[effect.claim.index] = effect.claim
-            elif isinstance(effect, SavePeer):
-                self._peers[effect.peer.address] = effect.peer
-            elif isinstance(effect, ForgetPeer):
-                self._peers[effect.address] = None
-            elif isinstance(effect, SaveHost):
-                self._hosts[effect.host.mac] = effect.host
-            elif isinstance(effect, ForgetHost):
-                self._hosts[effect.mac] = None
             elif isinstance(effect, SavePast):
-                self._past.append(effect)
+                self._history.append(effect)
             else:
-                self._claims[effect.index] = None
+                if isinstance(effect, ForgetLease):
+                    self._leases.pop(effect.address, None)
+                self._others[key_of(effect)] = effect
 
     @property
     def are_few_leases(self) -> bool:
-        """Whether all that changes are leases to be saved, so few that one statement writes them."""
-        is_more = self._forgets or self._blocks or self._claims or self._peers or self._hosts or self._past
-        return not is_more and 0 < len(self._leases) <= ROWS_AT_ONCE
+        """Whether one statement that inserts leases is all there is to write."""
+        return not self._others and not self._history and 0 < len(self._leases) <= ROWS_AT_ONCE
 
     def saved_leases(self) -> list[StoredLease]:
-        """The leases to be saved."""
-        return [row for row in self._leases.values() if row is not None]
+        """Return the leases to insert."""
+        return list(self._leases.values())
 
-    def write(self, db: sqlite3.Connection, to_wall: float) -> None:
-        """Bring the tables up to date, within a transaction."""
+    def write(self, db: sqlite3.Connection, keys: BlockKeys, to_wall: float) -> None:
+        """Apply the changes within the caller's transaction, adding ``to_wall`` to timestamps."""
+        for effect in self._others.values():  # first, because a deleted lease may have been saved again
+            _write_row(db, effect, keys, to_wall)
         saved = self.saved_leases()
         for start in range(0, len(saved), ROWS_AT_ONCE):
             insert_leases(db, saved[start : start + ROWS_AT_ONCE], to_wall)
-        owned = [(index, until + to_wall) for index, until in self._blocks.items() if until is not None]
-        ended = [(address,) for address, row in self._leases.items() if row is None]
-        given_up = [(index,) for index, until in self._blocks.items() if until is None]
-        claimed = [
-            (claim.index, claim.owner_id, claim.owner, claim.closed_until + to_wall)
-            for claim in self._claims.values()
-            if claim is not None
-        ]
-        lapsed = [(index,) for index, claim in self._claims.items() if claim is None]
-        known = [(p.address, p.node_id, p.known_until + to_wall) for p in self._peers.values() if p is not None]
-        forgotten = [(address,) for address, peer in self._peers.items() if peer is None]
-        hosts = [
-            (x.mac, x.address, x.name, x.version, x.author, x.is_removed) for x in self._hosts.values() if x is not None
-        ]
-        changes: tuple[tuple[str, Sequence[tuple[object, ...]]], ...] = (
-            ("insert or replace into block values (?, ?)", owned),
-            ("insert or replace into claim values (?, ?, ?, ?)", claimed),
-            ("delete from lease where address = ?", ended),
-            ("delete from block where block_index = ?", given_up),
-            ("delete from claim where block_index = ?", lapsed),
-            ("insert or replace into peer values (?, ?, ?)", known),
-            ("delete from peer where address = ?", forgotten),
-            ("insert or replace into host values (?, ?, ?, ?, ?, ?)", hosts),
-            ("delete from host where mac = ?", [(mac,) for mac, host in self._hosts.items() if host is None]),
-        )
-        for statement, rows in changes:
-            if rows:
-                db.executemany(statement, rows)
-        write_past(db, self._past)
+        write_past(db, self._history)
+
+
+def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_wall: float) -> None:
+    if isinstance(effect, SaveBlock):
+        _insert(db, "block", keys.key(effect.block.index), effect.block.promised_until + to_wall)
+    elif isinstance(effect, SaveClaim):
+        claim = effect.claim
+        _insert(db, "claim", keys.key(claim.index), claim.owner_id, claim.owner, claim.closed_until + to_wall)
+    elif isinstance(effect, SavePeer):
+        peer = effect.peer
+        until, name = peer.known_until + to_wall, peer.name.encode(errors="replace")
+        _insert(db, "peer", peer.address, peer.node_id, until, name, peer.partner_address, peer.is_down)
+    elif isinstance(effect, SaveHost):
+        host = effect.host
+        _insert(db, "host", host.mac, host.address, host.name, host.version, host.author, host.is_removed)
+    elif isinstance(effect, SaveNode):
+        _insert(db, "node", 1, effect.node.address, effect.node.node_id, effect.node.sequence, effect.node.has_partner)
+    elif isinstance(effect, SaveReplicaSet):
+        _write_replica_set(db, keys.key(effect.replica_set.index), effect.replica_set, to_wall)
+    elif isinstance(effect, ForgetReplicaSet):
+        db.execute("delete from replica_set where first_address = ?", (keys.key(effect.index),))
+        db.execute("delete from replica_member where first_address = ?", (keys.key(effect.index),))
+    elif isinstance(effect, ForgetBlock):
+        db.execute("delete from block where first_address = ?", (keys.key(effect.index),))
+    elif isinstance(effect, ForgetClaim):
+        db.execute("delete from claim where first_address = ?", (keys.key(effect.index),))
+    elif isinstance(effect, ForgetLease):
+        db.execute("delete from lease where address = ?", (effect.address,))
+    elif isinstance(effect, ForgetPeer):
+        db.execute("delete from peer where address = ?", (effect.address,))
+    elif isinstance(effect, ForgetHost):
+        db.execute("delete from host where mac = ?", (effect.mac,))
+
+
+def _write_replica_set(db: sqlite3.Connection, key: int, row: StoredReplicaSet, to_wall: float) -> None:
+    _insert(db, "replica_set", key, row.epoch, row.founder)
+    db.execute("delete from replica_member where first_address = ?", (key,))
+    for position, member in enumerate(row.members):
+        lost_at = None if member.lost_at is None else member.lost_at + to_wall
+        _insert(db, "replica_member", key, position, member.node, member.rank, member.state, lost_at)
+
+
+def _insert(db: sqlite3.Connection, table: str, *values: object) -> None:
+    db.execute(f"insert or replace into {table} values ({','.join('?' * len(values))})", values)
 
 
 def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: float) -> None:
@@ -193,6 +220,8 @@ def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: floa
         # Python's sqlite3 looks at length for what might adapt a bytes object, and takes a bytearray as it is.
         values += (
             row.address, bytearray(row.identity), bytearray(row.chaddr), row.state, row.expires_at + to_wall,
-            bytearray(row.hostname), row.granted_s, held_until,
+            bytearray(row.hostname), row.granted_s, held_until, row.generation,
+            bytearray(row.allocator) if row.allocator else _EMPTY, row.term_s, 1 if row.is_pending else 0,
+            1 if row.has_agreed else 0, bytearray(row.relay_info) if row.relay_info else _EMPTY, row.fqdn_flags,
         )  # fmt: skip
     db.execute(_INSERTS[len(rows)], values)

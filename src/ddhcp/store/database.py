@@ -13,63 +13,18 @@ import os
 import sqlite3
 import time
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol
 
 from ..clock import boot_id, boot_time, wall_minus_boot
 from ..core.effects import StoreEffect
 from ..core.pool import Pool
-from ..core.records import StoredBlock, StoredClaim, StoredHost, StoredLease, StoredPeer
 from ..errors import StartError
 from .changes import Changes, insert_leases
-from .lease_rows import read_leases
-from .pool_change import PoolRow, follow_pool, row_of, save_pool
+from .contents import StoreContents, read_clock, read_contents
+from .pool_change import BlockKeys, PoolRow, follow_pool, read_pool, row_of, save_pool
+from .schema import APPLICATION_ID, MIGRATIONS
 
-APPLICATION_ID = 0x44444843  # "DDHC", in the file's header: tells our databases from those of others
-# Each entry takes the schema one version further; its place in the list is the version that it starts from.
-MIGRATIONS = (
-    """
-    create table block (block_index integer primary key, promised_until real not null);
-    create table lease (
-        address integer primary key, identity blob not null, chaddr blob not null, state text not null,
-        expires_at real not null, hostname blob not null
-    );
-    create table clock (
-        only integer primary key check (only = 1), boot_id text not null, wall_minus_boot real not null
-    );
-    """,
-    """
-    alter table lease add column granted_s integer not null default 0;
-    alter table lease add column held_until real not null default 0.0;
-    """,
-    """
-    create table claim (
-        block_index integer primary key, owner_id blob not null, owner blob not null, closed_until real not null
-    );
-    """,
-    """
-    create table peer (address blob primary key, node_id blob not null, known_until real not null) without rowid;
-    """,
-    """
-    create table host (
-        mac blob primary key, address integer, name blob not null, version integer not null, author blob not null,
-        is_removed integer not null
-    ) without rowid;
-    create table past (
-        address integer not null, mac blob not null, began_at real not null, heard_at real not null, ended_at real
-    );
-    create index past_of_address on past (address, began_at);
-    create index past_of_mac on past (mac, began_at);
-    create index past_by_age on past (heard_at);
-    """,
-    """
-    create table pool (
-        only integer primary key check (only = 1), prefix integer not null, prefix_len integer not null,
-        block_size integer not null
-    );
-    """,
-)
 EARLIEST_PLAUSIBLE_S = 1_700_000_000.0  # in 2023; before this, a wall clock has not been set since the start
 MAX_CLOCK_ERROR_S = 1.0  # smaller steps of the wall clock are not followed: no lease is that exact
 _BUSY_TIMEOUT_S = 2.0  # for a backup that reads the file; the lock file keeps other daemons away
@@ -79,56 +34,9 @@ _PLENTY = 16  # times the room must be free, else none is made
 _FILE_MODE = 0o600
 _CORRUPTION = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
 _SIDE_FILES = ("-wal", "-shm")
-# Rows that a sound file can hold; SQLite itself would store any type anywhere. No clock goes to 1e11 seconds.
-_SOUND_CLOCK = """
-select boot_id, wall_minus_boot from clock
-where typeof(boot_id) = 'text' and typeof(wall_minus_boot) = 'real' and abs(wall_minus_boot) < 1e11
-"""
-_SOUND_BLOCKS = """
-select block_index, promised_until from block
-where block_index between 0 and 4294967295 and typeof(promised_until) = 'real' and abs(promised_until) < 1e11
-"""
-_SOUND_CLAIMS = """
-select block_index, owner_id, owner, closed_until from claim
-where block_index between 0 and 4294967295
-    and typeof(owner_id) = 'blob' and length(owner_id) = 8
-    and typeof(owner) = 'blob' and length(owner) = 16
-    and typeof(closed_until) = 'real' and abs(closed_until) < 1e11
-"""
-_SOUND_PEERS = """
-select address, node_id, known_until from peer
-where typeof(address) = 'blob' and length(address) = 16
-    and typeof(node_id) = 'blob' and length(node_id) = 8
-    and typeof(known_until) = 'real' and abs(known_until) < 1e11
-"""
-_SOUND_HOSTS = """
-select mac, address, name, version, author, is_removed from host
-where typeof(mac) = 'blob' and length(mac) = 6 and (address is null or address between 0 and 4294967295)
-    and typeof(name) = 'blob' and length(name) < 256 and typeof(version) = 'integer' and version >= 0
-    and typeof(author) = 'blob' and length(author) = 8 and is_removed in (0, 1)
-"""
 # What a process needs to know to write a store that another one has opened: the path, the pool, what instants in the
 # file are more than boot times, and whether the file says so for this boot.
 Handover = tuple[str, PoolRow | None, float, bool]
-_COUNT_ROWS = """
-select (select count(*) from block) + (select count(*) from lease) + (select count(*) from claim)
-    + (select count(*) from peer) + (select count(*) from host) + (select count(*) from clock)
-"""
-
-
-@dataclass(slots=True)
-class Remembered:
-    """What the store held when it was opened. ``skipped``: rows that made no sense. ``set_aside``: where a corrupt file
-    was moved to, if there was one. ``has_past``: it says who had an address in the past."""
-
-    blocks: list[StoredBlock] = field(default_factory=list)
-    leases: list[StoredLease] = field(default_factory=list)
-    claims: list[StoredClaim] = field(default_factory=list)
-    peers: list[StoredPeer] = field(default_factory=list)
-    hosts: list[StoredHost] = field(default_factory=list)
-    has_past: bool = False
-    skipped: int = 0
-    set_aside: Path | None = None
 
 
 class Store(Protocol):
@@ -140,7 +48,7 @@ class Store(Protocol):
     def path(self) -> Path | None:
         """The file, None if there is none."""
 
-    def load(self) -> Remembered:
+    def load(self) -> StoreContents:
         """Everything that was remembered when the store was opened; once, before the first commit."""
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
@@ -162,9 +70,9 @@ class MemoryStore:
     is_durable = False
     path = None
 
-    def load(self) -> Remembered:
+    def load(self) -> StoreContents:
         """Nothing."""
-        return Remembered()
+        return StoreContents()
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
         """Nothing to do."""
@@ -197,14 +105,15 @@ class SqliteStore:
         self._lock, is_known = self._take_lock()
         try:
             try:
-                self._open()
+                self._open(pool)
             except _CorruptError as error:
                 if not is_known:
                     raise StartError(
                         f"store {path} is no database ({error}); name a new file with --store PATH"
                     ) from None
-                self._remembered = Remembered(set_aside=self._move_aside())
-                self._open()
+                set_aside = self._move_aside()
+                self._open(pool)
+                self._contents.set_aside = set_aside
         except (sqlite3.Error, OSError, _CorruptError) as error:
             self.close()
             why = getattr(error, "strerror", None) or error
@@ -219,7 +128,7 @@ class SqliteStore:
         self._db: sqlite3.Connection | None = None
         self._inode: int | None = None
         self._has_room = False
-        self._remembered = Remembered()
+        self._contents = StoreContents()
         # Instants in the file are boot times plus this. Once the file says so for this boot, _is_clock_saved.
         self._wall_minus_boot, self._is_clock_saved = wall_minus_boot, is_clock_saved
 
@@ -237,10 +146,10 @@ class SqliteStore:
         store._set_up(Path(path), pool, wall_minus_boot, is_clock_saved=is_clock_saved)
         return store
 
-    def load(self) -> Remembered:
+    def load(self) -> StoreContents:
         """What was remembered when the file was opened; rows that made no sense are counted."""
-        remembered, self._remembered = self._remembered, Remembered()
-        return remembered
+        contents, self._contents = self._contents, StoreContents()
+        return contents
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
         """Write a batch in one transaction with full sync; True if the file had gone or was corrupt."""
@@ -291,7 +200,7 @@ class SqliteStore:
             ) from None
         return lock, is_known
 
-    def _open(self) -> None:
+    def _open(self, pool: Pool | None) -> None:
         written_at = self._written_at()
         with _telling_corruption():
             self._connect()
@@ -299,9 +208,11 @@ class SqliteStore:
             if db.execute("pragma quick_check(1)").fetchone() != ("ok",):
                 raise _CorruptError("its pages contradict each other")
             self._translate_clock(db, written_at)
-            if self._pool is not None:
-                follow_pool(db, self._pool)
-            self._read(db)
+            if pool is None:
+                self._pool = read_pool(db)
+            else:
+                follow_pool(db, pool)
+            self._contents = read_contents(db, BlockKeys(self._pool), -self._wall_minus_boot)
 
     def _written_at(self) -> float | None:
         """When the file was last written, by the wall clock of that moment; None if there is no file."""
@@ -393,7 +304,7 @@ class SqliteStore:
 
     def _translate_clock(self, db: sqlite3.Connection, written_at: float | None) -> None:
         """Find out how instants in the file relate to boot time."""
-        clock = db.execute(_SOUND_CLOCK).fetchone()
+        clock = read_clock(db)
         this_boot = boot_id()
         if clock is not None and this_boot and clock[0] == this_boot:
             self._wall_minus_boot, self._is_clock_saved = float(clock[1]), True
@@ -421,6 +332,7 @@ class SqliteStore:
             db.execute("update block set promised_until = promised_until + ?", (step,))
             db.execute("update claim set closed_until = closed_until + ?", (step,))
             db.execute("update peer set known_until = known_until + ?", (step,))
+            db.execute("update replica_member set lost_at = lost_at + ?", (step,))
             db.execute("update lease set expires_at = expires_at + ?", (step,))
             db.execute("update lease set held_until = held_until + ? where granted_s > 0", (step,))
             self._wall_minus_boot += step
@@ -428,29 +340,6 @@ class SqliteStore:
         self._is_clock_saved = True
 
     # --- rows -----------------------------------------------------------------------------------
-
-    def _read(self, db: sqlite3.Connection) -> None:
-        to_boot = -self._wall_minus_boot
-        found = Remembered(set_aside=self._remembered.set_aside)
-        found.blocks = [StoredBlock(index, until + to_boot) for index, until in db.execute(_SOUND_BLOCKS)]
-        found.leases = read_leases(db, to_boot)
-        found.claims = [
-            StoredClaim(index, owner_id, owner, until + to_boot)
-            for index, owner_id, owner, until in db.execute(_SOUND_CLAIMS)
-        ]
-        found.peers = [
-            StoredPeer(address, node_id, until + to_boot) for address, node_id, until in db.execute(_SOUND_PEERS)
-        ]
-        found.hosts = [
-            StoredHost(mac, address, name, version, author, bool(is_removed))
-            for mac, address, name, version, author, is_removed in db.execute(_SOUND_HOSTS)
-        ]
-        found.has_past = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
-        (rows,) = db.execute(_COUNT_ROWS).fetchone()
-        clocks = len(db.execute(_SOUND_CLOCK).fetchall())
-        sound = len(found.blocks) + len(found.leases) + len(found.claims) + len(found.peers) + len(found.hosts) + clocks
-        found.skipped = rows - sound
-        self._remembered = found
 
     def _commit(self, db: sqlite3.Connection, changes: Changes) -> None:
         """Write everything in one transaction. Each statement costs this thread a wait for the interpreter; most
@@ -460,7 +349,7 @@ class SqliteStore:
             return
         db.execute("begin immediate")
         self._follow_wall_clock(db)
-        changes.write(db, self._wall_minus_boot)
+        changes.write(db, BlockKeys(self._pool), self._wall_minus_boot)
         db.execute("commit")
 
 

@@ -1,95 +1,129 @@
-"""A pool that was changed while the daemon was stopped. The store knows blocks by their numbers, which stand for other
-addresses then."""
+"""Adapt stored blocks to a pool that was reconfigured while the daemon was stopped.
+
+Blocks are keyed by first address, so only a new block size rewrites them. A store without a pool row (formats up to 5)
+is keyed by block index until it is first opened with a pool.
+"""
 
 from __future__ import annotations
 
-import contextlib
 import sqlite3
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import islice
 from typing import Final
 
 from ..core.pool import Pool, PoolError
 
-PoolRow = tuple[int, int, int]  # prefix, its length, addresses in a block
-MAX_CLOSED: Final = 65536  # blocks of others that are remembered, as many as a node writes down of its own accord
-_NOBODY: Final = (bytes(8), bytes(16))
+PoolRow = tuple[int, int, int]  # home prefix, prefix length, block size
+MAX_CLOSED: Final = 65536  # the core persists no more claims of other nodes than this
+_UNKNOWN_OWNER: Final = (bytes(8), bytes(16))
+_BLOCK_TABLES: Final = ("block", "claim", "replica_set", "replica_member")
+_MAX_ADDRESS: Final = 0xFFFFFFFF
+
+
+class BlockKeys:
+    """Converts between the core's block indices and the store's keys."""
+
+    def __init__(self, pool: PoolRow | None) -> None:
+        self._prefix, _, self._size = pool or (0, 0, 1)
+
+    def key(self, index: int) -> int:
+        """Return the first address of block ``index``."""
+        return (self._prefix + index * self._size) & _MAX_ADDRESS
+
+    def index(self, key: int) -> int:
+        """Return the index of the block that starts at address ``key``."""
+        return ((key - self._prefix) & _MAX_ADDRESS) // self._size
 
 
 @dataclass(slots=True)
-class _Held:
-    """What of a block is held: so many of its addresses, ``until`` then, by ``holder``, None if there are several."""
+class _Coverage:
+    """How many addresses of a block are claimed, until when, and by which owner (None if by several)."""
 
     count: int
     until: float
-    holder: tuple[bytes, bytes] | None
+    owner: tuple[bytes, bytes] | None
 
 
 def row_of(pool: Pool) -> PoolRow:
-    """A pool as the store says it."""
+    """Return the stored form of a pool."""
     return pool.prefix, pool.prefix_len, pool.block_size
 
 
 def save_pool(db: sqlite3.Connection, row: PoolRow) -> None:
-    """Say what the numbers of the blocks stand for."""
+    """Record the pool that the blocks belong to."""
     db.execute("insert or replace into pool values (1, ?, ?, ?)", row)
 
 
-def follow_pool(db: sqlite3.Connection, row: PoolRow) -> None:
-    """Number the blocks as in the pool of ``row``. A store that says nothing of its pool is taken to have that one."""
-    former = db.execute("select prefix, prefix_len, block_size from pool").fetchone()
-    if former == row:
-        return
-    db.execute("begin immediate")
-    if former is not None:
-        with contextlib.suppress(PoolError, TypeError):  # no daemon wrote that
-            _renumber(db, Pool(*former), Pool(*row))
-    save_pool(db, row)
+def read_pool(db: sqlite3.Connection) -> PoolRow | None:
+    """Return the recorded pool, or None if the row is missing or invalid."""
+    try:
+        return row_of(Pool(*db.execute("select prefix, prefix_len, block_size from pool").fetchone()))
+    except (PoolError, TypeError):
+        return None
+
+
+def follow_pool(db: sqlite3.Connection, pool: Pool) -> None:
+    """Make the stored blocks match ``pool``, and delete those outside it. Writes nothing if they match already."""
+    former = read_pool(db)
+    db.execute("begin")
+    if db.execute("select 1 from pool").fetchone() is None:
+        _key_by_address(db, pool)
+    elif former is not None and former[2] != pool.block_size:
+        _resize(db, former[2], pool)
+    for table in _BLOCK_TABLES:
+        keys = db.execute(f"select first_address from {table} where first_address between 0 and {_MAX_ADDRESS}")
+        db.executemany(f"delete from {table} where first_address = ?", [key for key in keys if key[0] not in pool])
+    if former != row_of(pool):
+        save_pool(db, row_of(pool))
     db.execute("commit")
 
 
-def _renumber(db: sqlite3.Connection, old: Pool, new: Pool) -> None:
-    """A block stays its owner's if all of it was. Else nobody knows all leases in it, and it is closed to everybody
-    until they have ended."""
-    own = _held(db.execute("select block_index, promised_until, null, null from block"), old, new)
-    claims = _held(db.execute("select block_index, closed_until, owner_id, owner from claim"), old, new)
-    whole = min(new.block_size, old.address_count)
-    blocks = {index: held.until for index, held in own.items() if held.count == whole}
-    closed = {index: (*_NOBODY, held.until) for index, held in own.items() if index not in blocks}
-    for index, held in claims.items():
-        if held.holder is not None and (held.count == whole or index in blocks):
-            closed[index] = (*held.holder, held.until)
-        elif index not in blocks:
-            closed[index] = (*_NOBODY, max(held.until, closed[index][2]) if index in closed else held.until)
-    db.execute("delete from block")
+def _key_by_address(db: sqlite3.Connection, pool: Pool) -> None:
+    # No key collides on the way: home indices are below 2^24, and host addresses are not.
+    for table in _BLOCK_TABLES:
+        db.execute(
+            f"update or replace {table} set first_address = ? + first_address * ? where first_address between 0 and ?",
+            (pool.prefix, pool.block_size, pool.home_blocks - 1),
+        )
+
+
+def _resize(db: sqlite3.Connection, old_size: int, pool: Pool) -> None:
+    """Regroup the claims into blocks of the new size.
+
+    A block keeps its owner only if that node owned all of it. Otherwise no node knows all its leases, so it is closed
+    until they have expired.
+    """
+    own = _coverage(db.execute("select first_address, promised_until, null, null from block"), old_size, pool)
+    claims = _coverage(db.execute("select first_address, closed_until, owner_id, owner from claim"), old_size, pool)
+    (prefix_len,) = db.execute("select prefix_len from pool").fetchone()
+    whole = min(pool.block_size, 1 << (32 - prefix_len))
+    blocks = {key: part.until for key, part in own.items() if part.count >= whole}
+    closed = {key: (*_UNKNOWN_OWNER, part.until) for key, part in own.items() if key not in blocks}
+    for key, part in claims.items():
+        if part.owner is not None and (part.count >= whole or key in blocks):
+            closed[key] = (*part.owner, part.until)
+        elif key not in blocks:
+            closed[key] = (*_UNKNOWN_OWNER, max(part.until, closed[key][2]) if key in closed else part.until)
+    for table in _BLOCK_TABLES:
+        db.execute(f"delete from {table}")
     db.executemany("insert into block values (?, ?)", blocks.items())
-    db.execute("delete from claim")
-    rows = ((index, *claim) for index, claim in islice(closed.items(), MAX_CLOSED))
+    rows = ((key, *claim) for key, claim in islice(closed.items(), MAX_CLOSED))
     db.executemany("insert into claim values (?, ?, ?, ?)", rows)
 
 
-def _held(rows: Iterable[tuple[int, float, bytes, bytes]], old: Pool, new: Pool) -> dict[int, _Held]:
-    """By block of ``new``, what is held of it according to rows of ``old``."""
-    found: dict[int, _Held] = {}
-    for index, until, owner_id, owner in rows:
-        for at, count in _parts(index, old, new):
-            held = found.get(at)
-            if held is None:
-                found[at] = _Held(count, until, (owner_id, owner))
-                continue
-            held.count += count
-            held.until = max(held.until, until)
-            if held.holder != (owner_id, owner):
-                held.holder = None
+def _coverage(rows: Iterable[tuple[int, object, bytes, bytes]], old_size: int, pool: Pool) -> dict[int, _Coverage]:
+    """Return how much of each block of ``pool`` is covered by ``rows``, which are blocks of ``old_size``."""
+    found: dict[int, _Coverage] = {}
+    step = min(old_size, pool.block_size)
+    for first, until, owner_id, owner in rows:
+        if not isinstance(until, float):
+            continue
+        for address in range(first, first + old_size, step):
+            if address in pool:
+                part = found.setdefault(address & -pool.block_size, _Coverage(0, until, (owner_id, owner)))
+                part.count += step
+                part.until = max(part.until, until)
+                if part.owner != (owner_id, owner):
+                    part.owner = None
     return found
-
-
-def _parts(index: int, old: Pool, new: Pool) -> Iterator[tuple[int, int]]:
-    """The blocks of ``new`` that share addresses with block ``index`` of ``old``, and how many."""
-    if not 0 <= index < old.block_count:
-        return
-    first, step = old.first_address(index), min(old.block_size, new.block_size)
-    for address in range(first, first + old.block_size, step):
-        if address in new:
-            yield new.index_of(address), step

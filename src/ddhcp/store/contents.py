@@ -1,0 +1,148 @@
+"""Read and validate the contents of a store at startup."""
+
+from __future__ import annotations
+
+import sqlite3
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from ..core.events import Start
+from ..core.records import (
+    StoredBlock,
+    StoredClaim,
+    StoredHost,
+    StoredLease,
+    StoredMember,
+    StoredNode,
+    StoredPeer,
+    StoredReplicaSet,
+)
+from .lease_rows import read_leases
+from .pool_change import BlockKeys
+
+# SQLite stores any type in any column, so each query selects only valid rows. No clock reaches 1e11 seconds.
+_VALID_CLOCK = """
+select boot_id, wall_minus_boot from clock
+where typeof(boot_id) = 'text' and typeof(wall_minus_boot) = 'real' and abs(wall_minus_boot) < 1e11
+"""
+_VALID_BLOCKS = """
+select first_address, promised_until from block
+where first_address between 0 and 4294967295 and typeof(promised_until) = 'real' and abs(promised_until) < 1e11
+"""
+_VALID_CLAIMS = """
+select first_address, owner_id, owner, closed_until from claim
+where first_address between 0 and 4294967295
+    and typeof(owner_id) = 'blob' and length(owner_id) = 8
+    and typeof(owner) = 'blob' and length(owner) = 16
+    and typeof(closed_until) = 'real' and abs(closed_until) < 1e11
+"""
+_VALID_PEERS = """
+select address, node_id, known_until, name, partner_address, is_down from peer
+where typeof(address) = 'blob' and length(address) = 16
+    and typeof(node_id) = 'blob' and length(node_id) = 8
+    and typeof(known_until) = 'real' and abs(known_until) < 1e11
+    and typeof(name) = 'blob' and is_down in (0, 1)
+    and typeof(partner_address) = 'integer' and partner_address between 0 and 4294967295
+"""
+_VALID_HOSTS = """
+select mac, address, name, version, author, is_removed from host
+where typeof(mac) = 'blob' and length(mac) = 6 and (address is null or address between 0 and 4294967295)
+    and typeof(name) = 'blob' and length(name) < 256 and typeof(version) = 'integer' and version >= 0
+    and typeof(author) = 'blob' and length(author) = 8 and is_removed in (0, 1)
+"""
+_VALID_NODE = """
+select address, node_id, sequence, has_partner from node
+where typeof(address) = 'blob' and length(address) = 16 and typeof(node_id) = 'blob' and length(node_id) = 8
+    and typeof(sequence) = 'integer' and sequence >= 0 and has_partner in (0, 1)
+"""
+_IS_VALID_MEMBER = """
+typeof(node) = 'blob' and length(node) in (0, 16) and typeof(rank) = 'integer' and rank between 0 and 4294967295
+    and state in (0, 1, 2) and (lost_at is null or typeof(lost_at) = 'real' and abs(lost_at) < 1e11)
+"""
+_VALID_MEMBERS = f"""
+select first_address, node, rank, state, lost_at from replica_member where {_IS_VALID_MEMBER}
+order by first_address, position
+"""
+# A set with a damaged member is skipped whole: otherwise addresses would be reused without that member's agreement.
+_VALID_REPLICA_SETS = f"""
+select first_address, epoch, founder from replica_set
+where first_address between 0 and 4294967295 and typeof(epoch) = 'integer' and epoch between 0 and 4294967295
+    and typeof(founder) = 'blob' and length(founder) in (0, 16)
+    and first_address not in (select first_address from replica_member where not ({_IS_VALID_MEMBER}))
+"""
+_COUNTED_TABLES = ("block", "lease", "claim", "peer", "host", "replica_set", "node", "clock")
+
+
+@dataclass(slots=True)
+class StoreContents:
+    """What the store held when it was opened.
+
+    ``skipped``: the number of invalid rows. ``set_aside``: where a corrupt file was moved, if there was one.
+    ``has_past``: the lease history is not empty.
+    """
+
+    blocks: list[StoredBlock] = field(default_factory=list)
+    leases: list[StoredLease] = field(default_factory=list)
+    claims: list[StoredClaim] = field(default_factory=list)
+    peers: list[StoredPeer] = field(default_factory=list)
+    hosts: list[StoredHost] = field(default_factory=list)
+    replica_sets: list[StoredReplicaSet] = field(default_factory=list)
+    node: StoredNode | None = None
+    has_past: bool = False
+    skipped: int = 0
+    set_aside: Path | None = None
+
+    def start_event(self) -> Start:
+        """Return the event that restores a node from these contents."""
+        return Start(
+            tuple(self.blocks),
+            tuple(self.leases),
+            tuple(self.claims),
+            tuple(self.peers),
+            tuple(self.replica_sets),
+            self.node,
+        )
+
+
+def read_clock(db: sqlite3.Connection) -> tuple[str, float] | None:
+    """Return the boot id of the last writer and its offset between wall clock and boot time, if recorded."""
+    row: tuple[str, float] | None = db.execute(_VALID_CLOCK).fetchone()
+    return row
+
+
+def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> StoreContents:
+    """Read all valid rows, adding ``to_boot`` to their timestamps."""
+    found = StoreContents()
+    found.blocks = [StoredBlock(keys.index(key), until + to_boot) for key, until in db.execute(_VALID_BLOCKS)]
+    found.leases = read_leases(db, to_boot)
+    found.claims = [
+        StoredClaim(keys.index(key), owner_id, owner, until + to_boot)
+        for key, owner_id, owner, until in db.execute(_VALID_CLAIMS)
+    ]
+    found.peers = [
+        StoredPeer(address, node_id, until + to_boot, name.decode(errors="replace"), partner_address, bool(is_down))
+        for address, node_id, until, name, partner_address, is_down in db.execute(_VALID_PEERS)
+    ]
+    found.hosts = [
+        StoredHost(mac, address, name, version, author, bool(is_removed))
+        for mac, address, name, version, author, is_removed in db.execute(_VALID_HOSTS)
+    ]
+    found.replica_sets = _read_replica_sets(db, keys, to_boot)
+    for address, node_id, sequence, has_partner in db.execute(_VALID_NODE):
+        found.node = StoredNode(address, node_id, sequence, bool(has_partner))
+    found.has_past = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
+    rows = sum(db.execute(f"select count(*) from {table}").fetchone()[0] for table in _COUNTED_TABLES)
+    valid = len(found.blocks) + len(found.leases) + len(found.claims) + len(found.peers) + len(found.hosts)
+    found.skipped = rows - valid - len(found.replica_sets) - (found.node is not None) - (read_clock(db) is not None)
+    return found
+
+
+def _read_replica_sets(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> list[StoredReplicaSet]:
+    members: dict[int, list[StoredMember]] = {}
+    for key, node, rank, state, lost_at in db.execute(_VALID_MEMBERS):
+        member = StoredMember(node, rank, state, None if lost_at is None else lost_at + to_boot)
+        members.setdefault(key, []).append(member)
+    return [
+        StoredReplicaSet(keys.index(key), epoch, founder, tuple(members.get(key, ())))
+        for key, epoch, founder in db.execute(_VALID_REPLICA_SETS)
+    ]
