@@ -1,12 +1,11 @@
-"""What a node wants done. Effects are values, returned by ``Node.handle`` in the order they must happen.
+"""Effects: the actions that ``Node.handle`` asks its driver to perform, in order.
 
-Durability: the driver writes every ``Save…``/``Forget…`` effect of a batch in one commit. An effect with
-``durable=True`` may leave only after every store effect returned before it is on disk; when the commit fails it
-is dropped. Effects with ``durable=False`` need not wait. A durable effect with a ``binding`` (an IPv4 address) promises
-nothing but that binding: it may leave as soon as the latest row of that address is on disk, whatever else is not.
+The driver writes all ``Save…``/``Forget…`` effects of a batch in one commit. An effect with ``durable=True`` is sent
+only after every earlier store effect is on disk, and is dropped if the commit fails. If it names a ``binding`` (an IPv4
+address), it waits only for the latest row of that address.
 
-Those that every packet leads to are not frozen and have their constructors written out: a frozen dataclass takes three
-times as long to make, and mypyc compiles only a constructor that it sees. Nobody may change them all the same.
+Treat all effects as immutable. Those on the packet path are not frozen and have explicit constructors, because frozen
+dataclasses take three times as long to construct and mypyc compiles only explicit constructors.
 """
 
 from __future__ import annotations
@@ -27,9 +26,11 @@ from .records import (
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class SendMulticast:
-    """Send ``data`` to the swarm, port 1234. ``for_ddhcp``: to the group that only ddhcp nodes of this version listen
-    to, so that classic nodes are left in peace; else to the classic one, which all hear. ``destinations``: where no
-    multicast gets through, the addresses of all nodes, to each of which it is sent alone."""
+    """Send ``data`` to the swarm, port 1234.
+
+    ``for_ddhcp``: use the group that classic nodes do not join. ``destinations``: on networks without multicast, the
+    nodes that each get a unicast copy.
+    """
 
     data: bytes
     durable: bool = False
@@ -93,8 +94,10 @@ class SendDhcp:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class ProbeAddress:
-    """Ask on client interface ``link`` who uses IPv4 ``address``, by ARP (RFC 5227), and report an answer that comes
-    within ``timeout_s`` as :class:`~ddhcp.core.events.AddressProbed`. Silence need not be reported."""
+    """Send an ARP probe (RFC 5227) for ``address`` on client interface ``link``.
+
+    A reply within ``timeout_s`` is reported as :class:`~ddhcp.core.events.AddressProbed`; a timeout need not be.
+    """
 
     link: str
     address: int
@@ -118,42 +121,42 @@ class AskRegistry:
 
 @dataclass(slots=True, frozen=True)
 class SaveBlock:
-    """Remember (insert or replace) an owned block."""
+    """Insert or replace an owned block."""
 
     block: StoredBlock
 
 
 @dataclass(slots=True, frozen=True)
 class ForgetBlock:
-    """Block ``index`` is no longer this node's. Its leases are forgotten by their own effects, if at all."""
+    """Delete an owned block. Its leases are deleted by their own effects."""
 
     index: int
 
 
 @dataclass(slots=True, frozen=True)
 class SaveClaim:
-    """Remember (insert or replace, keyed by block) that another node owns a block."""
+    """Insert or replace another node's claim of a block."""
 
     claim: StoredClaim
 
 
 @dataclass(slots=True, frozen=True)
 class ForgetClaim:
-    """Another node's claim of block ``index`` has ended."""
+    """Delete another node's claim of block ``index``."""
 
     index: int
 
 
 @dataclass(slots=True, frozen=True)
 class SavePeer:
-    """Remember (insert or replace, keyed by address) another node of this kind."""
+    """Insert or replace a peer, keyed by address."""
 
     peer: StoredPeer
 
 
 @dataclass(slots=True, frozen=True)
 class ForgetPeer:
-    """The node at ``address`` need not be remembered."""
+    """Delete the peer at ``address``."""
 
     address: bytes
 
@@ -181,22 +184,21 @@ class SaveNode:
 
 @dataclass(slots=True, frozen=True)
 class SaveHost:
-    """Remember (insert or replace, keyed by hardware address) an entry of the list of reservations. The daemon keeps
-    that list; the node is told what follows from it."""
+    """Insert or replace a shared reservation, keyed by hardware address."""
 
     host: StoredHost
 
 
 @dataclass(slots=True, frozen=True)
 class ForgetHost:
-    """The entry of the device ``mac`` need not be remembered."""
+    """Delete the shared reservation of ``mac``."""
 
     mac: bytes
 
 
 @dataclass(slots=True, frozen=True)
 class SavePast:
-    """Remember who had an address, if ``past`` says so, and forget all of that kind from before ``kept_since``."""
+    """Append ``past`` to the lease history, if given, and prune entries older than ``kept_since``."""
 
     past: StoredPast | None
     kept_since: float
@@ -204,7 +206,7 @@ class SavePast:
 
 @dataclass(slots=True, init=False)
 class SaveLease:
-    """Remember (insert or replace, keyed by address) a binding."""
+    """Insert or replace a lease record, keyed by address."""
 
     lease: StoredLease
 
@@ -221,9 +223,10 @@ class ForgetLease:
 
 @dataclass(slots=True, init=False)
 class ProlongLease:
-    """The lease of ``address`` was renewed within what its row in the store allows: there is nothing to write. Whoever
-    keeps a copy of it elsewhere wants to know. ``after_claim``: no answer that tells of it leaves before the durable
-    multicast with that number, as it counts on it; they are numbered from 1, in order. 0 if there is none."""
+    """The lease of ``address`` was renewed within the limit of its stored row, so nothing is written.
+
+    ``after_claim``: the durable multicast (numbered from 1) that must be sent before the reply; 0 for none.
+    """
 
     address: int
     after_claim: int
@@ -261,8 +264,10 @@ class Log:
 
 @dataclass(slots=True, frozen=True)
 class HeardMemo:
-    """The daemon of the node at ``source`` (16 bytes) has something to tell this one. ``is_trusted``: no key is in use,
-    or that node holds it."""
+    """Deliver a management message from the node at ``source`` (16 bytes).
+
+    ``is_trusted``: the sender is authenticated, or no key is configured.
+    """
 
     data: bytes
     source: bytes
@@ -271,10 +276,10 @@ class HeardMemo:
 
 @dataclass(slots=True, frozen=True)
 class Stopped:
-    """The node has finished stopping: the driver may exit once what it has to send has left."""
+    """The node has stopped; the driver may exit once its queues are empty."""
 
 
-Key = tuple[str, int | bytes]  # what a row is about: its table, and its block, or its IPv4, IPv6 or hardware address
+Key = tuple[str, int | bytes]  # identifies a row: its table, and a block index or address
 StoreEffect = (
     SaveBlock | ForgetBlock | SaveLease | ForgetLease | SaveClaim | ForgetClaim | SavePeer | ForgetPeer | SaveHost
     | ForgetHost | SavePast | SaveReplicaSet | ForgetReplicaSet | SaveNode
@@ -287,7 +292,7 @@ Effect = (
 
 
 def key_of(effect: StoreEffect) -> Key:
-    """What a store effect is about; of two with one key only the later counts."""
+    """Return the row that a store effect changes. A later effect with the same key supersedes it."""
     if isinstance(effect, SaveLease):
         return "lease", effect.lease.address
     if isinstance(effect, ForgetLease):
@@ -310,6 +315,6 @@ def key_of(effect: StoreEffect) -> Key:
         return "host", effect.host.mac
     if isinstance(effect, ForgetHost):
         return "host", effect.mac
-    if isinstance(effect, SavePast):  # each counts
+    if isinstance(effect, SavePast):  # history entries never supersede each other
         return "past", repr(effect.past).encode()
     return "claim" if isinstance(effect, ForgetClaim) else "block", effect.index

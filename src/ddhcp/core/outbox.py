@@ -1,7 +1,7 @@
-"""The order in which a driver carries a node's effects out: what an answer promises is on disk before it leaves, what
-counts on an announcement that did not leave stays, and people are told of an answer when it leaves.
+"""Order a node's effects, for both the daemon and the simulator.
 
-The daemon and the simulator both drive their nodes through this; they differ in what sending and writing is.
+A lease is persisted before its ACK is sent. Replies that depend on an unsent claim are withheld. A grant is logged, and
+its hook run, when the reply is sent.
 """
 
 from __future__ import annotations
@@ -39,9 +39,9 @@ from .effects import (
 )
 from .events import SendFailed
 
-GRANTED: Final = "lease-granted"  # told, as hooks are called for it, when the answer leaves
+GRANTED: Final = "lease-granted"  # logged when the reply is sent
 _GRANTED_HOOK: Final = "lease"
-_NEWS: Final = (Log, RunHook)
+_NOTIFICATIONS: Final = (Log, RunHook)
 _OTHER_DATAGRAMS: Final = (SendUnicast, SendMulticast)
 _STORE_EFFECTS: Final = (
     SaveBlock, ForgetBlock, SaveLease, ForgetLease, SaveClaim, ForgetClaim, SavePeer, ForgetPeer, SaveHost,
@@ -50,11 +50,10 @@ _STORE_EFFECTS: Final = (
 
 
 class Outbox:
-    """Carries out one node's effects. What is to be stored gathers, with what waits for it, until :meth:`take_batch`;
-    the driver writes that, one batch after the other, and says how it ended.
+    """Executes one node's effects. Drivers subclass it and implement the I/O methods.
 
-    Whoever drives a node derives from this and says what the methods without a body do. ``is_durable``: whether
-    anything is stored at all.
+    Rows and the effects that depend on them accumulate until :meth:`take_batch`. The driver commits batches in order
+    and reports each outcome. ``is_durable``: whether anything is persisted.
     """
 
     def __init__(self, is_durable: bool) -> None:
@@ -62,18 +61,20 @@ class Outbox:
         self._rows: list[StoreEffect] = []
         self._waiting: list[Effect] = []
         self._unsaved: dict[int, StoreEffect] = {}  # by address, the latest row that is not known to be on disk
-        self._unsent_claims = 0  # how often a multicast did not leave
-        self._claims_left = 0  # durable multicasts that do not wait any longer
-        self._after_claim: dict[int, int] = {}  # by the address of a lease: so many have to leave before its answer
-        # Effects that waited for the disk are counted: so many, so many that are through, and up to which answers count
-        # on a claim that did not leave.
+        self._unsent_claims = 0  # multicasts that failed
+        self._claims_left = 0  # durable multicasts that were sent or dropped
+        self._after_claim: dict[int, int] = {}  # lease address -> the multicast that its reply waits for
+        # Positions in the stream of deferred effects: queued, released, and the last that depends on an unsent claim.
         self._queued = self._released = self._withhold_until = 0
 
     # --- what the driver does -------------------------------------------------------------------
 
     def send(self, effect: Effect, now: float) -> None:
-        """Send a datagram, or probe an address. If a multicast does not leave: call :meth:`claims_unsent` and feed the
-        node :class:`~ddhcp.core.events.SendFailed` before this returns."""
+        """Send a datagram or an ARP probe.
+
+        If a multicast fails, call :meth:`claims_unsent` and feed the node :class:`~ddhcp.core.events.SendFailed` before
+        returning.
+        """
         raise NotImplementedError
 
     def tell(self, effect: Log) -> None:
@@ -85,10 +86,10 @@ class Outbox:
         raise NotImplementedError
 
     def heard(self, effect: HeardMemo, now: float) -> None:
-        """Another node's daemon told something. Nothing to do where nobody asks."""
+        """Deliver a management message from a peer. Ignored by default."""
 
     def withheld(self) -> None:
-        """An answer stays, as it counts on an announcement which did not leave: its client asks again."""
+        """Count a reply that was dropped because its claim was not sent."""
         raise NotImplementedError
 
     def is_all_written(self) -> bool:
@@ -96,17 +97,17 @@ class Outbox:
         raise NotImplementedError
 
     def stopped(self) -> None:
-        """The node is through."""
+        """Note that the node has stopped."""
         raise NotImplementedError
 
     # --- effects --------------------------------------------------------------------------------
 
     def perform(self, effects: list[Effect], now: float) -> None:
-        """Carry out what can be at once, in order, and have the rest wait for the disk."""
-        waits = stays = False  # whether the latest answer to a client does
+        """Execute effects in order, deferring those that depend on a commit."""
+        waits = stays = False  # whether the latest DHCP reply was deferred, or withheld
         unsent_claims = self._unsent_claims
         for effect in effects:
-            # The most frequent first, each by itself: of several at once Python asks in a roundabout way.
+            # Most frequent types first, one per test: isinstance with a tuple is slower.
             if isinstance(effect, SendDhcp):
                 stays = effect.durable and self._unsent_claims != unsent_claims
                 waits = not stays and self._send_or_wait(effect, now)
@@ -134,7 +135,7 @@ class Outbox:
             elif (
                 isinstance(effect, SendUnicast) and effect.binding is not None and self._unsent_claims != unsent_claims
             ):
-                self.withheld()  # another node would answer its client by that
+                self.withheld()  # the peer would acknowledge its client on this basis
             elif isinstance(effect, _OTHER_DATAGRAMS):
                 self._send_or_wait(effect, now)
             elif isinstance(effect, _STORE_EFFECTS):
@@ -145,12 +146,12 @@ class Outbox:
                 self.stopped()
 
     def claims_unsent(self) -> None:
-        """A multicast did not leave: answers that count on what it said do not either."""
+        """Withhold the pending replies, because a multicast that they may depend on failed."""
         self._unsent_claims += 1
         self._withhold_until = self._queued + len(self._waiting)
 
     def _send_or_wait(self, effect: SendDhcp | SendUnicast | SendMulticast, now: float) -> bool:
-        """Send now, or when the disk is through; whether it waits."""
+        """Send a datagram or defer it until the commit; return whether it was deferred."""
         waits = effect.durable and self._must_wait(effect)
         if waits:
             self._waiting.append(effect)
@@ -161,15 +162,14 @@ class Outbox:
         return waits
 
     def _must_wait(self, effect: SendDhcp | SendUnicast | SendMulticast) -> bool:
-        """Whether what a durable effect promises is still on its way to the disk, or an announcement that it counts on
-        waits. Announcements keep their order."""
+        """Return whether a durable effect depends on an uncommitted row or a deferred announcement."""
         binding = None if isinstance(effect, SendMulticast) else effect.binding
         if binding is not None:
             return binding in self._unsaved or binding in self._after_claim
         return bool(self._rows) or bool(self._waiting) or not self.is_all_written()
 
     def store(self, effect: StoreEffect) -> None:
-        """Have a row written with the next batch."""
+        """Add a row to the next batch."""
         if not self._is_durable:
             return
         self._rows.append(effect)
@@ -180,9 +180,11 @@ class Outbox:
     # --- batches --------------------------------------------------------------------------------
 
     def take_batch(self) -> tuple[list[StoreEffect], list[Effect]] | None:
-        """What has gathered, if anything has: the rows to write, in order, and what is to be given back with
-        :meth:`written` when they are on disk, or with :meth:`failed`. Batches come back in the order in which they were
-        taken; rows that could not be written are to be written with a later one."""
+        """Return the accumulated rows and deferred effects, or None if there are none.
+
+        Pass the effects to :meth:`written` or :meth:`failed`, in batch order. Failed rows must be retried with a later
+        batch.
+        """
         if not self._rows and not self._waiting:
             return None
         self._queued += len(self._waiting)
@@ -191,18 +193,18 @@ class Outbox:
         return rows, waiting
 
     def saved(self, rows: Iterable[StoreEffect]) -> None:
-        """These rows are on disk."""
+        """Mark rows as committed."""
         for row in rows:
             address = _binding_of(row)
             if address is not None and self._unsaved.get(address) is row:
                 del self._unsaved[address]
 
     def written(self, waiting: list[Effect], now: float) -> None:
-        """All rows of a batch are on disk (:meth:`saved`): what waited for them leaves."""
+        """Release the deferred effects of a committed batch. Call :meth:`saved` first."""
         for effect in waiting:
             self._released += 1
             if self._released <= self._withhold_until and _counts_on_claims(effect):
-                if not isinstance(effect, _NEWS):
+                if not isinstance(effect, _NOTIFICATIONS):
                     self.withheld()
             elif isinstance(effect, Log):
                 self.tell(effect)
@@ -214,17 +216,20 @@ class Outbox:
                 self.send(effect, now)
 
     def failed(self, waiting: list[Effect]) -> tuple[int, SendFailed | None]:
-        """A batch could not be written: what waited for it stays. How many datagrams that are, and what the node is to
-        be fed, after :meth:`claims_unsent`, if there are announcements among them: they were not made."""
+        """Drop the deferred effects of a failed batch.
+
+        Returns the number of datagrams and, if announcements were among them, the event to feed the node after
+        :meth:`claims_unsent`.
+        """
         self._released += len(waiting)
-        datagrams = [effect for effect in waiting if not isinstance(effect, _NEWS)]
+        datagrams = [effect for effect in waiting if not isinstance(effect, _NOTIFICATIONS)]
         claims = sum(isinstance(effect, SendMulticast) for effect in datagrams)
         event = SendFailed(self._claims_left) if claims else None
         self._note_left(claims)
         return len(datagrams), event
 
     def _note_left(self, count: int) -> None:
-        """So many durable multicasts more do not wait any longer."""
+        """Count durable multicasts that were sent or dropped."""
         self._claims_left += count
         if self._after_claim:
             left = self._claims_left
@@ -232,12 +237,14 @@ class Outbox:
 
 
 def _counts_on_claims(effect: Effect) -> bool:
-    """Whether an effect acknowledges a lease, to a client or to the node that it is at, or tells of one."""
-    return isinstance(effect, (SendDhcp, *_NEWS)) or (isinstance(effect, SendUnicast) and effect.binding is not None)
+    """Return whether an effect acknowledges or reports a lease."""
+    return isinstance(effect, (SendDhcp, *_NOTIFICATIONS)) or (
+        isinstance(effect, SendUnicast) and effect.binding is not None
+    )
 
 
 def _binding_of(row: StoreEffect) -> int | None:
-    """The IPv4 address that a row is about, None if it is not about a binding."""
+    """Return the address of a lease row, or None for any other row."""
     if isinstance(row, SaveLease):
         return row.lease.address
     return row.address if isinstance(row, ForgetLease) else None

@@ -1,5 +1,4 @@
-"""Events go through the core here, and the effects it returns to where they belong, in order: what an ACK promises is
-on disk before the ACK leaves."""
+"""Feed events to the core and execute its effects, persisting each lease before its ACK is sent."""
 
 from __future__ import annotations
 
@@ -20,16 +19,15 @@ from ..store.database import Store
 from .hooks import Hooks
 from .logs.event_log import EventLog
 
-TELL_AGAIN_S = 60.0  # a disk that goes on failing in the same way
+TELL_AGAIN_S = 60.0  # between log lines about the same disk error
 _perf_counter: Final = perf_counter  # a name that compiled code need not look up
 
 
 class Driven(Protocol):
-    """What is fed: a :class:`~ddhcp.core.Node`. Compiled code takes nothing else where a Node is declared, not even a
-    stand-in."""
+    """The interface of :class:`~ddhcp.core.Node` used here; compiled code would reject test doubles of the class."""
 
     def handle(self, event: e.Event, now: float) -> list[f.Effect]:
-        """Take one event and return what is to be done about it, in order."""
+        """Handle one event and return its effects in order."""
 
     def leases(self) -> list[StoredLease]:
         """Every binding of its blocks."""
@@ -45,13 +43,13 @@ class Driven(Protocol):
 
 
 class EffectRunner(Outbox):
-    """Feeds one node and performs its effects.
+    """Feeds one node and executes its effects. Rows accumulate until :meth:`flush`.
 
-    ``send(effect, now)`` sends a datagram. ``report(error)``: tells what the node raised on an event from outside. What
-    is to be stored gathers until :meth:`flush`, one commit for all of it. ``has_stopped``: the node is through.
-    ``listeners``: told of every hook call, whether or not there are hooks. ``on_memo``: told of other nodes' memos.
-    ``handling``: how long DHCP messages took,
-    without the disk. ``store_error``: why the latest commit failed, None if it did not."""
+    ``send`` transmits a datagram; ``report`` logs an exception from the node. ``listeners`` see every hook call, even
+    without a hook command. ``on_memo`` receives management messages. ``others()`` returns the rows that the node does
+    not hold. ``handling``: DHCP processing time without the commit. ``store_error``: why the latest commit failed, or
+    None.
+    """
 
     def __init__(
         self,
@@ -73,9 +71,9 @@ class EffectRunner(Outbox):
         self._send = send
         self._report = report
         self._failing_since: float | None = None
-        self._told_at = 0.0
-        self._told_error: str | None = None
-        self._withheld = 0  # answers since the failure was last told
+        self._logged_at = 0.0
+        self._logged_error: str | None = None
+        self._withheld = 0  # replies since the failure was last logged
         self.listeners: list[Callable[[tuple[str, ...]], None]] = []
         self.on_memo: Callable[[f.HeardMemo, float], None] = lambda effect, now: None
         self.has_stopped = False
@@ -83,7 +81,7 @@ class EffectRunner(Outbox):
         self.handling = Histogram(HANDLING_BOUNDS_S)
 
     def feed(self, event: e.Event, now: float) -> None:
-        """Give the node an event and do what it wants done."""
+        """Pass an event to the node and execute the effects."""
         if not isinstance(event, e.DhcpReceived):
             if isinstance(event, e.SendFailed):
                 self.claims_unsent()
@@ -94,7 +92,7 @@ class EffectRunner(Outbox):
         self.handling.observe(_perf_counter() - began)
 
     def take(self, event: e.Event, now: float) -> None:
-        """The same with what happened on a link. What the node raises is reported, and costs no other event."""
+        """Like :meth:`feed`, but report exceptions instead of raising them."""
         try:
             self.feed(event, now)
         except Exception as error:
@@ -127,13 +125,13 @@ class EffectRunner(Outbox):
         self.has_stopped = True
 
     def flush(self) -> None:
-        """Give what this turn wants stored to the disk, and what waits on it along with it."""
+        """Submit this loop iteration's rows and deferred effects to the committer."""
         batch = self.take_batch()
         if batch is not None:
             self._committer.put(*batch)
 
     def on_committed(self, now: float) -> None:
-        """The committer is through with something."""
+        """Process the completed batches."""
         for batch in self._committer.take_done():
             self.store_error = batch.error
             if batch.error is not None:
@@ -151,20 +149,20 @@ class EffectRunner(Outbox):
             self.written(batch.waiting, now)
 
     def _on_failed(self, error: str, withheld: int, now: float) -> None:
-        """Nothing of a batch is on disk: count, and tell it, though not over and over. ``withheld``: datagrams."""
+        """Count a failed commit and its ``withheld`` datagrams, and log it at a limited rate."""
         self._counters["daemon.commit_errors"] += 1
         self._counters["daemon.answers_withheld"] += withheld
         self._withheld += withheld
         if self._failing_since is None:
-            self._failing_since, self._told_at, self._told_error = now, -TELL_AGAIN_S, None
-        if error != self._told_error or now - self._told_at >= TELL_AGAIN_S:
-            self._told_error, self._told_at = error, now
+            self._failing_since, self._logged_at, self._logged_error = now, -TELL_AGAIN_S, None
+        if error != self._logged_error or now - self._logged_at >= TELL_AGAIN_S:
+            self._logged_error, self._logged_at = error, now
             fields = {"error": error, "answers_withheld": self._withheld, "advice": "check the disk"}
             self._log.write(logging.ERROR, "store-failed", fields)
             self._withheld = 0
 
     def _save_everything(self, now: float) -> None:
-        """The store lost its file: write what the node knows into the new one."""
+        """Write the node's whole state into a recreated store."""
         leases = self._node.leases()
         self._log.write(logging.ERROR, "store-begun-anew", {"leases": len(leases)})
         for lease in leases:

@@ -1,4 +1,4 @@
-"""What a commit writes, and how it gets to the process that writes it."""
+"""Serialize batches for the writer process, and translate them into SQL."""
 
 from __future__ import annotations
 
@@ -40,15 +40,15 @@ from ..core.records import (
 from .history import write_past
 from .pool_change import BlockKeys
 
-ROWS_AT_ONCE: Final = 64  # by one statement; SQLite keeps as many forms of it prepared as it has room for
+ROWS_AT_ONCE: Final = 64  # per statement; limited by the prepared statement cache
 _LEASE_PLACES: Final = "(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
 _EMPTY: Final = bytearray()
 _INSERTS: Final = [  # by the number of rows
     "insert or replace into lease values " + ",".join([_LEASE_PLACES] * rows) for rows in range(ROWS_AT_ONCE + 1)
 ]
 
-_LEASE_VALUES: Final = 16  # of one row, in the order of StoredLease's fields
-_MARSHAL_VERSION: Final = 2  # later ones look for objects that occur twice, which takes longer than writing them
+_LEASE_VALUES: Final = 16  # per row, in the order of StoredLease's fields
+_MARSHAL_VERSION: Final = 2  # later versions deduplicate objects, which costs more than it saves
 _DELETIONS: Final[dict[str, Callable[[Any], StoreEffect]]] = {
     "lease": ForgetLease,
     "block": ForgetBlock,
@@ -60,7 +60,7 @@ _DELETIONS: Final[dict[str, Callable[[Any], StoreEffect]]] = {
 
 
 def pack(effects: Iterable[StoreEffect]) -> bytes:
-    """A batch for another process of this program: plain values, which are written and read in no time."""
+    """Serialize a batch for the writer process."""
     leases: list[object] = []
     others: list[tuple[object, ...]] = []
     for effect in effects:
@@ -213,11 +213,11 @@ def _insert(db: sqlite3.Connection, table: str, *values: object) -> None:
 
 
 def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: float) -> None:
-    """Write these rows, ``ROWS_AT_ONCE`` at most, with one statement."""
+    """Insert or replace up to ``ROWS_AT_ONCE`` leases with one statement."""
     values: list[object] = []
     for row in rows:
         held_until = row.held_until + to_wall if row.granted_s else 0.0
-        # Python's sqlite3 looks at length for what might adapt a bytes object, and takes a bytearray as it is.
+        # sqlite3 searches for an adapter for each bytes or bool object, but binds bytearray and int directly.
         values += (
             row.address, bytearray(row.identity), bytearray(row.chaddr), row.state, row.expires_at + to_wall,
             bytearray(row.hostname), row.granted_s, held_until, row.generation,

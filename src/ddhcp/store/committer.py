@@ -1,4 +1,4 @@
-"""Group commit: rows gather while others are being written, and what waits on the disk leaves when it may."""
+"""Group commit: collect rows while a commit runs, and release the effects that waited for it."""
 
 from __future__ import annotations
 
@@ -13,17 +13,16 @@ from ..histogram import COMMIT_BOUNDS_S, Histogram
 from .database import Store
 from .writer import Result, Writer, WriterEnded
 
-MAX_WAITING = 24576  # effects that wait on the disk, three for an answer; more are dropped, and clients ask again
-CLOSE_WITHIN_S = 5.0  # for the last commit; a disk that hangs must not keep the process
+MAX_WAITING = 24576  # effects waiting for a commit, three per reply; the excess is dropped and clients retransmit
+CLOSE_WITHIN_S = 5.0  # for the final commit; a hung disk must not block shutdown
 
 
 @dataclass(slots=True)
 class Batch:
-    """Rows to write, the latest of each key, and the effects that may leave once they are on disk. A batch that comes
-    back has the rows of failed ones before it as well.
+    """The latest row per key, and the effects that wait for their commit.
 
-    ``error`` says why they are not; ``waiting`` must then be dropped. ``is_first``: the store was begun anew with this
-    batch, and everything that earlier ones wrote must be given again.
+    A completed batch includes the rows of earlier failed ones. ``error``: why the commit failed; ``waiting`` must then
+    be dropped. ``is_first``: the store was recreated, so all earlier rows must be saved again.
     """
 
     rows: dict[Key, StoreEffect] = field(default_factory=dict)
@@ -33,18 +32,17 @@ class Batch:
 
 
 class Committer:
-    """Commits one batch at a time; while that one is being written the next one gathers.
+    """Commits one batch at a time while collecting the next.
 
-    A durable store, which no other part may use from then on, is written by a process of its own: ``writer``, or one
-    that is made here. ``fileno()`` becomes readable when :meth:`take_done` has something. Rows of a failed commit are
-    kept, the latest of each key, and written with the next batch or when the disk is tried again. ``durations``: how
-    long commits took that succeeded. ``failure``: why nothing can be made durable any more, "" while it can.
+    A durable store is handed over to ``writer`` (by default a new process) and must not be used elsewhere. ``fileno()``
+    is readable when :meth:`take_done` has results. Rows of a failed commit are retried. ``durations``: of successful
+    commits. ``failure``: why the writer is gone, "" while it runs.
     """
 
     def __init__(self, store: Store, writer: Writer | None = None) -> None:
         self._store = store
-        self._gathered = Batch()
-        self._flying: Batch | None = None
+        self._pending = Batch()
+        self._in_flight: Batch | None = None
         self._unwritten: dict[Key, StoreEffect] = {}
         self.dropped = 0
         self.failure = ""
@@ -54,45 +52,45 @@ class Committer:
         if handover is not None:
             self._writer = writer or Writer()
             self._writer.begin(handover)
-        self._event = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)  # of a store without a process
+        self._event = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)  # signals commits without a writer
 
     def fileno(self) -> int:
-        """The descriptor to poll."""
+        """Return the descriptor to poll."""
         return self._event if self._writer is None else self._writer.fileno()
 
     @property
     def is_idle(self) -> bool:
-        """Whether everything given so far has come back, written or not."""
-        return self._flying is None and not (self._gathered.rows or self._gathered.waiting)
+        """Whether every batch has completed, successfully or not."""
+        return self._in_flight is None and not (self._pending.rows or self._pending.waiting)
 
     @property
     def is_clean(self) -> bool:
-        """Whether everything given so far is on disk."""
+        """Whether every submitted row is on disk."""
         return self.is_idle and not self._unwritten
 
     def put(self, rows: Iterable[StoreEffect], waiting: Iterable[Effect]) -> None:
-        """Have rows written, and get ``waiting`` back after them."""
-        gathered = self._gathered
+        """Queue rows for commit; ``waiting`` is returned with the completed batch."""
+        pending = self._pending
         for row in rows:
-            gathered.rows[key_of(row)] = row
-        gathered.waiting.extend(waiting)
-        excess = len(gathered.waiting) - MAX_WAITING
-        if excess > 0:  # the newest go: the oldest are nearest to their answer
-            del gathered.waiting[MAX_WAITING:]
+            pending.rows[key_of(row)] = row
+        pending.waiting.extend(waiting)
+        excess = len(pending.waiting) - MAX_WAITING
+        if excess > 0:  # tail drop: the oldest replies are closest to being sent
+            del pending.waiting[MAX_WAITING:]
             self.dropped += excess
         self._begin()
 
     def take_done(self) -> list[Batch]:
-        """The batches that are through, in order. Nothing any more once there is a ``failure``."""
+        """Return the completed batches in order."""
         if self._writer is None:
-            return self._commit_here()
+            return self._commit_inline()
         return self._take_results(0.0)
 
     def close(self) -> None:
-        """Write what is left, then end the process and close the store. A disk that hangs is left alone."""
+        """Commit the remaining rows within ``CLOSE_WITHIN_S``, stop the writer and close the store."""
         deadline = time.monotonic() + CLOSE_WITHIN_S
         if self._writer is None:
-            self._commit_here()
+            self._commit_inline()
         else:
             self._begin()
             while not self.is_idle and not self.failure and (left_s := deadline - time.monotonic()) > 0:
@@ -102,15 +100,15 @@ class Committer:
         os.close(self._event)
 
     def _begin(self) -> None:
-        """Have what has gathered written, if nothing is being written."""
-        if self._flying is not None or self.failure or not (self._gathered.rows or self._gathered.waiting):
+        """Start committing the collected batch unless a commit is in flight."""
+        if self._in_flight is not None or self.failure or not (self._pending.rows or self._pending.waiting):
             return
-        self._flying, self._gathered = self._gathered, Batch()
+        self._in_flight, self._pending = self._pending, Batch()
         if self._writer is None:
             os.eventfd_write(self._event, 1)
             return
         try:
-            self._writer.write(self._flying.rows.values())
+            self._writer.write(self._in_flight.rows.values())
         except WriterEnded as error:
             self.failure = str(error)
 
@@ -125,10 +123,10 @@ class Committer:
         return done
 
     def _conclude(self, result: Result) -> Batch:
-        if result.is_retry or self._flying is None:
+        if result.is_retry or self._in_flight is None:
             batch = Batch()
         else:
-            batch, self._flying = self._flying, None
+            batch, self._in_flight = self._in_flight, None
         batch.rows = self._unwritten | batch.rows
         batch.error, batch.is_first = result.error, result.is_first
         self._unwritten = {} if batch.error is None else batch.rows
@@ -137,12 +135,12 @@ class Committer:
         self._begin()
         return batch
 
-    def _commit_here(self) -> list[Batch]:
-        """What a store does that waits for no disk."""
+    def _commit_inline(self) -> list[Batch]:
+        """Commit synchronously, for a store without a disk."""
         with contextlib.suppress(BlockingIOError):
             os.eventfd_read(self._event)
         done: list[Batch] = []
-        while self._flying is not None:
-            self._store.commit(self._flying.rows.values())
+        while self._in_flight is not None:
+            self._store.commit(self._in_flight.rows.values())
             done.append(self._conclude(Result(False, None, False, 0.0)))
         return done

@@ -1,8 +1,7 @@
-"""The durable store: an embedded SQLite database, or nothing at all.
+"""The lease store: an SQLite database, or a stand-in that persists nothing.
 
-Instants are wall-clock seconds in the file, because a restart has no other clock in common with the past, and monotonic
-everywhere else (rule H3). The file also says which boot wrote it and how the two clocks related then, so that a
-daemon that restarts within one boot reads its instants exactly, whatever became of the wall clock meanwhile.
+Timestamps are wall-clock time in the file, the only clock that survives a reboot, and monotonic everywhere else. The
+file records the boot id and the offset between both clocks, so a restart within one boot is immune to wall-clock steps.
 """
 
 from __future__ import annotations
@@ -25,22 +24,22 @@ from .contents import StoreContents, read_clock, read_contents
 from .pool_change import BlockKeys, PoolRow, follow_pool, read_pool, row_of, save_pool
 from .schema import APPLICATION_ID, MIGRATIONS
 
-EARLIEST_PLAUSIBLE_S = 1_700_000_000.0  # in 2023; before this, a wall clock has not been set since the start
-MAX_CLOCK_ERROR_S = 1.0  # smaller steps of the wall clock are not followed: no lease is that exact
+EARLIEST_PLAUSIBLE_S = 1_700_000_000.0  # in 2023; an earlier wall clock has not been set since boot
+MAX_CLOCK_ERROR_S = 1.0  # smaller wall-clock steps are ignored
 _BUSY_TIMEOUT_S = 2.0  # for a backup that reads the file; the lock file keeps other daemons away
 _MAX_WAL_BYTES = 4 << 20
-_WAL_ROOM_BYTES = 2 << 20  # made at the first commit: some hundred commits, in which thousands of clients may come
-_PLENTY = 16  # times the room must be free, else none is made
+_PREALLOCATED_BYTES = 2 << 20  # preallocated at the first commit; enough for several hundred commits
+_MIN_FREE_FACTOR = 16  # preallocate only if this multiple of the size is free
 _FILE_MODE = 0o600
 _CORRUPTION = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
 _SIDE_FILES = ("-wal", "-shm")
-# What a process needs to know to write a store that another one has opened: the path, the pool, what instants in the
-# file are more than boot times, and whether the file says so for this boot.
+# What the writer needs to take a store over: the path, the pool, the offset of its timestamps from boot time, and
+# whether that offset is recorded for this boot.
 Handover = tuple[str, PoolRow | None, float, bool]
 
 
 class Store(Protocol):
-    """Where bindings survive."""
+    """Persistent storage for a node's state."""
 
     is_durable: bool
 
@@ -49,52 +48,51 @@ class Store(Protocol):
         """The file, None if there is none."""
 
     def load(self) -> StoreContents:
-        """Everything that was remembered when the store was opened; once, before the first commit."""
+        """Return the contents at opening time. Call once, before the first commit."""
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
-        """Write a batch, all or nothing; it is on disk when this returns. Raises sqlite3.Error or OSError.
+        """Write a batch atomically and durably. Raises sqlite3.Error or OSError.
 
-        True means that the store had to be begun anew: what was committed earlier is lost and must be written again.
+        Returns True if the store was recreated: earlier commits are lost and must be repeated.
         """
 
     def hand_over(self) -> Handover | None:
-        """Leave the file to another process, which needs to know this; None if commits are to be made here."""
+        """Release the file to the writer, or return None if commits are made in the caller's thread."""
 
     def close(self) -> None:
-        """Give the file back."""
+        """Close the store."""
 
 
 class MemoryStore:
-    """No store at all: what is forgotten at exit was never promised to survive."""
+    """A store that persists nothing."""
 
     is_durable = False
     path = None
 
     def load(self) -> StoreContents:
-        """Nothing."""
+        """Return empty contents."""
         return StoreContents()
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
-        """Nothing to do."""
+        """Discard the batch."""
         return False
 
     def hand_over(self) -> None:
-        """Nothing to leave to anybody."""
+        """Return None: no writer is needed."""
 
     def close(self) -> None:
-        """Nothing to give back."""
+        """Do nothing."""
 
 
 class _CorruptError(Exception):
-    """The file is not a sound database."""
+    """The file is not a valid database."""
 
 
 class SqliteStore:
-    """A database file that one process uses at a time. Raises :class:`StartError` when it cannot be used at all.
+    """An exclusively locked database file. Raises :class:`StartError` if it is unusable.
 
-    A file that became corrupt is set aside under another name, never deleted, and a fresh one is begun. After a commit
-    that failed the file is opened anew, so that a disk that came back is found. ``pool``: the configured one; without
-    it the numbers of the blocks are left as they are.
+    A corrupt file is renamed, never deleted, and replaced by an empty one. After a failed commit the file is reopened,
+    to find a remounted disk. ``pool``: the configured pool; by default the one recorded in the file.
     """
 
     is_durable = True
@@ -127,19 +125,19 @@ class SqliteStore:
         self._pool = pool
         self._db: sqlite3.Connection | None = None
         self._inode: int | None = None
-        self._has_room = False
+        self._is_preallocated = False
         self._contents = StoreContents()
-        # Instants in the file are boot times plus this. Once the file says so for this boot, _is_clock_saved.
+        # Timestamps in the file are boot time plus this offset. _is_clock_saved: it is recorded for this boot.
         self._wall_minus_boot, self._is_clock_saved = wall_minus_boot, is_clock_saved
 
     def hand_over(self) -> Handover:
-        """Close the file and leave it to another process, which needs to know this. The lock stays here."""
+        """Close the file so that the writer can open it. This process keeps the lock."""
         self.disconnect()
         return str(self.path), self._pool, self._wall_minus_boot, self._is_clock_saved
 
     @classmethod
     def taken_over(cls, handover: Handover) -> SqliteStore:
-        """The store that another process opened, locked and closed again. It is opened with the first commit."""
+        """Return the writer's side of a handover. The first commit opens the file."""
         path, pool, wall_minus_boot, is_clock_saved = handover
         store = cls.__new__(cls)
         store._lock = None
@@ -147,7 +145,7 @@ class SqliteStore:
         return store
 
     def load(self) -> StoreContents:
-        """What was remembered when the file was opened; rows that made no sense are counted."""
+        """Return the contents at opening time."""
         contents, self._contents = self._contents, StoreContents()
         return contents
 
@@ -158,11 +156,11 @@ class SqliteStore:
         clock = self._wall_minus_boot, self._is_clock_saved
         is_new = False
         try:
-            with _telling_corruption():
+            with _detect_corruption():
                 if self._db is None:
                     is_new = self._connect()
-                if not self._has_room:
-                    self._make_room()
+                if not self._is_preallocated:
+                    self._preallocate_log()
                 self._commit(self._connection(), Changes(effects))
         except BaseException as error:
             self._wall_minus_boot, self._is_clock_saved = clock
@@ -173,7 +171,7 @@ class SqliteStore:
         return is_new
 
     def close(self) -> None:
-        """Give the file and its lock back."""
+        """Close the file and release the lock."""
         self.disconnect()
         if self._lock is not None:
             os.close(self._lock)
@@ -181,7 +179,7 @@ class SqliteStore:
     # --- opening --------------------------------------------------------------------------------
 
     def _take_lock(self) -> tuple[int, bool]:
-        """The lock, and whether there was one before: then the file, whatever it holds by now, is ours."""
+        """Return the lock, and whether the lock file existed, which marks even a corrupt database as ours."""
         path = Path(f"{self.path}.lock")
         try:
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -202,7 +200,7 @@ class SqliteStore:
 
     def _open(self, pool: Pool | None) -> None:
         written_at = self._written_at()
-        with _telling_corruption():
+        with _detect_corruption():
             self._connect()
             db = self._connection()
             if db.execute("pragma quick_check(1)").fetchone() != ("ok",):
@@ -215,7 +213,7 @@ class SqliteStore:
             self._contents = read_contents(db, BlockKeys(self._pool), -self._wall_minus_boot)
 
     def _written_at(self) -> float | None:
-        """When the file was last written, by the wall clock of that moment; None if there is no file."""
+        """Return the latest modification time of the database and its log, or None if neither exists."""
         times = []
         for path in (self.path, Path(f"{self.path}-wal")):
             with contextlib.suppress(FileNotFoundError):
@@ -223,8 +221,8 @@ class SqliteStore:
         return max(times, default=None)
 
     def _connect(self) -> bool:
-        """Open the file, with its schema brought up to date; True if it is a new one."""
-        # Made here for its mode; the files that SQLite puts beside it get the same one.
+        """Open and migrate the database; return whether it is new."""
+        # Create the file with our mode, which SQLite copies to its side files.
         os.close(os.open(self.path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, _FILE_MODE))
         db = sqlite3.connect(self.path, timeout=_BUSY_TIMEOUT_S, isolation_level=None, check_same_thread=False)
         try:
@@ -237,22 +235,26 @@ class SqliteStore:
         except BaseException:
             db.close()
             raise
-        self._db, self._inode, self._has_room = db, _inode(self.path), False
+        self._db, self._inode, self._is_preallocated = db, _inode(self.path), False
         if is_new:
             self._is_clock_saved = False
         return is_new
 
-    def _make_room(self) -> None:
-        """Lengthen the write-ahead log by zeros, which SQLite takes for its end: a sync of a file that grows waits for
-        the file system's own journal as well. What is beyond grows only once: SQLite writes over what it has
-        checkpointed. Not where room is scarce: a commit tells of a disk that is full."""
-        self._has_room = True
+    def _preallocate_log(self) -> None:
+        """Preallocate the write-ahead log with zeros, which SQLite treats as its end.
+
+        Syncing a growing file also waits for the file system's journal. Skipped when disk space is low.
+        """
+        self._is_preallocated = True
         with contextlib.suppress(OSError):
             log = os.open(f"{self.path}-wal", os.O_WRONLY | os.O_CLOEXEC)
             try:
                 disk, size = os.fstatvfs(log), os.fstat(log).st_size
-                if disk.f_bavail * disk.f_frsize >= _PLENTY * _WAL_ROOM_BYTES and size < _WAL_ROOM_BYTES:
-                    os.pwrite(log, bytes(_WAL_ROOM_BYTES - size), size)
+                if (
+                    disk.f_bavail * disk.f_frsize >= _MIN_FREE_FACTOR * _PREALLOCATED_BYTES
+                    and size < _PREALLOCATED_BYTES
+                ):
+                    os.pwrite(log, bytes(_PREALLOCATED_BYTES - size), size)
             finally:
                 os.close(log)
 
@@ -303,7 +305,7 @@ class SqliteStore:
     # --- time -----------------------------------------------------------------------------------
 
     def _translate_clock(self, db: sqlite3.Connection, written_at: float | None) -> None:
-        """Find out how instants in the file relate to boot time."""
+        """Determine the offset between the file's timestamps and boot time."""
         clock = read_clock(db)
         this_boot = boot_id()
         if clock is not None and this_boot and clock[0] == this_boot:
@@ -312,18 +314,18 @@ class SqliteStore:
         self._wall_minus_boot = wall_minus_boot()
         now = boot_time() + self._wall_minus_boot
         if written_at is not None and (now < written_at or written_at < EARLIEST_PLAUSIBLE_S):
-            # One of the clocks, of then or of now, was not set. Take it that no time has passed: a lease kept for too
-            # long is a nuisance, one ended too early goes to two clients.
+            # The clock was unset then or is now. Assume that no time has passed: a lease that expires early could be
+            # assigned twice.
             self._wall_minus_boot += written_at - now
 
     def _has_clock_stepped(self) -> bool:
-        """Whether the wall clock was set since the file's instants were last brought into step with it."""
+        """Return whether the wall clock has stepped since the file's timestamps were last adjusted."""
         offset = wall_minus_boot()
         step = offset - self._wall_minus_boot
         return abs(step) > MAX_CLOCK_ERROR_S and boot_time() + offset >= EARLIEST_PLAUSIBLE_S
 
     def _follow_wall_clock(self, db: sqlite3.Connection) -> None:
-        """Keep the file in step with a wall clock that was set since, and note for which boot that holds."""
+        """Shift all timestamps after a wall-clock step, and record the offset for this boot."""
         has_stepped = self._has_clock_stepped()
         if self._is_clock_saved and not has_stepped:
             return
@@ -342,8 +344,10 @@ class SqliteStore:
     # --- rows -----------------------------------------------------------------------------------
 
     def _commit(self, db: sqlite3.Connection, changes: Changes) -> None:
-        """Write everything in one transaction. Each statement costs this thread a wait for the interpreter; most
-        batches are a few leases, and a statement by itself is a transaction."""
+        """Write the changes in one transaction.
+
+        Each statement has to reacquire the GIL, so the common batch of a few leases is one autocommitted statement.
+        """
         if changes.are_few_leases and self._is_clock_saved and not self._has_clock_stepped():
             insert_leases(db, changes.saved_leases(), self._wall_minus_boot)
             return
@@ -354,8 +358,8 @@ class SqliteStore:
 
 
 @contextlib.contextmanager
-def _telling_corruption() -> Iterator[None]:
-    """Turns SQLite's two ways to say that a file is damaged into :class:`_CorruptError`."""
+def _detect_corruption() -> Iterator[None]:
+    """Translate SQLite's corruption errors into :class:`_CorruptError`."""
     try:
         yield
     except sqlite3.Error as error:

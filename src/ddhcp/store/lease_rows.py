@@ -1,4 +1,4 @@
-"""The rows of leases as the store holds them, read and checked: compiled, because a start waits for all of them."""
+"""Read and validate lease rows. Compiled, because startup waits for it."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from ..core.records import StoredLease
 
-# What a sound lease's row holds is checked here: SQLite would take as long for it as for all the rest. Most
-# rows are of leases; for "leased" stands 0, which costs less to make than text.
+# Rows are validated here, since doing it in SQL would double the load time. The common state "leased" is selected as 0,
+# which is cheaper to construct than a string.
 _LEASES = """
 select address, identity, chaddr, iif(state = 'leased', 0, state), expires_at, hostname, granted_s, held_until,
     generation, allocator, term_s, is_pending, has_agreed, relay_info, fqdn_flags
@@ -26,11 +26,10 @@ _ROWS_READ_AT_ONCE = 1000
 
 
 def read_leases(db: sqlite3.Connection, to_boot: float) -> list[StoredLease]:
-    """The rows of leases that make sense, their instants translated. It may be a hundred thousand, and the node serves
-    nobody before it has them."""
+    """Return the valid leases, adding ``to_boot`` to their timestamps."""
     found: list[StoredLease] = []
-    same: dict[Any, Any] = {}  # one object for the many leases of one length
-    db.text_factory = bytearray  # so that text, of whatever bytes, is told from the blob that it should be
+    same: dict[Any, Any] = {}  # interns values that many leases share
+    db.text_factory = bytearray  # distinguishes text from blobs without decoding it
     try:
         cursor = db.execute(_LEASES)
         while rows := cursor.fetchmany(_ROWS_READ_AT_ONCE):
@@ -44,7 +43,7 @@ def read_leases(db: sqlite3.Connection, to_boot: float) -> list[StoredLease]:
 
 
 def _parse_row(row: tuple[Any, ...], to_boot: float, same: dict[Any, Any]) -> StoredLease | None:
-    """The lease of a row as it is read, None if it makes no sense: SQLite stores any type anywhere."""
+    """Return the lease in a row, or None if the row is invalid: SQLite stores any type in any column."""
     address, identity, chaddr, state, expires_at, hostname, granted_s, held_until = row[:8]
     generation, allocator, term_s, is_pending, has_agreed, relay_info, fqdn_flags = row[8:]
     if isinstance(state, int):
@@ -77,7 +76,7 @@ def _parse_row(row: tuple[Any, ...], to_boot: float, same: dict[Any, Any]) -> St
         or len(relay_info) > _MAX_TEXT_BYTES
         or not isinstance(fqdn_flags, int)
         or not -1 <= fqdn_flags <= _MAX_UINT8
-        or not 0 <= address <= _MAX_UINT32  # the table's key is an integer whatever was written
+        or not 0 <= address <= _MAX_UINT32  # a rowid is always an integer
     ):
         return None
     return StoredLease(

@@ -1,6 +1,7 @@
-"""What writes the store beside the daemon's loop: a disk that hangs holds up nobody but those who wait for it. It is a
-process, so that the daemon's interpreter goes on serving meanwhile; on a small machine it is a thread, which takes less
-memory."""
+"""Write the store outside the event loop, so that a slow disk delays only the replies that depend on it.
+
+The writer is a process, which does not compete for the GIL. Small machines use a thread to save memory.
+"""
 
 from __future__ import annotations
 
@@ -27,17 +28,20 @@ from .database import Handover, SqliteStore
 FIRST_RETRY_S = 0.5  # after a commit that failed; doubled each time up to MAX_RETRY_S
 MAX_RETRY_S = 30.0
 SMALL_BYTES = 512 << 20  # of memory: a machine with less is small
-_NAME = "ddhcp-store"  # as the kernel shows it
+_NAME = "ddhcp-store"  # the process name
 _SIZE = struct.Struct("@Q")
 _MAX_MESSAGE_BYTES = 1 << 16
-_LARGE_BATCH_BYTES = 1 << 20  # the shared memory of one so large is given back: only a store begun anew gets it
+_LARGE_BATCH_BYTES = 1 << 20  # shared memory beyond this is released after use
 _MAX_ERROR_CHARACTERS = 4096
 
 
 @dataclass(slots=True, frozen=True)
 class Result:
-    """What became of a commit. ``is_retry``: it was of rows that had failed before, and of nothing else. ``error``: why
-    nothing is on disk, None if it is. ``is_first``: the store was begun anew. ``seconds``: how long it took."""
+    """The outcome of a commit.
+
+    ``is_retry``: it held only rows that had failed before. ``error``: None on success. ``is_first``: the store was
+    recreated. ``seconds``: its duration.
+    """
 
     is_retry: bool
     error: str | None
@@ -46,15 +50,15 @@ class Result:
 
 
 class WriterEnded(OSError):
-    """The writing process is gone: nothing can be made durable any more."""
+    """The writer has exited, so nothing can be persisted any more."""
 
 
 class Writer:
-    """The daemon's end of the writing process, which is forked here and waits until it is given a store.
+    """Forks the writer process and talks to it.
 
-    It gets one batch at a time, through memory that both share, so that giving it one never blocks. ``fileno()``
-    becomes readable when :meth:`results` has something; ``pid`` is the number of the process. It ends with the daemon,
-    however that ends. Make it before there are threads and before anything large is in memory.
+    Batches are passed one at a time through shared memory, so submitting never blocks. ``fileno()`` is readable when
+    :meth:`results` has data. The process (``pid``) dies with the daemon. Create it before any threads or large
+    allocations.
     """
 
     def __init__(self) -> None:
@@ -68,35 +72,35 @@ class Writer:
         daemon = os.getpid()
         self.pid = os.fork()
         if self.pid == 0:
-            _be_writer(daemon, theirs, memory)
+            _run_writer(daemon, theirs, memory)
         theirs.close()
         self._ended = os.pidfd_open(self.pid)
 
     def fileno(self) -> int:
-        """The descriptor to poll."""
+        """Return the descriptor to poll."""
         return self._socket.fileno()
 
     def begin(self, handover: Handover) -> None:
-        """Have it write this store from now on, which no process has open. Raises :class:`WriterEnded`."""
-        self._tell(marshal.dumps(handover))
+        """Assign a closed store to the writer. Raises :class:`WriterEnded`."""
+        self._send(marshal.dumps(handover))
 
     def write(self, rows: Iterable[StoreEffect]) -> None:
-        """Have a batch written; the former one must have come back. Raises :class:`WriterEnded`."""
+        """Submit a batch; the previous one must have completed. Raises :class:`WriterEnded`."""
         data = pack(rows)
         if self._size > _LARGE_BATCH_BYTES:
             os.ftruncate(self._memory, 0)
         self._size = len(data)
         os.pwrite(self._memory, data, 0)
-        self._tell(_SIZE.pack(len(data)))
+        self._send(_SIZE.pack(len(data)))
 
-    def _tell(self, message: bytes) -> None:
+    def _send(self, message: bytes) -> None:
         try:
             self._socket.send(message)
         except OSError as error:
             raise WriterEnded(str(error)) from None
 
     def results(self, wait_s: float = 0.0) -> Iterator[Result]:
-        """What is known by now, in order, or within ``wait_s`` if nothing is. Raises :class:`WriterEnded`."""
+        """Yield the available results, waiting up to ``wait_s`` for the first. Raises :class:`WriterEnded`."""
         if wait_s > 0:
             select.select([self._socket], [], [], wait_s)
         while True:
@@ -111,8 +115,7 @@ class Writer:
             yield Result(*marshal.loads(data))
 
     def end(self, within_s: float) -> bool:
-        """Let it end, once what failed before has been tried a last time. One that takes longer is killed, and then
-        False is returned: it may still be at the file, if the disk hangs."""
+        """Stop the writer after a final retry. On timeout, kill it and return False."""
         self._socket.close()
         os.close(self._memory)
         ended, _, _ = select.select([self._ended], [], [], within_s)
@@ -137,11 +140,11 @@ class WritingThread(Writer):
         self._thread.start()
 
     def _run(self, sock: socket.socket, memory: int) -> None:
-        with sock:  # closed, it tells the loop that this thread has ended
+        with sock:  # closing it signals the thread's exit to the event loop
             serve(sock, memory, self._take_over)
 
     def end(self, within_s: float) -> bool:
-        """Let it end, once what failed before has been tried a last time. False if it takes longer."""
+        """Stop the thread after a final retry; return False on timeout."""
         self._socket.close()
         self._thread.join(within_s)
         has_ended = not self._thread.is_alive()
@@ -151,32 +154,31 @@ class WritingThread(Writer):
 
 
 def make_writer() -> Writer:
-    """What suits this machine: with one processor a process of its own would gain nothing."""
+    """Return a writer process, or a thread on a machine with one CPU or little memory."""
     memory_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     is_small = memory_bytes < SMALL_BYTES or len(os.sched_getaffinity(0)) == 1
     return WritingThread() if is_small else Writer()
 
 
-def _be_writer(daemon: int, sock: socket.socket, memory: int) -> NoReturn:
-    """What the forked process does. It must not return: the stack below it is the daemon's."""
+def _run_writer(daemon: int, sock: socket.socket, memory: int) -> NoReturn:
+    """Run the forked writer. It must not return into the daemon's stack."""
     status = 1
     try:
-        _let_go(daemon, sock.fileno(), memory)
+        _detach(daemon, sock.fileno(), memory)
         serve(sock, memory, SqliteStore.taken_over)
         status = 0
     finally:
         os._exit(status)
 
 
-def _let_go(daemon: int, *kept: int) -> None:
-    """End when the daemon does, however it does, and keep nothing of it: not its locks, sockets or terminal, none of
-    its signals, and no copies of its memory."""
+def _detach(daemon: int, *kept: int) -> None:
+    """Drop the daemon's descriptors and signal handlers, and arrange to die with it."""
     libc.die_with_parent(signal.SIGKILL)
     libc.name_process(_NAME)
-    if os.getppid() != daemon:  # it has ended meanwhile
+    if os.getppid() != daemon:  # the daemon has already exited
         os._exit(1)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.SIG_IGN)  # they are for the daemon, which tells us when to end
+        signal.signal(number, signal.SIG_IGN)  # the daemon decides when the writer stops
     null = os.open(os.devnull, os.O_RDWR)
     for descriptor in (0, 1, 2):
         os.dup2(null, descriptor)
@@ -190,19 +192,18 @@ def _let_go(daemon: int, *kept: int) -> None:
 
 
 class Writable(Protocol):
-    """What of a store the writing process needs."""
+    """The part of a store that the writer uses."""
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
-        """As that of :class:`~ddhcp.store.database.Store`."""
+        """See :meth:`ddhcp.store.database.Store.commit`."""
 
     def disconnect(self) -> None:
         """Close the file."""
 
 
 def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writable]) -> None:
-    """Commit what comes until the daemon hangs up. Rows of a failed commit are kept, the latest of each key, and
-    written with the next batch or when the disk is tried again."""
-    if not (handover := _heard(sock)):
+    """Commit batches until the daemon disconnects. Failed rows are retried with backoff or with the next batch."""
+    if not (handover := _receive(sock)):
         return
     store = take_over(marshal.loads(handover))
     unwritten: dict[Key, StoreEffect] = {}
@@ -210,7 +211,7 @@ def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writ
     while True:
         is_retry = bool(unwritten) and not select.select([sock], [], [], retry_s)[0]
         if not is_retry:
-            if not (size := _heard(sock)):
+            if not (size := _receive(sock)):
                 break
             unwritten |= {key_of(row): row for row in unpack(os.pread(memory, _SIZE.unpack(size)[0], 0))}
         error, is_first, seconds = _commit(store, unwritten)
@@ -218,14 +219,14 @@ def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writ
             unwritten, retry_s = {}, FIRST_RETRY_S
         else:
             retry_s = min(retry_s * 2, MAX_RETRY_S)
-        with contextlib.suppress(BrokenPipeError):  # then the next thing heard is that it hung up
+        with contextlib.suppress(BrokenPipeError):  # the next receive detects the disconnect
             sock.send(marshal.dumps((is_retry, error, is_first, seconds)))
     _commit(store, unwritten)
     store.disconnect()
 
 
-def _heard(sock: socket.socket) -> bytes:
-    """The daemon's next message; b"" if it hung up, whether or not it had read all of ours."""
+def _receive(sock: socket.socket) -> bytes:
+    """Return the daemon's next message, or b"" if it has disconnected."""
     try:
         return sock.recv(_MAX_MESSAGE_BYTES)
     except ConnectionResetError:
@@ -233,12 +234,12 @@ def _heard(sock: socket.socket) -> bytes:
 
 
 def _commit(store: Writable, rows: dict[Key, StoreEffect]) -> tuple[str | None, bool, float]:
-    """Why it failed, whether the store was begun anew, and how many seconds it took."""
+    """Commit the rows; return the error, whether the store was recreated, and the duration in seconds."""
     if not rows:
         return None, False, 0.0
     began = time.perf_counter()
     try:
         is_first = store.commit(rows.values())
-    except Exception as error:  # whatever it is, nothing of this batch may leave, and the process must go on
+    except Exception as error:  # any error fails the batch, and the writer must survive it
         return (str(error) or type(error).__name__)[:_MAX_ERROR_CHARACTERS], False, 0.0
     return None, is_first, time.perf_counter() - began

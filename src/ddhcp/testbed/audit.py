@@ -1,7 +1,7 @@
-"""Whether an address ever had two clients, judged afterwards by what the clients themselves wrote down.
+"""Detect duplicate assignments from the clients' own records.
 
-A client holds an address from the acknowledgement to the end of the lease in it, unless it is refused it, gives it back
-or is acknowledged another one before. A lease runs on when the client is switched off or loses its carrier.
+A client holds an address from the ACK until the lease expires, or until a NAK, a release or an ACK for another address.
+Power and carrier loss do not end a lease.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from .dhcpclient import Change
 from .mesh import GRANTED
 
 ENDED = ("NAK", "RELEASE", "DECLINE")
-# Clients note an acknowledgement when they come to it, later than it was sent; and dhclient counts whole seconds.
+# Clients record an ACK with some delay, and dhclient rounds to whole seconds.
 TOLERANCE_S = 1.5
 
 
 class Record(Protocol):
-    """Something that a client noted: at which instant, in dhclient's words, about which address."""
+    """A lease event recorded by a client; ``reason`` uses dhclient's names."""
 
     @property
     def at(self) -> float: ...
@@ -42,7 +42,7 @@ class Record(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Noted:
-    """A record of a client of a crowd (see :class:`~ddhcp.testbed.dhcpclient.Change`)."""
+    """A lease event of a built-in client (see :class:`~ddhcp.testbed.dhcpclient.Change`)."""
 
     at: float
     reason: str
@@ -64,7 +64,7 @@ class Holding:
 
 
 def holdings(client: str, records: Iterable[Record]) -> list[Holding]:
-    """What the client held, by its own records in their order."""
+    """Return the periods in which a client held an address, from its chronological records."""
     held: list[Holding] = []
     for record in records:
         last = held[-1] if held else None
@@ -83,8 +83,7 @@ def holdings(client: str, records: Iterable[Record]) -> list[Holding]:
 
 
 def held_twice(held: Iterable[Holding], tolerance_s: float = TOLERANCE_S) -> list[str]:
-    """Each case in which two clients held one address at one time, told in a line; shorter ones than ``tolerance_s``
-    are not distinguishable from none."""
+    """Describe each overlap longer than ``tolerance_s`` in which two clients held one address."""
     by_address: dict[str, list[Holding]] = defaultdict(list)
     for holding in held:
         by_address[holding.address].append(holding)
@@ -103,13 +102,13 @@ def held_twice(held: Iterable[Holding], tolerance_s: float = TOLERANCE_S) -> lis
 
 
 def crowd_records(changes: Iterable[Change]) -> list[Noted]:
-    """The records of a client of the testbed's own, whose instants are on the monotonic clock."""
+    """Convert a built-in client's events from monotonic time to boot time."""
     monotonic_to_boot_s = time.clock_gettime(time.CLOCK_BOOTTIME) - time.monotonic()
     return [Noted(c.at + monotonic_to_boot_s, c.reason, dotted(c.address), c.lease_s) for c in changes]
 
 
 def client_holdings(clients: Clients) -> list[Holding]:
-    """What all clients of a test network held: by what their programs told their hooks, and by their lease files."""
+    """Return the holdings of all client namespaces, from their hook events and lease files."""
     held = []
     for number in clients.numbers():
         directory = clients.directory(number)

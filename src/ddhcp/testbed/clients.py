@@ -1,4 +1,4 @@
-"""Clients: machines of their own on a realm's Ethernet, each running a DHCP client, movable between realms."""
+"""Client hosts: namespaces that run a DHCP client and can move between realms."""
 
 from __future__ import annotations
 
@@ -26,9 +26,11 @@ _LEASE_DIRECTORIES = ("dhcpcd", "dhcp")  # in /var/lib, where the programs keep 
 
 @dataclass(frozen=True, slots=True)
 class LeaseEvent:
-    """What a DHCP client told its hook. ``at``: seconds since boot. ``reason``: in dhclient's words (BOUND, RENEW,
-    REBIND, REBOOT, EXPIRE, RELEASE, NAK, ...). ``lease_s``: the lease's length in seconds. ``log_bytes``: how long the
-    client's log was."""
+    """An event that a DHCP client passed to its hook.
+
+    ``at``: seconds since boot. ``reason``: dhclient's name for it (BOUND, RENEW, EXPIRE, ...). ``log_bytes``: the size
+    of the client's log at that time.
+    """
 
     at: float
     program: str
@@ -41,8 +43,7 @@ class LeaseEvent:
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """A client as it is now. ``realm``: the one it is plugged into. ``address``: what its interface has.
-    ``programs``: the DHCP clients that run in it."""
+    """A snapshot of a client host: its realm, interface address and running DHCP clients."""
 
     number: int
     realm: int | None
@@ -83,7 +84,7 @@ class Clients:
         return path
 
     def get(self, client: int) -> Client:
-        """The client as it is now. Raises :class:`TestbedError` if there is none of that number."""
+        """Return a snapshot of the client. Raises :class:`TestbedError` if it does not exist."""
         with Netlink() as main:
             links = main.links()
         port = links.get(layout.client_namespace(client))
@@ -105,7 +106,7 @@ class Clients:
         return addresses[0] if addresses else None
 
     def events(self, client: int) -> list[LeaseEvent]:
-        """What the client's programs told their hook so far, oldest first."""
+        """Return the client's hook events, oldest first."""
         try:
             lines = (self.directory(client) / hook.EVENTS_FILE).read_text().splitlines()
         except FileNotFoundError:
@@ -113,23 +114,21 @@ class Clients:
         return [LeaseEvent(**json.loads(line)) for line in lines]
 
     def leased(self, client: int, since: int = 0) -> str | None:
-        """The address that the client's programs were granted last, after their first ``since`` events, once they are
-        done with it (:meth:`is_settled`)."""
+        """Return the latest address granted after the first ``since`` events, once it :meth:`is_settled`."""
         granted = [event for event in self.events(client)[since:] if event.address]
         return granted[-1].address if granted and self.is_settled(client, granted[-1]) else None
 
     def is_settled(self, client: int, granted: LeaseEvent) -> bool:
-        """Whether the interface has the address that was granted, and the program keeps the lease: one that is ended
-        between its hook and that moment has forgotten it."""
+        """Return whether the address is configured and the program has persisted the lease, which follows its hook."""
         if granted.address != self.address(client):
             return False
         line = programs.PROGRAMS[granted.program].bound_line
         return line is None or line in (self.directory(client) / hook.LOG_FILE).read_bytes()[granted.log_bytes :]
 
-    # -- making and taking away -------------------------------------------------------------------------
+    # -- creation and removal --
 
     def add(self, realm: int) -> int:
-        """Plug a new client into the realm (no program runs yet); its number."""
+        """Create a client host in the realm, without a DHCP client, and return its number."""
         self._network.require_realm(realm)
         with self._network.locked(), Netlink() as main:
             taken = set(self.numbers())
@@ -145,7 +144,7 @@ class Clients:
         return number
 
     def remove(self, client: int) -> None:
-        """Switch the client off, without a word to the server, and take it away."""
+        """Delete the client host without releasing its lease."""
         name = layout.client_namespace(client)
         self.stop(client)
         with self._network.locked(), Netlink() as main:
@@ -188,16 +187,17 @@ class Clients:
             )
 
     def renew(self, client: int) -> None:
-        """Have the client's program renew its lease at once. Raises :class:`TestbedError` if it cannot be told to."""
+        """Trigger a renewal. Raises :class:`TestbedError` if the program does not support that."""
         for program, process in self._running(client):
             if program.renew_signal is None:
                 raise TestbedError(f"{program.name} renews by its own clock only")
             os.kill(process.pid, program.renew_signal)
 
     def notice_move(self, client: int) -> None:
-        """Have the client's programs check their lease after a move, as each would by what it knows of its link: dhcpcd
-        has seen the carrier come back; udhcpc is told to renew; dhclient, which can do neither, is started anew, as
-        a machine's link monitor does, and remembers its lease."""
+        """Make the client confirm its lease after a move.
+
+        dhcpcd reacts to the carrier, udhcpc is signalled, and dhclient is restarted as a link monitor would do.
+        """
         for program, process in self._running(client):
             if program.follows_carrier:
                 continue
@@ -208,7 +208,7 @@ class Clients:
                 self.start(client, program)
 
     def release(self, client: int) -> None:
-        """Have the client's program give its lease back; udhcpc then rests, the others end."""
+        """Release the lease. udhcpc keeps running; the other programs exit."""
         for program, process in self._running(client):
             if isinstance(program.release, signal.Signals):
                 os.kill(process.pid, program.release)
@@ -228,23 +228,21 @@ class Clients:
         return list(found.values())
 
     def stop(self, client: int) -> None:
-        """End the client's programs without giving the lease back, as when a machine is switched off."""
+        """Stop the client's programs without releasing the lease."""
         processes.terminate(p for p in self._network.processes(layout.client_namespace(client)) if p.ours)
 
     def _carrier_losses(self, client: int) -> int:
-        """How often the client's programs told their hook that the carrier was gone."""
+        """Count the carrier losses reported to the hook."""
         return sum(event.reason == "NOCARRIER" for event in self.events(client))
 
     def _followers(self, client: int) -> int:
-        """How many of the client's programs follow its carrier. One that was told to end may still be there for a
-        moment, and tell nothing."""
+        """Count the running programs that react to carrier changes, which exiting ones no longer do."""
         return sum(program.follows_carrier for program, _ in self._running(client))
 
     def roam(self, client: int, realm: int) -> None:
-        """Pull the client's cable and plug it into another realm.
+        """Move the client to another realm.
 
-        The carrier is down until the client's kernel and every program that follows it have noticed, and up when this
-        returns: an instant is no move to a program that looks only after it.
+        The carrier stays down until the kernel and every program that monitors it have noticed, and is up on return.
         """
         namespace = self.namespace(client)
         losses = self._carrier_losses(client)
@@ -271,10 +269,9 @@ class Clients:
 
 
 def _enter_client(namespace: Path, state: Path, directory: Path, tied: bool) -> Callable[[], None]:
-    """What a child does between fork and exec to find itself on the client.
+    """Enter the client's namespaces between fork and exec.
 
-    The programs keep leases and process ids in fixed places, by interface name; on machines of their own these are
-    not shared, so each client gets its own /run and its own lease directories.
+    DHCP clients keep leases and pid files at fixed paths, so each host gets a private /run and lease directories.
     """
     for name in _LEASE_DIRECTORIES:
         (directory / name).mkdir(mode=0o755, exist_ok=True)
@@ -290,7 +287,7 @@ def _enter_client(namespace: Path, state: Path, directory: Path, tied: bool) -> 
             kernel.mount(str(directory / name), f"/var/lib/{name}", "none", kernel.MS_BIND)
         fd = os.open(state, os.O_PATH | os.O_DIRECTORY)
         kernel.mount(processes.MOUNT_MARK, "/run", "tmpfs", 0, "mode=0755")
-        with contextlib.suppress(FileExistsError):  # a state directory elsewhere is still in sight
+        with contextlib.suppress(FileExistsError):  # a state directory elsewhere remains visible
             state.mkdir(mode=0o700, parents=True)
             kernel.mount(f"/proc/self/fd/{fd}", str(state), "none", kernel.MS_BIND)
         os.close(fd)

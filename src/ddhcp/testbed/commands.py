@@ -1,4 +1,4 @@
-"""What the commands of ``network-test`` do."""
+"""The subcommands of ``network-test``."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _LEASE_PATIENCE_S = 10.0
 
 
 def execute(arguments: argparse.Namespace) -> int:
-    """Run the command that was typed; its exit status."""
+    """Run the parsed command and return its exit status."""
     try:
         if not kernel.has_capabilities() and arguments.command != "demo":
             return _without_root(arguments)
@@ -37,7 +37,7 @@ def execute(arguments: argparse.Namespace) -> int:
 
 
 def _without_root(arguments: argparse.Namespace) -> int:
-    """The same in a user namespace, which lasts from net-init to net-stop."""
+    """Run the command in a user namespace that lasts from net-init to net-stop."""
     if arguments.command == "net-init":
         rootless.start()
     holder = rootless.Holder()
@@ -51,7 +51,7 @@ def _without_root(arguments: argparse.Namespace) -> int:
 
 
 def _become(words: Sequence[str], environment: dict[str, str]) -> int:
-    """Become the command; returns only if that fails."""
+    """Replace this process with the command; return only on failure."""
     if not words:
         raise TestbedError("name the command to run")
     try:
@@ -169,7 +169,7 @@ def _program_names(client: Client) -> str:
 
 
 def _as_typed(command: Sequence[str]) -> str:
-    """A process's command line as somebody would have typed it: without the interpreter and without directories."""
+    """Return a process's command line without interpreter and directories."""
     words = list(command)
     if os.path.basename(words[0]).startswith("python") and len(words) > 1 and not words[1].startswith("-"):
         del words[0]

@@ -1,7 +1,6 @@
-"""``network-test demo``: a client keeps its address while it moves through a mesh of three realms, told as a story.
+"""``network-test demo``: show a client keeping its address while it roams through three realms.
 
-Everything happens in namespaces of its own that end with this process, beside any test network that may be there.
-Each step is believed only when the client's own interface and its own DHCP program say so.
+The demo runs in private namespaces. Each step is verified on the client's interface and from its hook events.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ from .programs import Program
 from .waiting import wait_until
 
 REALMS = 3
-LEASE_S = 20  # a renewal after 10 s, so that the story stays short
+LEASE_S = 20  # renewal after 10 s keeps the demo short
 TENTATIVE_S = 2
 NODE_ARGUMENTS = ("-L", "-t", str(TENTATIVE_S), "-b", "3", "-o", f"51:4:0.0.0.{LEASE_S}")
 
@@ -37,12 +36,11 @@ _SHOWN_LOG_LINES = 15
 
 
 class DemoFailed(Exception):
-    """A step of the story did not happen."""
+    """A step of the demo failed."""
 
 
 def run(program: Program | None = None) -> int:
-    """Tell the story with this DHCP client (None: the first that is there); the exit status, 0 only if every step truly
-    happened."""
+    """Run the demo with this DHCP client (None: the first available) and return the exit status."""
     console = Console(highlight=False)
     started_at = time.monotonic()
     try:
@@ -76,11 +74,11 @@ class Story:
         self._client: int | None = None
         self._program = program or programs.available()
         if program is None and self._program is programs.DHCPCD and not _maps_users():
-            # dhcpcd gives its privileges up to a user that a user namespace of one does not know.
+            # dhcpcd drops privileges to a user that a single-user namespace does not map.
             self._program = programs.BUILTIN
 
     def tell(self) -> None:
-        """All steps. Raises :class:`DemoFailed` at the first that does not happen."""
+        """Run all steps. Raises :class:`DemoFailed` at the first failure."""
         self._make_mesh()
         self._start_nodes()
         address = self._first_lease()
@@ -90,11 +88,11 @@ class Story:
         self._check_cleanup()
 
     def clean_up(self) -> None:
-        """Take everything away, whatever was there."""
+        """Remove the demo's network and processes."""
         self._network.stop()
 
     def show_logs(self) -> None:
-        """The end of every log, for whoever wants to know why a step failed."""
+        """Print the tail of every log."""
         logs = [(f"node of realm {node.realm}", node.log) for node in self._nodes]
         if self._client is not None:
             logs.append((f"{self._program.name}", self._clients.directory(self._client) / hook.LOG_FILE))
@@ -111,7 +109,7 @@ class Story:
         self._console.print(Padding(text, (0, 0, 0, 2)))
 
     def _wait(self, what: str, condition: Callable[[], bool], patience_s: float) -> float:
-        """Wait for the condition; the seconds it took. Raises :class:`DemoFailed` when patience runs out."""
+        """Wait for the condition and return the elapsed seconds. Raises :class:`DemoFailed` on timeout."""
         started_at = time.monotonic()
 
         def check() -> bool:
@@ -178,7 +176,7 @@ class Story:
         return address
 
     def _lease(self, since: int = 0) -> LeaseEvent | None:
-        """The last event after the first ``since`` in which the client got or kept its lease; its interface agrees."""
+        """Return the latest grant after the first ``since`` events, if the interface has its address."""
         assert self._client is not None
         granted = [event for event in self._clients.events(self._client)[since:] if event.address]
         if not granted or self._clients.address(self._client) != granted[-1].address:
@@ -194,7 +192,7 @@ class Story:
         self._clients.roam(client, realm)
         self._note("Its cable is in the other realm now; the interface and the program on it are the same.")
         if self._program.renew_signal is not None and self._program is not programs.DHCPCD:
-            self._clients.renew(client)  # its shortest lease is too long for a short story
+            self._clients.renew(client)  # its minimum lease time is too long to wait for
         took_s = self._wait(
             f"renewal in realm {realm}",
             lambda: (

@@ -51,7 +51,7 @@ _PARAMETERS = bytes((c.OPT_SUBNET_MASK, c.OPT_ROUTER, c.OPT_DNS, c.OPT_BROADCAST
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """Something that happened to a client's lease; ``reason`` in dhclient's words."""
+    """A lease event; ``reason`` uses dhclient's names."""
 
     at: float
     reason: str
@@ -62,16 +62,16 @@ class Change:
 
 
 class Answer(NamedTuple):
-    """What a server said, and from which hardware address."""
+    """A server's reply and its source MAC address."""
 
     message: Message
     mac: bytes
 
 
 class DhcpClient(LeaseClient[Answer]):
-    """One client. It puts frames into ``outbox`` and notes what happens to its lease in ``changes``.
+    """A DHCP client that queues frames in ``outbox`` and records lease events in ``changes``.
 
-    ``mac``: 6 bytes. It asks again sooner than RFC 2131 says, since nobody wants to wait for a test.
+    It retransmits sooner than RFC 2131 4.1 specifies, to keep tests short.
     """
 
     restart_after_nak_s = 0.0
@@ -87,7 +87,7 @@ class DhcpClient(LeaseClient[Answer]):
         self._wake_at = math.inf
 
     def start(self, now: float) -> None:
-        """Switch the client on: it asks for its last address again if it ever had one, else for any."""
+        """Start in INIT-REBOOT if the client had an address, else in INIT."""
         self.drop()
         if self.old_address:
             self.begin(ClientState.REBOOTING, now)
@@ -111,11 +111,11 @@ class DhcpClient(LeaseClient[Answer]):
             self.changes.append(Change(now, "RELEASE", address))
 
     def deadline(self) -> float | None:
-        """When :meth:`poll` has something to do, ``None`` if never."""
+        """Return the time of the next timer, or None."""
         return self._wake_at if self._wake_at < math.inf else None
 
     def poll(self, now: float) -> None:
-        """Do what is due."""
+        """Run the timer if it is due."""
         if now >= self._wake_at:
             self._wake_at = math.inf
             self.wake(now)
@@ -145,7 +145,7 @@ class DhcpClient(LeaseClient[Answer]):
         )
 
     def handle(self, message: Message, source_mac: bytes, now: float) -> None:
-        """A message to this client's hardware address."""
+        """Process a message addressed to this client."""
         if message.op == c.BOOTREPLY:
             self.receive(message, now, Answer(message, source_mac))
 
@@ -182,7 +182,7 @@ class Crowd:
         self._socket.setblocking(False)
 
     def close(self) -> None:
-        """Close the socket; the clients keep what they know."""
+        """Close the socket; the clients keep their state."""
         self._socket.close()
 
     def fileno(self) -> int:
@@ -190,7 +190,7 @@ class Crowd:
         return self._socket.fileno()
 
     def run(self, done: Callable[[], bool], timeout_s: float) -> bool:
-        """Let the clients live until ``done()`` or ``timeout_s`` seconds have passed; whether it was done in time."""
+        """Run the clients until ``done()``; return False after ``timeout_s`` seconds."""
         give_up_at = time.monotonic() + timeout_s
         while True:
             self.poll()
@@ -206,7 +206,7 @@ class Crowd:
         select.select([self.fileno(), *others], [], [], max(0.0, min([until, *deadlines]) - time.monotonic()))
 
     def poll(self) -> None:
-        """Take in what has arrived, do what is due, send what that brought about."""
+        """Receive frames, run due timers and send the queued frames."""
         while True:
             try:
                 frame, address = self._socket.recvfrom(_FRAME_SIZE)
@@ -270,7 +270,7 @@ def _run_hook(hook: str, interface: str, change: Change) -> None:
 
 
 def main() -> int:
-    """The program described above."""
+    """Run one client on an interface and return the exit status."""
     interface, hook = sys.argv[1:]
     with Netlink() as netlink:
         mac = bytes.fromhex(netlink.links()[interface].mac.replace(":", ""))

@@ -1,6 +1,6 @@
-"""What goes wrong between nodes and with them, made from outside: at the bridge, to processes, to their clocks.
+"""Inject faults into unmodified daemons: at the bridge, into processes and into clocks.
 
-Each fault is a context manager and is over at the end of its block, or is told to end. The daemons are not changed.
+Network and process faults are context managers.
 """
 
 from __future__ import annotations
@@ -25,8 +25,7 @@ _MULTICAST = "ether daddr & 01:00:00:00:00:00 == 01:00:00:00:00:00"
 
 @contextlib.contextmanager
 def _at_the_bridge(rules: Iterable[str]) -> Iterator[None]:
-    """Have the kernel judge each copy of a frame by these rules before it leaves a bridge in the calling process's
-    network namespace: a flooded frame is judged for every port anew."""
+    """Apply nftables rules to forwarded frames. A flooded frame is filtered separately for each port."""
     table = f"bridge ddhcp_fault{next(_TABLES)}"
     chain = "{ type filter hook forward priority 0; }"
     script = [f"add table {table}", f"add chain {table} forward {chain}"]
@@ -45,12 +44,12 @@ def _nft(script: str) -> None:
 
 
 def one_way(senders: Iterable[int], receivers: Iterable[int]) -> contextlib.AbstractContextManager[None]:
-    """The nodes of the realms ``receivers`` do not hear those of ``senders``, who hear them."""
+    """Drop frames from ``senders`` to ``receivers``, but not in the other direction."""
     return _at_the_bridge(_deaf(senders, tuple(receivers)))
 
 
 def partition(side: Iterable[int], other: Iterable[int]) -> contextlib.AbstractContextManager[None]:
-    """The nodes of the two lists of realms do not hear each other."""
+    """Drop all frames between two groups of realms."""
     one, two = tuple(side), tuple(other)
     return _at_the_bridge([*_deaf(one, two), *_deaf(two, one)])
 
@@ -64,13 +63,13 @@ def _deaf(senders: Iterable[int], receivers: tuple[int, ...]) -> list[str]:
 
 
 def multicast_loss(percent: int) -> contextlib.AbstractContextManager[None]:
-    """Each node misses so many per cent of the others' multicasts, each node on its own."""
+    """Drop a percentage of multicasts, independently for each receiver."""
     return _at_the_bridge([f'oifname "{_ANY_PORT}" {_MULTICAST} numgen random mod 100 < {percent} drop'])
 
 
 @contextlib.contextmanager
 def frozen(node: Node) -> Iterator[None]:
-    """The node's process stands still (SIGSTOP); what arrives meanwhile waits in its sockets."""
+    """Suspend the node with SIGSTOP; packets queue in its sockets."""
     node.process.send_signal(signal.SIGSTOP)
     try:
         yield
@@ -79,10 +78,9 @@ def frozen(node: Node) -> Iterator[None]:
 
 
 def share_node_id(network: Network, realms: Iterable[int]) -> None:
-    """Give the nodes of these realms, which are still to be started, one and the same node id: the hardware address of
-    their interface, as with a copied disk image. The IPv6 address of each remains its own.
+    """Give nodes the same MAC address, and thus node id, before they start, as a cloned image would.
 
-    The bridge stops to learn, and floods: so each gets what is sent to the common hardware address.
+    They keep distinct IPv6 addresses. MAC learning is disabled so that the bridge floods frames to all of them.
     """
     with Netlink() as main:
         links = main.links()
@@ -94,11 +92,9 @@ def share_node_id(network: Network, realms: Iterable[int]) -> None:
 
 
 class WallClock:
-    """A wall clock for one node that can be set while it runs, without that of the machine. Its monotonic clocks stay
-    the kernel's.
+    """An adjustable wall clock for one node; monotonic clocks are unaffected.
 
-    ``setup``: Python to start the node with (see :class:`~ddhcp.testbed.nodes.Node`). ``file``: where the clock's error
-    is kept.
+    Pass ``setup`` to :class:`~ddhcp.testbed.nodes.Node`. ``file`` holds the current offset.
     """
 
     def __init__(self, file: Path) -> None:

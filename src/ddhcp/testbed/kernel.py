@@ -57,7 +57,7 @@ def unmount(target: str) -> None:
 
 
 def die_with_parent() -> None:
-    """Have the kernel kill this process as soon as its parent ends; to be called between fork and exec."""
+    """Request SIGKILL when the parent exits. Call between fork and exec."""
     libc.die_with_parent(signal.SIGKILL)
 
 
@@ -156,7 +156,7 @@ def isolate() -> None:
 
 
 def keep_mounts_private() -> None:
-    """Have no other mount namespace see what is mounted from now on."""
+    """Stop mount propagation to other namespaces."""
     try:
         mount("none", "/", "none", MS_REC | MS_PRIVATE)
     except OSError as error:
@@ -186,10 +186,9 @@ def make_mount_points(parent: str, names: tuple[str, ...]) -> None:
 
 
 def disable_checksum_offload(interface: str) -> None:
-    """Have the interface (of the calling thread's network namespace) send finished checksums.
+    """Disable transmit checksum offload on an interface of the current namespace.
 
-    A veth hands datagrams on with the checksum still open; a real Ethernet never does, and a capture or a
-    client that reads raw frames would see wrong ones.
+    Otherwise a veth delivers incomplete checksums to captures and raw-socket clients.
     """
     value = ctypes.create_string_buffer(struct.pack("II", _ETHTOOL_STXCSUM, 0))
     request = struct.pack("16sP", interface.encode(), ctypes.addressof(value))

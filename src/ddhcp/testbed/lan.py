@@ -1,4 +1,4 @@
-"""An ordinary LAN with several DHCP servers: one Ethernet, on which they serve clients and talk to each other."""
+"""A LAN with several DHCP servers that use one Ethernet for clients and peers."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class Lan:
             inside.add_address(interface, self.addresses[realm], layout.PREFIX_LEN)
 
     def start(self, realm: int, *arguments: str) -> Node:
-        """Start a ddhcp as on an ordinary machine, which has one interface for everything."""
+        """Start ddhcp with one interface for both clients and peers."""
         return self.mesh.start(realm, "-c", layout.CLIENT_INTERFACE, "-i", layout.CLIENT_INTERFACE, *arguments)
 
     def run(self, realm: int, command: Sequence[str], environment: Mapping[str, str]) -> Popen[bytes]:
@@ -59,7 +59,7 @@ class Lan:
             (main.set_down if is_out else main.set_up)(port)
 
     def switch_on(self, clients: Iterable[DhcpClient]) -> None:
-        """Plug clients in and switch them on."""
+        """Attach and start clients."""
         for client in clients:
             self.crowd.clients[client.mac] = client
             client.start(time.monotonic())
@@ -71,19 +71,19 @@ class Lan:
         self.wait(clients, patience_s)
 
     def wait(self, clients: Iterable[DhcpClient], patience_s: float = 30) -> None:
-        """Wait until each has a lease that it need not renew. Raises :class:`TimeoutError`."""
+        """Wait until all clients are BOUND. Raises :class:`TimeoutError`."""
         clients = list(clients)
         if not self.crowd.run(lambda: all(client.state == "BOUND" for client in clients), patience_s):
             states = sorted({client.state for client in clients})
             raise TimeoutError(f"a lease for each client: not within {patience_s:g} s; some are {', '.join(states)}")
 
     def ask_everybody(self, clients: Iterable[DhcpClient]) -> None:
-        """Have clients renew as when most of their lease has run, and the server that gave it did not answer."""
+        """Make the clients rebind now."""
         for client in clients:
             client.rebind(time.monotonic())
 
     def close(self) -> None:
-        """End the clients."""
+        """Close the clients' socket."""
         self.crowd.close()
 
 

@@ -1,5 +1,4 @@
-"""Life cycle packets: what nodes say to each other while their number is constant and no client acts. Measured on the
-cables of a live mesh, beside what the protocol's formula predicts."""
+"""Measure life cycle packets, the traffic of an idle mesh, and compare them with the protocol's formula."""
 
 from __future__ import annotations
 
@@ -54,10 +53,12 @@ class Sent:
 
 @dataclass(frozen=True, slots=True)
 class LifeCycle:
-    """What ``nodes`` nodes sent in ``seconds``. ``peak``: the most packets in any ``WINDOW_S`` of the whole mesh.
-    ``cpu_share``: of a processor core, of one node; ``wakeups_per_s``: how often it went to sleep again.
-    ``predicted_per_s``: packets a second of a node by the formula, ``classic_per_s``: of a classic one; None if the
-    nodes do not tell what they are set to."""
+    """The traffic of ``nodes`` nodes over ``seconds``.
+
+    ``peak``: the most packets in any ``WINDOW_S``. ``cpu_share`` and ``wakeups_per_s`` are per node.
+    ``predicted_per_s`` and ``classic_per_s``: the formula's packet rates for a ddhcp and a classic node; None if the
+    settings are unavailable.
+    """
 
     nodes: int
     seconds: float
@@ -73,7 +74,7 @@ class LifeCycle:
 
 
 class Tap:
-    """Hears what the nodes send, at the far ends of their cables in the calling process's network namespace."""
+    """Captures the nodes' packets at their bridge ports."""
 
     def __init__(self, realms: Sequence[int]) -> None:
         self._realms = {layout.server_port(realm): realm for realm in realms}
@@ -87,7 +88,7 @@ class Tap:
         self._socket.settimeout(_POLL_S)
 
     def listen(self, seconds: float, progress: Callable[[float], None] = lambda left_s: None) -> list[Sent]:
-        """The packets of the next ``seconds``."""
+        """Capture for ``seconds`` and return the packets."""
         sent = []
         end = time.monotonic() + seconds
         while (now := time.monotonic()) < end:
@@ -106,14 +107,14 @@ class Tap:
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """What processes have used so far: seconds on a processor, and how often they went to sleep."""
+    """Accumulated CPU time and voluntary context switches."""
 
     cpu_s: float
     sleeps: int
 
 
 def usage(pids: Iterable[int]) -> Usage:
-    """Of these processes, all threads; those that are gone count as nothing."""
+    """Sum the usage of all threads of these processes, ignoring those that have exited."""
     cpu_ns = sleeps = 0
     for pid in pids:
         with contextlib.suppress(OSError):
@@ -147,7 +148,7 @@ def measure(network: Network, seconds: float, progress: Callable[[float], None] 
 
 
 def _predictions(socket_path: Path) -> tuple[float, float] | None:
-    """Packets a second of the node that answers there, by both formulas; None if none answers."""
+    """Return both predicted packet rates for a node, or None if it does not respond."""
     try:
         table = parse_blocks(b"".join(ask(socket_path, Request(Command.SHOW_BLOCKS))).decode())
         options = parse_options(b"".join(ask(socket_path, Request(Command.SHOW_OPTIONS))).decode())
@@ -165,7 +166,7 @@ def _predictions(socket_path: Path) -> tuple[float, float] | None:
 
 
 def summarise(sent: Sequence[Sent], nodes: int, seconds: float) -> LifeCycle:
-    """Count what was heard."""
+    """Compute the statistics of a capture."""
     size = sum(packet.size for packet in sent)
     return LifeCycle(
         nodes=nodes,
@@ -207,7 +208,7 @@ def classic_per_s(block_timeout_s: int, blocks: int) -> float:
 
 
 def describe(found: LifeCycle) -> str:
-    """The findings in a few lines."""
+    """Format the result for the terminal."""
     lines = [
         f"{found.nodes} nodes in {found.seconds:.1f} s: {found.packets} packets, {found.bytes} bytes, "
         f"at most {found.peak} within {WINDOW_S * 1000:.0f} ms",

@@ -1,4 +1,4 @@
-"""Interfaces, through rtnetlink: a typed front to the parts of pyroute2 that the test network needs."""
+"""A typed wrapper around the rtnetlink calls of pyroute2 that the testbed uses."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ class Netlink:
         return found
 
     def add_bridge(self, name: str, mac: str) -> None:
-        """Make a bridge that forwards at once and floods multicast: a plain, dumb Ethernet."""
+        """Create a bridge without forwarding delay or multicast snooping."""
         self._route.link(
             "add",
             kind="bridge",
@@ -81,7 +81,7 @@ class Netlink:
         )
 
     def add_veth(self, name: str, peer: str, peer_mac: str, peer_namespace: Path) -> None:
-        """Make a cable: ``name`` here and ``peer`` in another namespace."""
+        """Create a veth pair: ``name`` here and ``peer`` in another namespace."""
         fd = os.open(peer_namespace, os.O_RDONLY | os.O_CLOEXEC)
         try:
             self._route.link(
@@ -115,7 +115,7 @@ class Netlink:
         self._route.link("set", index=index, address=mac)
 
     def stop_learning(self, index: int) -> None:
-        """Have the bridge not note which hardware addresses are behind this port of it."""
+        """Disable MAC learning on a bridge port."""
         self._route.brport("set", index=index, learning=0)
 
     def disable_link_local(self, index: int) -> None:
@@ -129,7 +129,7 @@ class Netlink:
         self._route.addr("replace", index=index, address=address, prefixlen=prefix_len)
 
     def remove_addresses(self, index: int) -> None:
-        """Take all addresses from the interface."""
+        """Remove all addresses from the interface."""
         self._route.flush_addr(index=index)
 
     def ipv4_addresses(self, index: int) -> list[str]:

@@ -21,7 +21,7 @@ example, three realms with a node in the first and a client that moves:
 
 
 def build_parser() -> argparse.ArgumentParser:
-    """The parser of the command line."""
+    """Build the argument parser."""
     parser = argparse.ArgumentParser(
         prog="network-test",
         description="A network of client realms in network namespaces on this machine,\nto try ddhcp in.",
@@ -65,7 +65,7 @@ def build_parser() -> argparse.ArgumentParser:
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Run the command line ``argv`` (that of the process if None); its exit status."""
+    """Run ``network-test`` and return the exit status."""
     arguments = build_parser().parse_args(argv)
     try:
         from .commands import execute

@@ -1,4 +1,4 @@
-"""A mesh at work: realms, nodes and clients together, for tests and the soak run."""
+"""A running mesh of realms, nodes and clients, for tests and the soak run."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ _CAPTURE_BUFFER = 8 << 20
 
 
 class Mesh:
-    """Realms with nodes and clients, in the calling process's network namespace (see :func:`kernel.isolate`).
+    """Realms with nodes and clients in the current network namespace (see :func:`kernel.isolate`).
 
-    Used as a context manager it takes everything away at the end.
+    As a context manager it tears everything down on exit.
     """
 
     def __init__(self, realms: int) -> None:
@@ -44,7 +44,7 @@ class Mesh:
         self.close()
 
     def close(self) -> None:
-        """Take everything away."""
+        """Stop all processes and remove the network."""
         self.network.stop()
         for node in self.nodes.values():
             node.process.wait()
@@ -67,7 +67,7 @@ class Mesh:
         wait_until(all_own_one, timeout_s, "a block for every node")
 
     def join(self, realm: int, program: Program) -> int:
-        """Plug a new client into the realm and start the program on it; the client's number."""
+        """Add a client that runs ``program`` to the realm, and return its number."""
         client = self.clients.add(realm)
         self.clients.start(client, program, tied=True)
         return client
@@ -77,8 +77,7 @@ class Mesh:
         return next((e for e in self.clients.events(client)[since:] if e.reason in reasons), None)
 
     def wait_for_lease(self, client: int, timeout_s: float, since: int = 0) -> str:
-        """Wait until the client's program reports a lease, its interface has that address and the program keeps the
-        lease; the address."""
+        """Wait until the client has configured and persisted a lease, and return the address."""
 
         def leased() -> str | None:
             event = self.event(client, since=since)

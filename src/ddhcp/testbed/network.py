@@ -1,8 +1,7 @@
-"""The realms: making them, finding them again, taking them away.
+"""Create, inspect and remove realms.
 
-Nothing about the network is kept in a file that could disagree with the kernel. What is ours is told by marks
-that come into being together with the thing itself: an interface by its group, a namespace by its mount
-in a directory that only we write to. So whatever point a run was killed at, the next one sees exactly what is there.
+The kernel holds all state. Our interfaces are recognized by their group and our namespaces by their mount directory.
+Both marks are set at creation, so an interrupted run leaves nothing unaccounted for.
 """
 
 from __future__ import annotations
@@ -27,14 +26,14 @@ NETNS_DIRECTORY = Path("/run/netns")  # where `ip netns` looks
 
 
 class TestbedError(Exception):
-    """Something stands in the way; the text is one line that says what, and what to do."""
+    """A testbed operation failed; the message gives the cause and the remedy in one line."""
 
     __test__ = False  # pytest would take the name for a test class
 
 
 @dataclass(frozen=True, slots=True)
 class Realm:
-    """One realm as it is now. ``complete``: every interface and address is in its place."""
+    """A snapshot of a realm. ``complete``: all its interfaces and addresses exist."""
 
     number: int
     complete: bool
@@ -43,7 +42,7 @@ class Realm:
 
 
 class Namespaces:
-    """Named network namespaces that ``ip netns`` sees, told apart from those of others."""
+    """The testbed's named network namespaces, which ``ip netns`` also lists."""
 
     def __init__(self, state: Path) -> None:
         self._own = state / "netns"
@@ -53,7 +52,7 @@ class Namespaces:
         return self._own / name
 
     def names(self) -> list[str]:
-        """All namespaces that are ours, whole or begun."""
+        """Return the names of our namespaces, including partly created ones."""
         return sorted(p.name for p in self._own.iterdir()) if self._own.is_dir() else []
 
     def inode(self, name: str) -> int | None:
@@ -69,7 +68,7 @@ class Namespaces:
         return bound is not None and bound != self.inode(name)
 
     def ensure(self, name: str) -> Path:
-        """Make the namespace, unless it exists; its path."""
+        """Create the namespace if necessary and return its path."""
         own, public = self.path(name), NETNS_DIRECTORY / name
         self._own.mkdir(mode=0o700, exist_ok=True)
         if kernel.namespace_inode(own) is None:
@@ -84,7 +83,7 @@ class Namespaces:
         return own
 
     def remove(self, name: str) -> None:
-        """Take away the namespace and its name. Processes inside keep it alive without a name."""
+        """Unbind the namespace. It persists anonymously while processes run in it."""
         own, public = self.path(name), NETNS_DIRECTORY / name
         if not self.is_foreign(name) and public.exists():
             while kernel.namespace_inode(public) is not None:
@@ -104,9 +103,9 @@ class Network:
 
     @contextlib.contextmanager
     def locked(self) -> Iterator[None]:
-        """Keep other commands from changing the network meanwhile; makes the state directory if need be.
+        """Lock the network against other commands, creating the state directory if necessary.
 
-        Raises :class:`TestbedError` when somebody else could write to that directory.
+        Raises :class:`TestbedError` if other users can write to that directory.
         """
         while True:
             with contextlib.suppress(FileExistsError):
@@ -146,12 +145,12 @@ class Network:
         directory.mkdir(mode=0o700, exist_ok=True)
         return {**os.environ, processes.MARK: layout.node_namespace(realm), RUNTIME_DIR_VARIABLE: str(directory)}
 
-    # -- making -----------------------------------------------------------------------------------------
+    # -- creation --
 
     def ensure(self, count: int, *, progress: Callable[[str], None] = lambda line: None) -> None:
-        """Have exactly ``count`` realms, numbered from 0. Whole ones stay as they are, nodes and clients included.
+        """Create or remove realms so that ``count`` exist. Complete realms are left running.
 
-        Raises :class:`TestbedError` if a name is taken by something that is not ours; then nothing was changed.
+        Raises :class:`TestbedError`, before any change, if a name belongs to something else.
         """
         if not 1 <= count <= layout.MAX_REALMS:
             raise TestbedError(f"{count} is not a number of realms between 1 and {layout.MAX_REALMS}")
@@ -192,7 +191,7 @@ class Network:
         return bridge
 
     def _ensure_realm(self, main: Netlink, realm: int) -> bool:
-        """Make the realm or what is missing of it; whether there was something to do."""
+        """Create the missing parts of a realm; return whether there were any."""
         if self._is_complete(main, realm):
             return False
         namespace = self.namespaces.ensure(layout.node_namespace(realm))
@@ -228,10 +227,10 @@ class Network:
                 return False
             return layout.GATEWAY in inside.ipv4_addresses(client.index)
 
-    # -- looking ----------------------------------------------------------------------------------------
+    # -- inspection --
 
     def realm(self, realm: int) -> Realm:
-        """The realm as it is now. Raises :class:`TestbedError` if there is none."""
+        """Return a snapshot of the realm. Raises :class:`TestbedError` if it does not exist."""
         namespace = self.require_realm(realm)
         with Netlink() as main, Netlink(namespace) as inside:
             server = inside.links().get(layout.SERVER_INTERFACE)
@@ -247,12 +246,12 @@ class Network:
         inodes = (self.namespaces.inode(name) for name in names or self.namespaces.names())
         return processes.in_namespaces(inode for inode in inodes if inode is not None)
 
-    # -- taking away ------------------------------------------------------------------------------------
+    # -- removal --
 
     def stop(self) -> list[Process]:
-        """Take everything away that is ours, and end what was started in it.
+        """Remove the network and stop the processes that it started.
 
-        Returns the processes that others run in our namespaces; they are left alone.
+        Returns the other processes in its namespaces, which keep running.
         """
         with self.locked():
             running = self.processes()
@@ -294,10 +293,7 @@ def prepare_namespace(namespace: Path) -> None:
 
 
 def connect(main: Netlink, port: str, peer: str, peer_mac: str, namespace: Path, bridge: int) -> None:
-    """Lay a cable from ``bridge`` (its port will be called ``port``) to ``peer`` in ``namespace``.
-
-    What is left of an earlier cable (one end, or both but not in place) is replaced.
-    """
+    """Connect ``bridge`` to ``namespace`` with a veth pair named ``port`` and ``peer``, replacing any remnant."""
     with Netlink(namespace) as inside:
         if port in main.links() and peer not in inside.links():
             main.delete(main.links()[port].index)

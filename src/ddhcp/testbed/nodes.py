@@ -1,4 +1,4 @@
-"""Nodes under the control of a test, the demonstration or the soak run: started, asked and stopped."""
+"""Start, query and stop ddhcp daemons in the test network."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class Node:
 
     @property
     def running(self) -> bool:
-        """Whether the process is still there."""
+        """Whether the process is running."""
         return self.process.poll() is None
 
     def ask(self, command: Command) -> str:
@@ -83,9 +83,9 @@ class Node:
         return {name: value for name, value in found.items() if isinstance(value, int)}
 
     def stop(self, number: signal.Signals = signal.SIGTERM, timeout_s: float = 10.0) -> int:
-        """Send the signal and wait for the end; the exit status (negative: the signal that ended it).
+        """Send a signal and return the exit status, which is negative if a signal killed the process.
 
-        Raises :class:`subprocess.TimeoutExpired` when the node is still there after ``timeout_s`` seconds.
+        Raises :class:`subprocess.TimeoutExpired` after ``timeout_s`` seconds.
         """
         self.process.send_signal(number)
         return self.process.wait(timeout_s)
@@ -96,7 +96,7 @@ class Node:
 
 
 def enter_realm(namespace: Path) -> Callable[[], None]:
-    """What a new process does first, to be in the realm and to end with the calling one."""
+    """Return a ``preexec_fn`` that joins the namespace and ties the child's life to this process."""
 
     def enter() -> None:
         kernel.die_with_parent()

@@ -1,4 +1,4 @@
-"""Finding and ending the processes that run in the test network's namespaces."""
+"""Find and terminate the processes in the test network's namespaces."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from pathlib import Path
 MARK = "DDHCP_TESTBED"  # in the environment of everything that the test network starts, inherited by what that starts
 MOUNT_MARK = "ddhcp-testbed"  # source of a mount in the mount namespaces that the test network makes for its programs
 
-GRACE_S = 5.0  # a daemon may announce that it gives its blocks up; beyond that it hangs
+GRACE_S = 5.0  # for a daemon's clean shutdown
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,8 +54,7 @@ def in_namespaces(inodes: Iterable[int]) -> list[Process]:
                 found.append((process, mounts))
                 if process.ours and mounts != _own_mounts():
                     marked_mounts.add(mounts)
-    # dhcpcd writes its title over its environment and hides in an empty root, so it is told by its company: whoever
-    # shares a mount namespace that we made is ours.
+    # dhcpcd overwrites its environment with its title and chroots, so it is recognized by its mount namespace.
     return [replace(p, ours=p.ours or mounts in marked_mounts) for p, mounts in found]
 
 
@@ -64,7 +63,7 @@ def _own_mounts() -> int:
 
 
 def terminate(processes: Iterable[Process], grace_s: float = GRACE_S) -> None:
-    """End the processes: SIGTERM, and SIGKILL for those that are still there after ``grace_s`` seconds."""
+    """Send SIGTERM, then SIGKILL to processes that remain after ``grace_s`` seconds."""
     with contextlib.ExitStack() as stack:
         waiting: dict[int, Process] = {}
         poll = select.poll()

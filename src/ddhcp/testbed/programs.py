@@ -1,4 +1,4 @@
-"""The DHCP clients that the test network can run, and how each is told what to do."""
+"""The supported DHCP client programs and how to control them."""
 
 from __future__ import annotations
 
@@ -42,12 +42,11 @@ require dhcp_server_identifier
 class Program:
     """A DHCP client program.
 
-    ``executable``: its name, ``None`` for the testbed's own. ``package``: Debian's package that has it. ``command``
-    makes the command line that runs it in the foreground, given its path and the client's directory; ``renew_signal``
-    makes it renew at once; ``release`` is the signal that makes it give its lease back, or what turns
-    its command line into one that does. ``address_option`` precedes the address to ask for, with a program that
-    does not remember the one it had. ``follows_carrier``: it asks again by itself when its carrier comes back.
-    ``bound_line``: what it logs once it keeps a lease that it told its hook of, ``None`` if it keeps it before.
+    ``executable``: None for the built-in client. ``package``: its Debian package. ``command`` builds a foreground
+    command line from its path and the client's directory. ``renew_signal`` triggers a renewal. ``release``: the signal,
+    or the change to the command line, that releases the lease. ``address_option``: requests an address, for programs
+    without a lease file. ``follows_carrier``: it reacts to carrier changes. ``bound_line``: what it logs after
+    persisting a lease; None if it does so before the hook.
     """
 
     name: str
@@ -66,7 +65,7 @@ class Program:
         return [*self.command(path, directory), *remind]
 
     def path(self) -> str | None:
-        """Where the program is on this machine, ``None`` if it is not there."""
+        """Return the program's path, or None if it is not installed."""
         if self.executable is None:
             return sys.executable
         return shutil.which(self.executable) or shutil.which(self.executable, path=_SYSTEM_DIRECTORIES)

@@ -31,7 +31,7 @@ def _directory() -> Path:
 
 
 def _start_time(pid: int) -> str | None:
-    """Tells a process from a later one with the same id; ``None`` if there is none (proc(5), field 22 of stat)."""
+    """Return the start time, which guards against pid reuse, or None (proc(5), field 22 of stat)."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except OSError:
@@ -67,7 +67,7 @@ def start() -> None:
 
 
 def _hold(read_end: int, write_end: int) -> None:
-    """The holder: makes the namespaces, says so, and waits for its end. Does not return."""
+    """Create the namespaces, report readiness and wait to be terminated."""
     try:
         os.setsid()
         os.close(read_end)
@@ -114,7 +114,7 @@ class Holder:
         return self._pidfd is not None
 
     def end(self) -> None:
-        """End the holder and forget it; nothing happens if there is none."""
+        """Terminate the holder, if there is one."""
         if self._pidfd is not None:
             signal.pidfd_send_signal(self._pidfd, signal.SIGTERM)
             os.close(self._pidfd)

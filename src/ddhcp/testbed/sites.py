@@ -16,8 +16,10 @@ def _ip(*words: str) -> None:
 
 
 class Sites:
-    """The realms of a mesh, whose server links lead to a router instead of one Ethernet. ``place``: for files. ``net``:
-    with which all their addresses begin, of IPv4 or IPv6. ``members``: the realms that have a member of etcd."""
+    """Realms whose server links are routed instead of bridged.
+
+    ``place``: a directory for files. ``net``: the common IPv4 or IPv6 prefix. ``members``: the realms that run etcd.
+    """
 
     def __init__(self, mesh: Mesh, place: Path, net: str, members: Sequence[int]) -> None:
         self.mesh, self.place, self.net, self._with_member = mesh, place, net, members
@@ -38,16 +40,16 @@ class Sites:
             _ip(*inside, "route", "add", f"{net}::/16" if is_ipv6 else f"{net}.0.0/16", "via", router)
 
     def address(self, realm: int, host: int = 2) -> str:
-        """Of the node there, or (1) of the router."""
+        """Return the address of a site's node, or of its router (host 1)."""
         return f"{self.net}:{realm}::{host}" if ":" in self.net else f"{self.net}.{realm}.{host}"
 
     def url(self, realm: int, port: int) -> str:
-        """Where its member of etcd listens."""
+        """Return the URL of a site's etcd member."""
         address = self.address(realm)
         return f"http://[{address}]:{port}" if ":" in address else f"http://{address}:{port}"
 
     def start_member(self, realm: int) -> None:
-        """Start it, or start it again with what it had."""
+        """Start an etcd member, keeping its existing data."""
         own, peers = self.url(realm, 2379), self.url(realm, 2380)
         cluster = ",".join(f"m{each}={self.url(each, 2380)}" for each in self._with_member)
         with (self.place / f"etcd{realm}.log").open("ab") as log:
@@ -59,7 +61,7 @@ class Sites:
             )  # fmt: skip
 
     def start_node(self, realm: int, *arguments: str) -> None:
-        """Start a node that claims its blocks there."""
+        """Start a node that claims its blocks in etcd."""
         members = [word for each in self._with_member for word in ("--registry", self.url(each, 2379))]
         self.mesh.start(
             realm, "-c", layout.CLIENT_INTERFACE, "--key-file", str(self.place / "key"), *members, *arguments

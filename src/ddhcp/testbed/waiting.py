@@ -1,4 +1,4 @@
-"""Waiting for a condition with a deadline, instead of for a time that one hopes is long enough."""
+"""Poll for a condition with a timeout."""
 
 from __future__ import annotations
 
@@ -12,10 +12,9 @@ T = TypeVar("T")
 
 
 def wait_until(condition: Callable[[], T], timeout_s: float, what: str, poll_s: float = _POLL_S) -> T:
-    """Ask ``condition`` every ``poll_s`` seconds until its answer is true, and return that answer.
+    """Poll ``condition`` every ``poll_s`` seconds and return its first true result.
 
-    Raises :class:`TimeoutError`, naming ``what`` did not come about, after ``timeout_s`` seconds. It is asked once more
-    then: on a busy machine, much time may have passed since its last answer.
+    Raises :class:`TimeoutError` naming ``what`` after ``timeout_s`` seconds and one final poll.
     """
     give_up_at = time.monotonic() + timeout_s
     while True:

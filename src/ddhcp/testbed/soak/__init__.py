@@ -1,22 +1,13 @@
-"""A mesh at work for as long as one likes. Clients come, renew, roam, restart, give their lease back or just vanish.
-Now and then a node is stopped and started. Every promise that can be seen from outside is watched meanwhile.
+"""Soak tests: run real daemons under client churn and faults, with shortened timers.
 
-Now and then something fails (``disturbances.py``). Until the mesh has settled again, clients may wait or lose what they
-have, but still no address has two of them.
-
-The run fails when
-
-* an address has two holders (at the end this is checked once more, by what all clients noted),
-* a client loses or changes an address that it was promised, or waits too long for one,
-* a block has two owners,
-* a node ends, or logs a warning or worse,
-* a node's memory or its number of open files grows.
-
-Timers are shortened, so that an hour has hundreds of each in it.
+In the mesh, clients join, renew, roam, reboot, release and vanish while nodes restart and faults are injected. Clients
+may wait or lose a lease until a fault has settled. Otherwise the run fails on a lost or changed address, a long wait, a
+block with two owners, a daemon that exits or logs a warning, and growing memory or descriptor counts. A duplicate
+address is always a failure.
 """
 
 from __future__ import annotations
 
 REALMS = 3
 LEASE_S = 20  # the shortest that dhcpcd accepts
-LEASE_PATIENCE_S = 20.0  # a client that is on has an address after this
+LEASE_PATIENCE_S = 20.0  # the longest acceptable wait for a lease

@@ -18,8 +18,8 @@ from ..network import TestbedError
 from . import REALMS
 from .nodes import RESTARTED_REALM, START_PATIENCE_S, Nodes
 from .real_clients import RealClients
+from .roaming_clients import RoamingClients
 from .verdict import Holders, Verdict
-from .wanderers import Wanderers
 
 SAMPLE_EVERY_S = 5.0
 MAX_FAILURES = 20
@@ -37,7 +37,7 @@ def soak(minutes: float, clients: int, seed: int, logs: Path | None = None) -> i
     holders = Holders(verdict)
     with Mesh(REALMS) as mesh, contextlib.ExitStack() as stack:
         nodes = Nodes(mesh, verdict, rng)
-        crowd = Wanderers(clients, rng, holders, verdict)
+        crowd = RoamingClients(clients, rng, holders, verdict)
         stack.callback(crowd.close)
         if logs is not None:
             logs.mkdir(parents=True, exist_ok=True)
@@ -54,7 +54,7 @@ def soak(minutes: float, clients: int, seed: int, logs: Path | None = None) -> i
     print(*lines, sep="\n")
     print("crowd:", ", ".join(f"{count} {deed}" for deed, count in sorted(crowd.done.items())))
     print(f"real clients: {real.moves} moves; node {RESTARTED_REALM}: {nodes.restarts} restarts")
-    faults = ", ".join(f"{count} {kind}" for kind, count in nodes.disturber.done.items()) or "none"
+    faults = ", ".join(f"{count} {kind}" for kind, count in nodes.injector.done.items()) or "none"
     print(f"faults: {faults}; {verdict.excused} complaints while something failed")
     if verdict.failures:
         print(f"{len(verdict.failures)} failures")
@@ -72,7 +72,7 @@ def _copy_logs(mesh: Mesh, directory: Path) -> None:
                 shutil.copy(mesh.clients.directory(client) / name, directory / f"client{client}-{name}")
 
 
-def _run(duration_s: float, crowd: Wanderers, watchers: Sequence[Callable[[], None]], verdict: Verdict) -> None:
+def _run(duration_s: float, crowd: RoamingClients, watchers: Sequence[Callable[[], None]], verdict: Verdict) -> None:
     ends_at = time.monotonic() + duration_s
     while (now := time.monotonic()) < ends_at and len(verdict.failures) < MAX_FAILURES:
         crowd.live(min(ends_at, now + SAMPLE_EVERY_S))
@@ -91,7 +91,7 @@ _positive.__name__ = "number of minutes"  # argparse puts it into its message
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Run the command line ``argv`` (that of the process if None); its exit status."""
+    """Run the soak test and return the exit status."""
     parser = argparse.ArgumentParser(
         prog="soak", description="Run a mesh of three nodes and watch for broken promises."
     )

@@ -1,4 +1,4 @@
-"""The nodes under watch: their processes, blocks, logs and memory."""
+"""Monitor the nodes' processes, blocks, logs and memory."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from ..faults import WallClock
 from ..mesh import Mesh
 from ..nodes import Node
 from . import LEASE_S, REALMS
-from .disturbances import Disturber
+from .fault_injection import FaultInjector
 from .verdict import Verdict
 
 NODE_ARGUMENTS = ("-L", "-t", "2", "-B", "12", "-n", "20", "-b", "4", "-o", f"51:4:0.0.0.{LEASE_S}")
@@ -31,14 +31,14 @@ GROWTH_SHARE = 0.05
 GROWTH_FILES = 4
 MISDATED_REALM = 1
 PROMISE_S = 2.0 * LEASE_S + PROMISE_SLACK_S
-RESTARTED_REALM = REALMS - 1  # the other nodes run from start to end, so that their memory tells something
+RESTARTED_REALM = REALMS - 1  # the others run throughout, so that leaks show
 
 TROUBLE = re.compile(r"^(?:\S+ )?(?:warning|error|critical) |Traceback \(most recent call last\)")
 
 
 @dataclass(slots=True)
 class Samples:
-    """What one process took at each look, after its warm-up: bytes of memory and open files."""
+    """Samples of a process's memory and open files, taken after its warm-up."""
 
     pid: int
     from_at: float
@@ -46,7 +46,7 @@ class Samples:
     files: list[int] = field(default_factory=list)
 
     def take(self) -> None:
-        """Look now. Raises :class:`OSError` if the process is gone."""
+        """Take a sample. Raises :class:`OSError` if the process has exited."""
         pages = int(Path(f"/proc/{self.pid}/statm").read_text().split()[1])
         files = len(os.listdir(f"/proc/{self.pid}/fd"))
         if time.monotonic() >= self.from_at:
@@ -60,7 +60,7 @@ class Samples:
         return statistics.median(values[:quarter]), statistics.median(values[-quarter:])
 
     def judge(self, name: str, verdict: Verdict) -> str:
-        """One line about the growth, which is noted as a failure where it is more than noise."""
+        """Summarize the growth in one line, and record a failure if it exceeds noise."""
         if len(self.memory) < FEWEST_SAMPLES:
             return f"{name}: ran too briefly to judge its memory"
         first, last = self.ends(self.memory)
@@ -73,7 +73,7 @@ class Samples:
 
 
 class Nodes:
-    """Starts them, restarts one of them now and then, and has faults befall them."""
+    """Starts and monitors the nodes, restarts one periodically and injects faults."""
 
     def __init__(self, mesh: Mesh, verdict: Verdict, rng: random.Random) -> None:
         self._mesh = mesh
@@ -83,10 +83,10 @@ class Nodes:
         self._contested: set[int] = set()
         self.restarts = 0
         self.clock = WallClock(mesh.network.state / "clock")
-        self.disturber = Disturber(
+        self.injector = FaultInjector(
             mesh, rng, RESTARTED_REALM, self.clock, PROMISE_S, lambda: self._start(RESTARTED_REALM)
         )
-        verdict.is_disturbed = self.disturber.is_disturbed
+        verdict.is_disturbed = self.injector.is_disturbed
         for realm in range(REALMS):
             self._start(realm)
         mesh.wait_for_blocks(START_PATIENCE_S)
@@ -98,10 +98,10 @@ class Nodes:
         self._samples[realm] = Samples(node.process.pid, time.monotonic() + WARM_UP_S)
 
     def watch(self) -> None:
-        """Look at all of it; restart a node when its time has come."""
-        self.disturber.watch()
+        """Run all checks, and restart a node when that is due."""
+        self.injector.watch()
         for realm, node in self._mesh.nodes.items():
-            if realm in self.disturber.away:
+            if realm in self.injector.away:
                 continue
             if not node.running:
                 self._verdict.fail(f"node {realm} ended with status {node.process.returncode}")
@@ -110,7 +110,7 @@ class Nodes:
             self._samples[realm].take()
             self._read_log(realm, node)
         self._watch_blocks()
-        if time.monotonic() >= self._restart_at and not self.disturber.is_disturbed():
+        if time.monotonic() >= self._restart_at and not self.injector.is_disturbed():
             self._stop(RESTARTED_REALM)
             self._start(RESTARTED_REALM)
             self.restarts += 1
@@ -126,8 +126,8 @@ class Nodes:
                 self._verdict.fail_if_calm(f"node {realm} logged: {line}")
 
     def _watch_blocks(self) -> None:
-        """A block that has two owners at two looks has them; at one, it may have changed hands between the answers."""
-        asked = (node for realm, node in self._mesh.nodes.items() if realm not in self.disturber.away)
+        """Fail if a block has two owners in two consecutive samples; a single one may show a handover."""
+        asked = (node for realm, node in self._mesh.nodes.items() if realm not in self.injector.away)
         owners = Counter(block for node in asked for block in node.blocks())
         contested = {block for block, count in owners.items() if count > 1}
         for block in sorted(contested & self._contested):
@@ -141,8 +141,8 @@ class Nodes:
         self._read_log(realm, self._mesh.nodes[realm])
 
     def finish(self) -> list[str]:
-        """End a fault under way, stop all nodes; a line about the memory of each."""
-        self.disturber.close()
+        """End any active fault, stop the nodes and return their memory summaries."""
+        self.injector.close()
         lines = [self._samples[realm].judge(f"node {realm}", self._verdict) for realm in self._mesh.nodes]
         for realm, node in self._mesh.nodes.items():
             if node.running:

@@ -36,7 +36,7 @@ class RealClients:
         self.moves = 0
 
     def watch(self) -> None:
-        """Judge what the programs told their hooks since the last time; move those whose time has come."""
+        """Check new hook events, and move the clients that are due."""
         since_boot_s = time.clock_gettime(time.CLOCK_BOOTTIME) - time.monotonic()
         for client, program in self.programs.items():
             events = self._mesh.clients.events(client)
@@ -62,7 +62,7 @@ class RealClients:
     def _roam(self, client: int, program: Program) -> None:
         here = self._mesh.clients.get(client).realm
         self._mesh.clients.roam(client, self._rng.choice([realm for realm in range(REALMS) if realm != here]))
-        if program is not DHCLIENT:  # which cannot be told to; it renews by its own clock
+        if program is not DHCLIENT:  # dhclient cannot be triggered; it renews at T1
             self._mesh.clients.renew(client)
         self.moves += 1
         self._next_at[client] = time.monotonic() + self._rng.uniform(0.5, 1.5) * ROAM_EVERY_S

@@ -1,4 +1,4 @@
-"""What is judged as a failure, and who was promised which address."""
+"""Record failures, and track which client holds which address."""
 
 from __future__ import annotations
 
@@ -18,21 +18,21 @@ class Verdict:
         self.excused = 0
 
     def fail_if_calm(self, text: str) -> None:
-        """Note a failure, unless something fails just now that explains it."""
+        """Record a failure unless an active fault excuses it."""
         if self.is_disturbed():
             self.excused += 1
         else:
             self.fail(text)
 
     def fail(self, text: str) -> None:
-        """Note a failure and tell it at once."""
+        """Record and print a failure."""
         line = f"{time.monotonic() - self._started_at:7.1f} s  {text}"
         self.failures.append(line)
         print(f"FAILED {line}", flush=True)
 
 
 class Holders:
-    """Who was promised which address, and until when; told by the clients, so it is what they believe."""
+    """The leases that the clients believe they hold."""
 
     def __init__(self, verdict: Verdict) -> None:
         self._verdict = verdict
@@ -59,19 +59,19 @@ class Holders:
         self._addresses[client] = address
 
     def give_back(self, client: str) -> None:
-        """The client has no lease any more, by its own will or because it ended."""
+        """Record that the client's lease was released or has ended."""
         address = self._addresses.pop(client, None)
         if address is not None:
             del self._promises[address]
 
     def lose(self, client: str, reason: str, now: float) -> None:
-        """A client that is on was told, or found, that its lease has ended."""
+        """Record a NAK or an expiry at a running client."""
         address = self.promised(client, now + _EXPIRY_TOLERANCE_S)
         if reason != "EXPIRE":
             if address is not None:
                 self._verdict.fail_if_calm(f"{client} was refused {address} ({reason}) before its lease had ended")
         elif address is not None:
-            return  # dhcpcd says so when its carrier goes; it asks for the same address when the carrier comes back
+            return  # dhcpcd reports EXPIRE on carrier loss, and requests the same address afterwards
         elif client in self._addresses:
             self._verdict.fail_if_calm(f"{client} could not renew {self._addresses[client]}: it expired")
         self.give_back(client)

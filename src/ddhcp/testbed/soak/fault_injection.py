@@ -1,4 +1,4 @@
-"""Faults for the soak run, one after the other with rest between them: what happens is drawn, told and undone."""
+"""Inject random faults into the mesh, one at a time."""
 
 from __future__ import annotations
 
@@ -15,25 +15,26 @@ from ..mesh import Mesh
 
 DAY_S = 86_400
 LOST_PERCENT = 30
-REST_S = 40.0  # in which everything is judged, between what a fault left behind and the next one
+REST_S = 40.0  # fault-free time in which all checks apply
 SETTLE_S = 60.0  # after a fault: three leases, in which whoever lost an address gets one again
 FIRST_AFTER_S = 60.0
 
 
 @dataclass(frozen=True, slots=True)
-class Disturbance:
-    """``begin`` makes the fault, ``lasts_s`` seconds long."""
+class Fault:
+    """A fault that ``begin`` injects for ``lasts_s`` seconds."""
 
     name: str
     lasts_s: float
     begin: Callable[[], contextlib.AbstractContextManager[object]]
 
 
-class Disturber:
-    """Makes faults in a mesh of three nodes. ``realm``: of the node that is killed, cut off and stopped, which
-    ``restart`` starts anew. ``clock``: of another node. ``promise_s``: how long a block with leases is announced.
+class FaultInjector:
+    """Injects faults into a mesh of three nodes.
 
-    ``away``: the realms whose node cannot be asked now. ``done``: how many faults of each kind there were.
+    ``realm``: the node that is killed, partitioned and suspended; ``restart`` starts it again. ``clock``: another
+    node's wall clock. ``promise_s``: the claim lifetime. ``away``: the realms that cannot be queried now. ``done``:
+    fault counts by kind.
     """
 
     def __init__(
@@ -54,22 +55,22 @@ class Disturber:
         self.away: set[int] = set()
         self.done: Counter[str] = Counter()
         self._kinds = self._list_kinds(promise_s)
-        self._to_come: list[Disturbance] = []
+        self._to_come: list[Fault] = []
         self._under_way: contextlib.ExitStack | None = None
         self._next_at = time.monotonic() + FIRST_AFTER_S
         self._settled_at = 0.0
 
-    def _list_kinds(self, promise_s: float) -> Sequence[Disturbance]:
+    def _list_kinds(self, promise_s: float) -> Sequence[Fault]:
         here, others = (self._realm,), self._others
         return (
-            Disturbance("killed", 5.0, self._killed),
-            Disturbance("cut off", promise_s / 4, lambda: partition(here, others)),
-            Disturbance("unheard", promise_s / 4, lambda: one_way(here, others)),
-            Disturbance("deaf", promise_s / 4, lambda: one_way(others, here)),
-            Disturbance(f"{LOST_PERCENT} % of multicasts lost", promise_s / 2, lambda: multicast_loss(LOST_PERCENT)),
-            Disturbance("standing still", promise_s / 4, self._frozen),
-            Disturbance("standing still for longer than its promise", promise_s + 10.0, self._frozen),
-            Disturbance("another's clock set", 5.0, self._clock_set),
+            Fault("killed", 5.0, self._killed),
+            Fault("cut off", promise_s / 4, lambda: partition(here, others)),
+            Fault("unheard", promise_s / 4, lambda: one_way(here, others)),
+            Fault("deaf", promise_s / 4, lambda: one_way(others, here)),
+            Fault(f"{LOST_PERCENT} % of multicasts lost", promise_s / 2, lambda: multicast_loss(LOST_PERCENT)),
+            Fault("standing still", promise_s / 4, self._frozen),
+            Fault("standing still for longer than its promise", promise_s + 10.0, self._frozen),
+            Fault("another's clock set", 5.0, self._clock_set),
         )
 
     def is_disturbed(self) -> bool:

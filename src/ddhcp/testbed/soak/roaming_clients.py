@@ -1,4 +1,4 @@
-"""Clients of the test network's own that do at random what clients do."""
+"""Built-in clients that join, renew, roam, reboot and leave at random."""
 
 from __future__ import annotations
 
@@ -20,9 +20,12 @@ PAUSE_MEAN_S = 5.0  # between two things that a client does
 
 
 @dataclass(slots=True)
-class Wanderer:
-    """One of the crowd. ``realm``: where it is; ``None``: switched off. ``next_at``: when it does something again;
-    ``waiting_since``: when it began to be without an address."""
+class RoamingClient:
+    """A roaming client.
+
+    ``realm``: None while it is off. ``next_at``: the time of its next action. ``waiting_since``: since when it has had
+    no address.
+    """
 
     client: DhcpClient
     name: str
@@ -31,8 +34,8 @@ class Wanderer:
     waiting_since: float | None = None
 
 
-class Wanderers:
-    """``count`` of them, each in one of the realms or switched off."""
+class RoamingClients:
+    """A population of ``count`` roaming clients."""
 
     def __init__(self, count: int, rng: random.Random, holders: Holders, verdict: Verdict) -> None:
         self._rng = rng
@@ -43,7 +46,7 @@ class Wanderers:
         self._records: dict[str, list[audit.Noted]] = defaultdict(list)
         now = time.monotonic()
         self._wanderers = [
-            Wanderer(DhcpClient(mac, rng, broadcast=rng.random() < 0.2), mac.hex(":"), now + self._pause())
+            RoamingClient(DhcpClient(mac, rng, broadcast=rng.random() < 0.2), mac.hex(":"), now + self._pause())
             for mac in (bytes((2, 0, 0, 0, number >> 8, number & 255)) for number in range(count))
         ]
 
@@ -51,7 +54,7 @@ class Wanderers:
         return self._rng.expovariate(1 / PAUSE_MEAN_S)
 
     def close(self) -> None:
-        """Switch all off without a word."""
+        """Stop all clients without releasing their leases."""
         for crowd in self._crowds:
             crowd.close()
 
@@ -60,7 +63,7 @@ class Wanderers:
         return [holding for name, records in self._records.items() for holding in audit.holdings(name, records)]
 
     def live(self, until: float) -> None:
-        """Let the clients live until the instant ``until``."""
+        """Run the clients until the monotonic time ``until``."""
         while (now := time.monotonic()) < until:
             for wanderer in self._wanderers:
                 if now >= wanderer.next_at:
@@ -77,14 +80,14 @@ class Wanderers:
         on = (w.client.deadline() for w in self._wanderers if w.realm is not None)
         return [deadline for deadline in on if deadline is not None]
 
-    def _act(self, wanderer: Wanderer, now: float) -> None:
+    def _act(self, wanderer: RoamingClient, now: float) -> None:
         if wanderer.realm is None:
             self._switch_on(wanderer, self._rng.randrange(REALMS), now)
         elif wanderer.client.address:
             deeds = (self._renew, self._roam, self._restart, self._release, self._vanish)
             self._rng.choices(deeds, weights=(6, 6, 3, 3, 2))[0](wanderer, now)
 
-    def _switch_on(self, wanderer: Wanderer, realm: int, now: float) -> None:
+    def _switch_on(self, wanderer: RoamingClient, realm: int, now: float) -> None:
         self.done["start"] += 1
         wanderer.realm, wanderer.waiting_since = realm, now
         crowd = self._crowds[realm]
@@ -92,12 +95,12 @@ class Wanderers:
         wanderer.client.start(now)
         crowd.flush(wanderer.client)
 
-    def _switch_off(self, wanderer: Wanderer) -> None:
+    def _switch_off(self, wanderer: RoamingClient) -> None:
         assert wanderer.realm is not None
         del self._crowds[wanderer.realm].clients[wanderer.client.mac]
         wanderer.realm = wanderer.waiting_since = None
 
-    def _renew(self, wanderer: Wanderer, now: float) -> None:
+    def _renew(self, wanderer: RoamingClient, now: float) -> None:
         assert wanderer.realm is not None
         self.done["renew"] += 1
         wanderer.client.renew(now)
@@ -106,8 +109,8 @@ class Wanderers:
     def _elsewhere(self, realm: int | None) -> int:
         return self._rng.choice([other for other in range(REALMS) if other != realm])
 
-    def _roam(self, wanderer: Wanderer, now: float) -> None:
-        """It moves with its lease, and renews it where it arrives."""
+    def _roam(self, wanderer: RoamingClient, now: float) -> None:
+        """Move the client to another realm and renew there."""
         self.done["roam"] += 1
         assert wanderer.realm is not None
         del self._crowds[wanderer.realm].clients[wanderer.client.mac]
@@ -116,15 +119,15 @@ class Wanderers:
         wanderer.client.renew(now)
         self._crowds[wanderer.realm].flush(wanderer.client)
 
-    def _restart(self, wanderer: Wanderer, now: float) -> None:
-        """It is switched off, maybe carried to another realm, and switched on: INIT-REBOOT."""
+    def _restart(self, wanderer: RoamingClient, now: float) -> None:
+        """Reboot the client (INIT-REBOOT), possibly in another realm."""
         self.done["restart"] += 1
         realm = wanderer.realm if self._rng.random() < 0.5 else self._elsewhere(wanderer.realm)
         self._switch_off(wanderer)
         assert realm is not None
         self._switch_on(wanderer, realm, now)
 
-    def _release(self, wanderer: Wanderer, now: float) -> None:
+    def _release(self, wanderer: RoamingClient, now: float) -> None:
         assert wanderer.realm is not None
         self.done["release"] += 1
         wanderer.client.release(now)
@@ -132,12 +135,12 @@ class Wanderers:
         self._watch(wanderer)
         self._switch_off(wanderer)
 
-    def _vanish(self, wanderer: Wanderer, now: float) -> None:
+    def _vanish(self, wanderer: RoamingClient, now: float) -> None:
         self.done["vanish"] += 1
         self._switch_off(wanderer)
 
-    def _watch(self, wanderer: Wanderer) -> None:
-        """Judge what happened to the client's lease since it was last looked at."""
+    def _watch(self, wanderer: RoamingClient) -> None:
+        """Check the client's new lease events."""
         for change in wanderer.client.changes:
             self._judge(wanderer, change)
         self._records[wanderer.name].extend(audit.crowd_records(wanderer.client.changes))
@@ -149,7 +152,7 @@ class Wanderers:
             )
             wanderer.waiting_since = now
 
-    def _judge(self, wanderer: Wanderer, change: Change) -> None:
+    def _judge(self, wanderer: RoamingClient, change: Change) -> None:
         self.done[change.reason] += 1
         if change.reason in GRANTED:
             self._holders.grant(wanderer.name, dotted(change.address), change.lease_s, change.at)
