@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import NoReturn, Protocol
 
-from .. import libc
+from .. import libc, syscalls
 from ..core.effects import Key, StoreEffect, key_of
 from ..threads import shorten_switch_interval
 from .changes import pack, unpack
@@ -62,7 +62,7 @@ class Writer:
     """
 
     def __init__(self) -> None:
-        self._memory = os.memfd_create("ddhcp-batch", os.MFD_CLOEXEC)
+        self._memory = syscalls.memfd_create("ddhcp-batch")
         self._size = 0
         self._socket, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._start(theirs, self._memory)
@@ -74,7 +74,7 @@ class Writer:
         if self.pid == 0:
             _run_writer(daemon, theirs, memory)
         theirs.close()
-        self._ended = os.pidfd_open(self.pid)
+        self._ended = syscalls.pidfd_open(self.pid)
 
     def fileno(self) -> int:
         """Return the descriptor to poll."""

@@ -11,6 +11,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from .. import syscalls
+
 MARK = "DDHCP_TESTBED"  # in the environment of everything that the test network starts, inherited by what that starts
 MOUNT_MARK = "ddhcp-testbed"  # source of a mount in the mount namespaces that the test network makes for its programs
 
@@ -69,16 +71,16 @@ def terminate(processes: Iterable[Process], grace_s: float = GRACE_S) -> None:
         poll = select.poll()
         for process in processes:
             with contextlib.suppress(ProcessLookupError):
-                fd = os.pidfd_open(process.pid)
+                fd = syscalls.pidfd_open(process.pid)
                 stack.callback(os.close, fd)
                 waiting[fd] = process
                 poll.register(fd, select.POLLIN)
-                signal.pidfd_send_signal(fd, signal.SIGTERM)
+                syscalls.pidfd_send_signal(fd, signal.SIGTERM)
         for last_resort in (False, True):
             if last_resort:
                 for fd in waiting:
                     with contextlib.suppress(ProcessLookupError):
-                        signal.pidfd_send_signal(fd, signal.SIGKILL)
+                        syscalls.pidfd_send_signal(fd, signal.SIGKILL)
             give_up_at = time.monotonic() + grace_s
             while waiting and (left_s := give_up_at - time.monotonic()) > 0:
                 for fd, _ in poll.poll(left_s * 1000):

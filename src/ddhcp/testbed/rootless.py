@@ -12,6 +12,7 @@ import signal
 import stat
 from pathlib import Path
 
+from .. import syscalls
 from . import kernel
 from .network import TestbedError
 
@@ -105,7 +106,7 @@ class Holder:
 
     def __init__(self) -> None:
         pid = _holder()
-        self._pidfd = os.pidfd_open(pid) if pid is not None else None
+        self._pidfd = syscalls.pidfd_open(pid) if pid is not None else None
         self._file = os.open(_directory(), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
 
     @property
@@ -116,7 +117,7 @@ class Holder:
     def end(self) -> None:
         """Terminate the holder, if there is one."""
         if self._pidfd is not None:
-            signal.pidfd_send_signal(self._pidfd, signal.SIGTERM)
+            syscalls.pidfd_send_signal(self._pidfd, signal.SIGTERM)
             os.close(self._pidfd)
             os.unlink(_HOLDER_FILE, dir_fd=self._file)
         os.close(self._file)

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, BinaryIO
 
+from ... import syscalls
 from ...clock import boot_time
 from ...errors import StartError
 from ...settings.hook_events import EVENTS
@@ -121,7 +122,7 @@ class Hooks:
             self._failed(command, error)
             return None
         try:
-            descriptor = os.pidfd_open(process.pid)
+            descriptor = syscalls.pidfd_open(process.pid)
         except OSError as error:  # out of descriptors: without one it could neither be watched nor reaped
             process.kill()
             process.wait()
@@ -187,7 +188,7 @@ def _input(document: bytes | None) -> BinaryIO:
     """What a hook reads: a file in memory, since a pipe would have to be written to while the hook runs."""
     if document is None:
         return open(os.devnull, "rb")
-    file = os.fdopen(os.memfd_create("ddhcp-hook"), "w+b")
+    file = os.fdopen(syscalls.memfd_create("ddhcp-hook"), "w+b")
     file.write(document)
     file.seek(0)
     return file

@@ -15,6 +15,7 @@ from ...dhcp import constants, udp_frame
 from ...errors import StartError
 from .datagrams import HEADER, STAMP, SendQueue, Slots, ask_for_times, waited_s
 from .interfaces import Interface
+from .server_port import bind_server_port
 
 MAX_REPLY_BYTES = 9216  # with headers: the largest MTU of real Ethernets
 _RECEIVE_BUFFER_BYTES = 4 << 20
@@ -54,14 +55,12 @@ class ClientSockets:
         self._source: int | None = None
         self.udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         try:
-            # Without SO_REUSEADDR the kernel refuses a second server on this interface, and allows others on other
-            # ones.
             self.udp.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.name.encode())
             self.udp.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
             self._enlarge_buffer()
             self.udp.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
             ask_for_times(self.udp)
-            self.udp.bind(("", constants.SERVER_PORT))
+            self.shares_port = bind_server_port(self.udp)
             # Protocol 0: this socket only sends, so the kernel queues nothing for it.
             self.raw = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
         except OSError:
@@ -176,7 +175,10 @@ def open_at_start(interface: Interface) -> ClientSockets:
 def explain(error: OSError) -> str:
     """Why a socket could not be had."""
     if error.errno == errno.EADDRINUSE:
-        return f"port {constants.SERVER_PORT} is taken by another DHCP server; stop that one first"
+        return (
+            f"port {constants.SERVER_PORT} is taken by another DHCP server; stop that one first, or if it is a dnsmasq "
+            "for other interfaces, add bind-dynamic to its configuration"
+        )
     if error.errno in (errno.EPERM, errno.EACCES):
         return (
             f"{error.strerror}; run as root or with the capabilities CAP_NET_RAW (raw frames, binding to an "
