@@ -132,3 +132,17 @@ def test_what_is_said_to_all_goes_to_each_node_there() -> None:
     told = [effect for effect in effects if isinstance(effect, f.SendMulticast)]
     assert told
     assert all(effect.destinations == {OTHER} for effect in told)
+
+
+def test_a_refused_write_and_a_silent_node_are_reported_while_claims_stay_valid() -> None:
+    alone = Alone()
+    alone.grant()
+    views = []
+    for _ in range(3):
+        alone.pass_time(31)
+        request, blocks = alone.questions[-1], tuple(alone.own_blocks())
+        alone.feed(e.RegistryAnswered(request.number, "", request.ttl_s, blocks, (), (OWN, OTHER), "no space"))
+        views.append(alone.node.inspect.registry(alone.now))
+    assert [view.unreachable for view in views] == [(), (), (OTHER,)]
+    assert {(view.problem, view.warning) for view in views} == {("", "no space")}
+    assert alone.lease_s(1) == CONFIG.lease_time_s

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import socket
 import ssl
 import subprocess
@@ -15,16 +16,17 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core.effects import AskRegistry
-from ddhcp.daemon.registry import Etcd, EtcdError, RegistryClient
-from ddhcp.daemon.registry.client import read_address
-from ddhcp.daemon.registry.etcd import Entry
+from ddhcp.daemon.registry import Etcd, EtcdError
+from ddhcp.daemon.registry.etcd import KeyRange
+from ddhcp.daemon.registry.node_address import parse_address
+from ddhcp.daemon.registry.session import Session
 from ddhcp.errors import StartError
 from ddhcp.settings import Settings, combine, parse
 from ddhcp.testbed.waiting import wait_until
 
 POOL = Pool(0x0A000000, 16, 32)
 NOBODY = bytes(16)
-FIRST, SECOND = read_address("10.1.0.1"), read_address("fd00::2")
+FIRST, SECOND = parse_address("10.1.0.1"), parse_address("fd00::2")
 USER = ("root", "a password")
 
 
@@ -32,6 +34,9 @@ def free_port() -> int:
     with socket.socket() as sock:
         sock.bind(("127.0.0.1", 0))
         return int(sock.getsockname()[1])
+
+
+DOWN = f"https://127.0.0.1:{free_port()}"  # advertised by the cluster, but nothing listens there
 
 
 @pytest.fixture(scope="module")
@@ -48,7 +53,7 @@ def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, ssl.
     with (place / "log").open("wb") as log:
         process = subprocess.Popen(
             ["etcd", "--data-dir", str(place / "data"), "--cert-file", str(certificate), "--key-file", str(key),
-             "--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls", peers,
+             "--listen-client-urls", url, "--advertise-client-urls", f"{url},{DOWN}", "--listen-peer-urls", peers,
              "--initial-advertise-peer-urls", peers, "--initial-cluster", f"default={peers}"],
             stdout=log, stderr=log,
         )  # fmt: skip
@@ -74,53 +79,165 @@ def set_up_user(url: str, context: ssl.SSLContext) -> None:
     """As the operator does with etcdctl."""
     etcd = Etcd((url,), context)
     name, password = USER
-    etcd._ask("auth/user/add", {"name": name, "password": password})
-    etcd._ask("auth/role/add", {"name": "root"})
-    etcd._ask("auth/user/grant", {"user": name, "role": "root"})
-    etcd._ask("auth/enable", {})
+    etcd.cluster.call("auth/user/add", {"name": name, "password": password})
+    etcd.cluster.call("auth/role/add", {"name": "root"})
+    etcd.cluster.call("auth/user/grant", {"user": name, "role": "root"})
+    etcd.cluster.call("auth/enable", {})
 
 
 @pytest.fixture
 def etcd(member: tuple[str, ssl.SSLContext]) -> Etcd:
-    """The first endpoint is no member any more."""
+    """A client of an empty etcd, whose first endpoint is down."""
     url, context = member
-    return Etcd((f"https://127.0.0.1:{free_port()}", url), context, USER)
+    Etcd((url,), context, USER).cluster.call("kv/deleterange", KeyRange.below("ddhcp/").fields())
+    return Etcd((DOWN, url), context, USER)
 
 
 def test_a_block_is_one_nodes_until_that_gives_it_back_or_hands_it_over(etcd: Etcd) -> None:
-    first, second = RegistryClient(etcd, POOL, FIRST), RegistryClient(etcd, POOL, SECOND)
-    assert set(first.answer(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY)))).standing) == {1, 2}
-    answer = second.answer(AskRegistry(1, 60, ((1, NOBODY), (3, NOBODY))))
+    first, second = Session(etcd, POOL, FIRST), Session(etcd, POOL, SECOND)
+    assert set(first.handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY)))).standing) == {1, 2}
+    answer = second.handle(AskRegistry(1, 60, ((1, NOBODY), (3, NOBODY))))
     assert answer.standing == (3,)
     assert [(index, owner) for index, _, owner in answer.refused] == [(1, FIRST)]
     assert set(answer.nodes) == {FIRST, SECOND}
-    assert first.answer(AskRegistry(2, 60, (), (1,))).standing == (2,)
-    assert set(second.answer(AskRegistry(2, 60, ((1, NOBODY), (2, FIRST)))).standing) == {1, 2, 3}
-    assert first.answer(AskRegistry(3, 60)).standing == ()
+    assert first.handle(AskRegistry(2, 60, (), (1,))).standing == (2,)
+    assert set(second.handle(AskRegistry(2, 60, ((1, NOBODY), (2, FIRST)))).standing) == {1, 2, 3}
+    assert first.handle(AskRegistry(3, 60)).standing == ()
 
 
 def test_who_was_restarted_gets_back_what_it_remembers_and_nothing_else(etcd: Etcd) -> None:
     pool = Pool(0x0A010000, 16, 32)
-    RegistryClient(etcd, pool, FIRST).answer(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY))))
-    answer = RegistryClient(etcd, pool, FIRST).answer(AskRegistry(1, 60, ((1, FIRST), (2, NOBODY))))
+    Session(etcd, pool, FIRST).handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY))))
+    answer = Session(etcd, pool, FIRST).handle(AskRegistry(1, 60, ((1, FIRST), (2, NOBODY))))
     assert answer.standing == (1,)
     assert [index for index, _, _ in answer.refused] == [2]
 
 
 def test_entries_stand_for_longer_when_leases_become_longer(etcd: Etcd) -> None:
-    client = RegistryClient(etcd, Pool(0x0A020000, 16, 32), FIRST)
-    assert client.answer(AskRegistry(1, 60, ((1, NOBODY),))).ttl_s == 60
-    longer = client.answer(AskRegistry(2, 600))
-    assert (longer.ttl_s, longer.standing) == (600, ())
-    assert client.answer(AskRegistry(3, 600, ((1, FIRST),))).standing == (1,)
+    client = Session(etcd, Pool(0x0A020000, 16, 32), FIRST)
+    assert client.handle(AskRegistry(1, 60, ((1, NOBODY),))).ttl_s == 60
+    longer = client.handle(AskRegistry(2, 600))
+    assert (longer.ttl_s, longer.standing) == (600, (1,))
+    assert granted_s(etcd, "ddhcp/blocks/010.002.000.032/32") == 600
+
+
+def granted_s(etcd: Etcd, key: str) -> int:
+    return int(etcd.cluster.call("lease/timetolive", {"ID": etcd.get(key).lease})["grantedTTL"])
+
+
+@pytest.mark.parametrize("is_applied", [False, True], ids=["request-lost", "response-lost"])
+def test_the_reported_ttl_is_confirmed_whichever_request_fails(
+    etcd: Etcd, is_applied: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    call, countdown = etcd.cluster.call, [0]
+
+    def flaky(method: str, request: dict[str, object]) -> object:
+        countdown[0] -= 1
+        if countdown[0] != 0:
+            return call(method, request)
+        if is_applied:
+            call(method, request)
+        raise EtcdError("etcdserver: leader changed")
+
+    monkeypatch.setattr(etcd.cluster, "call", flaky)
+    session = Session(etcd, POOL, FIRST)
+    session.handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY))))
+    for failing in range(1, 15):
+        countdown[0], request = failing, AskRegistry(2, 100 * failing)
+        for _ in range(2):
+            with contextlib.suppress(EtcdError):
+                result = session.handle(request)
+                assert result.standing == (1, 2)
+                assert all(result.ttl_s <= granted_s(etcd, entry.key) for entry in etcd.changed("ddhcp/blocks/")[0])
+        assert countdown[0] < 0
+        assert result.ttl_s == request.ttl_s
+
+
+def test_a_full_etcd_keeps_existing_claims_alive(etcd: Etcd) -> None:
+    session = Session(etcd, POOL, FIRST)
+    session.handle(AskRegistry(1, 60, ((1, NOBODY),)))
+    alarm = {"memberID": 1, "alarm": "NOSPACE"}
+    etcd.cluster.call("maintenance/alarm", alarm | {"action": "ACTIVATE"})
+    try:
+        for ttl_s in (60, 600):
+            result = session.handle(AskRegistry(2, ttl_s, ((2, NOBODY),)))
+            assert (result.problem, result.ttl_s, result.standing) == ("", 60, (1,))
+            assert "database space exceeded" in result.warning
+    finally:
+        etcd.cluster.call("maintenance/alarm", alarm | {"action": "DEACTIVATE"})
+    result = session.handle(AskRegistry(3, 600, ((2, NOBODY),)))
+    assert (result.warning, result.ttl_s, result.standing) == ("", 600, (1, 2))
+
+
+@pytest.mark.parametrize(
+    "other", [Pool(0x0A000040, 26, 32), Pool(0xC0A80000, 24, 32), Pool(0xC0A80000, 24, 4), Pool(0x0A000000, 8, 128)]
+)
+def test_an_address_has_one_owner_whatever_the_pools_and_block_sizes(etcd: Etcd, other: Pool) -> None:
+    address = 0x0A00004A
+    Session(etcd, POOL, FIRST).handle(AskRegistry(1, 60, ((POOL.index_of(address), NOBODY),)))
+    result = Session(etcd, other, SECOND).handle(AskRegistry(1, 60, ((other.index_of(address), NOBODY),)))
+    assert result.standing == ()
+    assert [owner for _, _, owner in result.refused] == [FIRST]
+
+
+def test_a_claim_that_races_with_another_loses(etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> None:
+    read, wanted = etcd.read, ((POOL.index_of(0xAC100000), NOBODY),)  # outside the home prefix: no legacy key
+
+    def overtaken(ranges: list[KeyRange]) -> object:
+        monkeypatch.undo()
+        found = read(ranges)
+        assert Session(etcd, POOL, FIRST).handle(AskRegistry(1, 60, wanted)).standing
+        return found
+
+    monkeypatch.setattr(etcd, "read", overtaken)
+    assert Session(etcd, POOL, SECOND).handle(AskRegistry(1, 60, wanted)).standing == ()
+
+
+def test_swarms_list_only_their_own_nodes(etcd: Etcd) -> None:
+    Session(etcd, POOL, FIRST).handle(AskRegistry(1, 60))
+    other = Pool(0xC0A80000, 24, 32)
+    assert Session(etcd, other, SECOND, "guests").handle(AskRegistry(1, 60)).nodes == (SECOND,)
+    assert set(Session(etcd, other, SECOND).handle(AskRegistry(1, 60)).nodes) == {FIRST, SECOND}
+
+
+def claim_as_0_2(etcd: Etcd, index: int, *, is_handover: bool = False) -> bool:
+    """Write the keys that a version 0.2 node at FIRST writes for a block of POOL."""
+    key = f"ddhcp/10.0.0.0/16/blocks/{index}"
+    changes = {key: "10.1.0.1 020000000001", "ddhcp/10.0.0.0/16/nodes/10.1.0.1": "32"}
+    return etcd.commit([] if is_handover else [KeyRange(key)], 0, changes, etcd.grant(60)[0])
+
+
+@pytest.mark.parametrize("pool", [POOL, Pool(0x0A000000, 12, 32)], ids=["same-pool", "larger-pool"])
+def test_versions_exclude_each_other_and_an_upgrade_keeps_its_blocks(etcd: Etcd, pool: Pool) -> None:
+    assert claim_as_0_2(etcd, 1)
+    assert Session(etcd, pool, SECOND).handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY)))).standing == (2,)
+    assert not claim_as_0_2(etcd, 2)
+    upgraded = Session(etcd, pool, FIRST)
+    assert upgraded.handle(AskRegistry(1, 60, ((1, FIRST),))).standing == (1,)
+    upgraded.handle(AskRegistry(2, 60, (), (1,)))
+    assert claim_as_0_2(etcd, 1)
+
+
+def test_a_block_can_be_handed_to_version_0_2(etcd: Etcd) -> None:
+    giver = Session(etcd, POOL, SECOND)
+    giver.handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY))))
+    assert all(claim_as_0_2(etcd, index, is_handover=True) for index in (1, 2))
+    result = giver.handle(AskRegistry(2, 60, ((1, SECOND),)))
+    assert (result.standing, set(result.nodes)) == ((), {FIRST, SECOND})
+    assert Session(etcd, POOL, FIRST).handle(AskRegistry(1, 60, ((1, FIRST),))).standing == (1,)
+    giver.handle(AskRegistry(3, 60))
+    assert [entry.value.split()[0] for entry in etcd.changed("ddhcp/blocks/")[0]] == ["10.1.0.1"]
 
 
 def test_a_change_that_was_delayed_changes_nothing(etcd: Etcd) -> None:
-    assert etcd.swap(Entry("ddhcp/late"), "one")
-    before = etcd.get("ddhcp/late")
-    assert etcd.swap(before, "two")
-    assert not etcd.swap(before, None)
-    assert not etcd.swap(Entry("ddhcp/late"), "three")
+    def change(revision: int, value: str | None) -> bool:
+        return etcd.commit([KeyRange("ddhcp/late")], revision, {"ddhcp/late": value}, 0)
+
+    assert change(0, "one")
+    before = etcd.get("ddhcp/late").revision
+    assert change(before, "two")
+    assert not change(before, None)
+    assert not change(0, "three")
     assert etcd.get("ddhcp/late").value == "two"
 
 
@@ -167,9 +284,9 @@ def test_only_the_settings_say_whom_to_ask_and_whom_to_trust(
 
 
 def test_nodes_with_blocks_of_another_size_are_kept_out(etcd: Etcd) -> None:
-    RegistryClient(etcd, Pool(0x0A030000, 16, 32), FIRST).answer(AskRegistry(1, 60))
+    Session(etcd, Pool(0x0A030000, 16, 32), FIRST).handle(AskRegistry(1, 60))
     with pytest.raises(EtcdError, match=r"10\.1\.0\.1 has blocks of 32 addresses, this node of 64"):
-        RegistryClient(etcd, Pool(0x0A030000, 16, 64), SECOND).answer(AskRegistry(1, 60))
+        Session(etcd, Pool(0x0A030000, 16, 64), SECOND).handle(AskRegistry(1, 60))
 
 
 def test_what_etcd_refuses_is_told_in_one_line(member: tuple[str, ssl.SSLContext]) -> None:

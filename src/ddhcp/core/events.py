@@ -222,11 +222,12 @@ class ClockStoodStill:
 
 @dataclass(slots=True, frozen=True)
 class RegistryAnswered:
-    """How things stood in the registry after the question ``number`` (:class:`~ddhcp.core.effects.AskRegistry`).
+    """The result of registry request ``number`` (:class:`~ddhcp.core.effects.AskRegistry`).
 
-    ``problem``: why that is not known, "" if it is. ``ttl_s``: for how long this node's entries stand, counted from
-    when it asked. ``standing``: the blocks that are entered as its own. ``refused``: those of the wanted ones that are
-    another node's, each with that node's id (8 bytes) and address (16 bytes). ``nodes``: the addresses of all nodes.
+    ``problem``: why it failed, or "". ``ttl_s``: the confirmed lifetime of this node's entries, counted from the
+    request. ``standing``: the blocks registered as its own. ``refused``: wanted blocks that another node owns, each
+    with that node's id (8 bytes) and address (16 bytes). ``nodes``: the addresses of all nodes. ``warning``: an error
+    that leaves the result valid, such as a refused write.
     """
 
     number: int
@@ -235,6 +236,7 @@ class RegistryAnswered:
     standing: tuple[int, ...] = ()
     refused: tuple[tuple[int, bytes, bytes], ...] = ()
     nodes: tuple[bytes, ...] = ()
+    warning: str = ""
 
 
 @dataclass(slots=True, frozen=True)

@@ -140,13 +140,19 @@ class Sighting:
 
 @dataclass(frozen=True, slots=True)
 class RegistryView:
-    """How the registry is. ``problem``: why it does not answer, "" if it does; ``away_s``: for how long it has not.
-    ``left_s``: for how long this node's blocks stand there. ``nodes``: how many others do."""
+    """The state of the registry.
+
+    ``problem``: why it is unavailable, or ""; ``away_s``: for how long. ``left_s``: the remaining lifetime of this
+    node's claims. ``nodes``: the number of other registered nodes; ``unreachable``: the addresses of those from which
+    no message has arrived. ``warning``: an error that leaves existing claims intact.
+    """
 
     problem: str
     away_s: float
     left_s: float
     nodes: int
+    warning: str = ""
+    unreachable: tuple[bytes, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

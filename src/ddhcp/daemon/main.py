@@ -85,7 +85,7 @@ def _show(invocation: Invocation, settings: Settings) -> int:
     if invocation.action == "print-config":
         from ..settings.document import effective
 
-        print(effective(settings, client_networks(settings)), end="")
+        sys.stdout.buffer.write(effective(settings, client_networks(settings)).encode())  # TOML is UTF-8
     else:
         print(f"{invocation.config}: the configuration is valid")
     return 0
@@ -105,9 +105,10 @@ def _run(
     log = EventLog(_log_handler(settings), level_number(settings))
     service = ServiceManager()
     open_names = _names(settings)
-    open_http, registry = _http(settings), _registry(settings, config.pool)
+    open_http = _http(settings)
     # By default they are where whoever starts the daemon has such files, also if it becomes another user.
     control, store = _control_path(settings), _store_path(settings, config.pool)
+    registry = _registry(settings, config.pool, store)
     shared = ConfigManager(settings, ConfigFile(store), _builder(settings, config))
     config = replace(shared.effective.config, keys=config.keys)
     with contextlib.ExitStack() as stack:
@@ -275,13 +276,13 @@ def _make_loop(
     )
 
 
-def _registry(settings: Settings, pool: Pool) -> RegistryClient | None:
+def _registry(settings: Settings, pool: Pool, store: Path | None) -> RegistryClient | None:
     """What claims blocks in a registry, if there is one. Its keys may be readable for root alone."""
     if not settings[schema.REGISTRY_ENDPOINTS]:
         return None
     from .registry.factory import open_registry  # only now: a start is the faster for it
 
-    return open_registry(settings, pool)
+    return open_registry(settings, pool, store)
 
 
 def _client_interface(name: str) -> Interface:

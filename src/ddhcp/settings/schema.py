@@ -189,8 +189,11 @@ REGISTRY_ENDPOINTS: Setting[tuple[str, ...]] = Setting(
 )  # fmt: skip
 REGISTRY_ADDRESS: Setting[str | None] = Setting(
     "registry.address", Text("an IPv4 or IPv6 address", "ADDRESS", check_address), None,
-    "Where the other servers reach this one", "the address from which the first endpoint is reached",
+    "Address at which the other servers reach this one", "the source address from which etcd was first reached",
     example="10.1.0.1",
+)  # fmt: skip
+REGISTRY_SWARM: Setting[str] = Setting(
+    "registry.swarm", Text("a name", "NAME"), "default", "Name of this swarm, if several swarms use one etcd cluster",
 )  # fmt: skip
 REGISTRY_CA: Setting[str | None] = Setting(
     "registry.ca-file", PATH, None, "Who vouches for the members' certificates", "those whom this machine trusts",
@@ -339,7 +342,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     TENTATIVE_TIMEOUT, BLOCK_TIMEOUT, NEEDLESS_TIMEOUT, SPARE_LEASES, LEARNING_PHASE, PREFER_AVAILABILITY,
     MAX_NEW_BLOCKS,
     KEY_FILE, KEY_MODE, REPLICAS, REPLICAS_BEFORE_ACK, SHARE_CLIENTS, SHARED_CONFIG, SHARED_RESERVATIONS,
-    REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
+    REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_SWARM, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
     REGISTRY_PASSWORD_FILE,
     HOOK, HOOK_EVENTS, STORE_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,
     HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, *names.SETTINGS,

@@ -1,11 +1,10 @@
-"""Blocks in a registry: a database that agrees with itself, for nodes that share no link (etcd).
+"""Claim blocks in etcd when nodes share no multicast link.
 
-What stands there as this node's is its own, and nobody else's, whatever link parts. It stands for a while after this
-node was last heard there, and the node promises its blocks for no longer than that. So it goes on leasing while the
-registry is away, and has stopped before anybody else can have its blocks.
+A registered block belongs to this node alone, whatever partitions occur. Its entry expires some time after the node
+last reached the registry, and the node's claim never outlasts the entry. So the node keeps serving while the registry
+is unavailable, and stops before another node can claim the block.
 
-One question at a time tells the registry what this node wants, and what it wants no more. Each answer lists all that
-stands there as this node's. So a question whose answer was lost is mended by the next one.
+One request is in flight at a time. Each result lists all of this node's blocks, which repairs a lost result.
 """
 
 from __future__ import annotations
@@ -19,24 +18,31 @@ from ..effects import AskRegistry
 from ..events import RegistryAnswered
 from ..state.blocks import DRIFT, UNKNOWN_ADDRESS, Block, BlockState
 from ..state.component import Component, State
+from ..state.peers import MAX_PEERS
 from ..views import RegistryView
 
-RENEW_S: Final = 30.0  # between two questions when nothing is wanted
-RETRY_S: Final = 3.0  # after one that came to nothing, or as long as a block that is wanted stands as somebody's
-ANSWERED_WITHIN_S: Final = 15.0  # then another one is asked
-LEAST_S: Final = 2.0  # an announcement is for an even number of seconds
-MAX_WISHES: Final = 64  # in one question; more follow in the next
+RENEW_S: Final = 30.0  # between keepalives
+RETRY_S: Final = 3.0  # after a failure, and while a wanted block is registered to another node
+REQUEST_TIMEOUT_S: Final = 15.0
+MIN_CLAIM_S: Final = 2.0  # claims are announced for an even number of seconds
+MAX_CHANGES: Final = 64  # claims, and releases, in one request; the rest follow in the next
+UNREACHABLE_AFTER_S: Final = 60.0  # nodes greet each other as soon as they are registered
 
 
 class Registry(Component):
-    """This node's entries. ``is_used``: whether there is a registry at all. ``failing_since``: since when it does not
-    answer, None if it does; ``problem``: why."""
+    """Tracks this node's registry entries and schedules requests.
+
+    ``is_used``: whether a registry is configured. ``failing_since`` and ``problem``: since when and why it is
+    unavailable.
+    """
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self.is_used = self._context.config.has_registry
         self.failing_since: float | None = None
         self.problem = ""
+        self._warning = ""
+        self._listed_at: dict[bytes, float] = {}  # when each other node was first seen in the registry
         self._standing = frozenset[int]()
         self._until = 0.0
         self._given: dict[int, bytes] = {}  # blocks that are being handed to this node, and by whom
@@ -47,60 +53,79 @@ class Registry(Component):
         self._ask_at = math.inf
 
     def stands(self, index: int, now: float) -> bool:
-        """Whether block ``index`` stands there as this node's, for long enough to be announced."""
-        return self.left_s(index, now) >= LEAST_S
+        """Whether block ``index`` is registered to this node for long enough to be announced."""
+        return self.left_s(index, now) >= MIN_CLAIM_S
 
     def left_s(self, index: int, now: float) -> float:
-        """For how long block ``index`` may be promised from now on."""
+        """Return the longest claim lifetime that the entry of block ``index`` covers."""
         if not self.is_used:
             return math.inf
         return self._until - now if index in self._standing else 0.0
 
     def view(self, now: float) -> RegistryView:
-        """How it is, for people."""
+        """Return the state for status displays."""
         away_s = now - self.failing_since if self.failing_since is not None else 0.0
-        return RegistryView(self.problem, away_s, max(0.0, self._until - now), len(self._context.nodes))
+        return RegistryView(
+            self.problem,
+            away_s,
+            max(0.0, self._until - now),
+            len(self._context.nodes),
+            self._warning,
+            self._unreachable(now),
+        )
 
-    # --- questions ------------------------------------------------------------------------------
+    def _unreachable(self, now: float) -> tuple[bytes, ...]:
+        """Return the registered nodes that have sent nothing since this node learned of them."""
+        if len(self._listed_at) > MAX_PEERS:  # the peer table forgets some
+            return ()
+        found = []
+        for address, listed_at in self._listed_at.items():
+            peer = self._peers.get(address)
+            is_heard = peer is not None and (peer.is_up or peer.heard_at >= listed_at - RENEW_S)
+            if not is_heard and now - listed_at >= UNREACHABLE_AFTER_S:
+                found.append(address)
+        return tuple(sorted(found))
+
+    # --- requests -------------------------------------------------------------------------------
 
     def ask_soon(self, now: float) -> None:
-        """There is a block to be had, or to be confirmed."""
+        """Schedule a request now, to claim or confirm a block."""
         if self.is_used:
             self._ask_at = min(self._ask_at, now)
 
     def take_from(self, index: int, giver: bytes, now: float) -> None:
-        """The node at ``giver`` hands block ``index`` to this one: it is to stand as this node's."""
+        """Register block ``index``, which the node at ``giver`` is handing over."""
         self._given[index] = giver
         self.ask_soon(now)
 
     def deadline(self) -> float:
         """When :meth:`run` has something to do; infinity if never."""
-        return self._asked_at + ANSWERED_WITHIN_S if self._is_asked else self._ask_at
+        return self._asked_at + REQUEST_TIMEOUT_S if self._is_asked else self._ask_at
 
     def run(self, now: float, ttl_s: float) -> None:
-        """Ask if it is time. ``ttl_s``: for how long blocks are promised."""
+        """Send a request if one is due. ``ttl_s`` is the claim lifetime that entries must cover."""
         if now < self.deadline():
             return
         if self._is_asked:
             self._failed("no answer", now)
         self._asked_at, self._is_asked, self._ask_at = now, True, math.inf
         self._ttl_s = math.ceil((ttl_s + RENEW_S) * (1 + 2 * DRIFT))
-        self._ask(tuple(self._wanted(now)[:MAX_WISHES]))
+        self._ask(tuple(self._wanted(now)[:MAX_CHANGES]))
 
     def say_last(self, now: float) -> None:
-        """The node stops, and has given up what nobody needs."""
+        """Release the freed blocks at shutdown."""
         if self.is_used and self._ttl_s:
             self._ask(())
 
     def _ask(self, wanted: tuple[tuple[int, bytes], ...]) -> None:
         self._number += 1
         free = (index for index in self._standing if self._table.state(index) is BlockState.FREE)
-        unwanted = tuple(islice(free, MAX_WISHES))
+        unwanted = tuple(islice(free, MAX_CHANGES))
         self._standing -= set(unwanted)  # others may have them before the answer is here
         self._context.effects.append(AskRegistry(self._number, self._ttl_s, wanted, unwanted))
 
     def _wanted(self, now: float) -> list[tuple[int, bytes]]:
-        """The blocks that are to stand as this node's and do not, each with the address as whose it may stand now."""
+        """Return the blocks to register, each with the address of the node whose entry may be replaced."""
         own = self._context.address
         known = [*self._table.claiming.values(), *self._table.ours.values()]
         wanted = [(block.index, own if self._is_known_own(block) else UNKNOWN_ADDRESS) for block in known]
@@ -110,12 +135,12 @@ class Registry(Component):
         """Whether a block was this node's before, and its leases are known."""
         return block.owner_address == self._context.address and self._leases.has_block(block.index)
 
-    # --- answers --------------------------------------------------------------------------------
+    # --- results --------------------------------------------------------------------------------
 
     def on_answered(self, event: RegistryAnswered, now: float) -> bool:
-        """The registry has answered. Whether that tells anything."""
+        """Apply a result. Return False if it is stale or a failure."""
         if event.number != self._number or not self._is_asked:
-            return False  # another question was asked since
+            return False  # superseded by a later request
         self._is_asked = False
         if event.problem:
             self._failed(event.problem, now)
@@ -126,8 +151,12 @@ class Registry(Component):
         self._until = self._asked_at + event.ttl_s * (1 - DRIFT)
         self._standing = frozenset(event.standing)
         self._context.nodes = frozenset(event.nodes) - {self._context.address}
-        self._given.clear()  # who gives says it again
-        self._ask_at = min(self._ask_at, now + (RETRY_S if self._wanted(now) else RENEW_S))
+        self._listed_at = {address: self._listed_at.get(address, now) for address in self._context.nodes}
+        if event.warning and not self._warning:
+            self._context.log(logging.WARNING, "registry-degraded", because=event.warning)
+        self._warning = event.warning
+        self._given.clear()  # the giver retransmits
+        self._ask_at = min(self._ask_at, now + (RETRY_S if event.warning or self._wanted(now) else RENEW_S))
         return True
 
     def _failed(self, problem: str, now: float) -> None:
@@ -138,6 +167,6 @@ class Registry(Component):
             self._context.log(logging.WARNING, "registry-away", because=problem, seconds=left_s)
 
     def clock_stood_still(self, seconds: float) -> None:
-        """What stands there ends so many seconds sooner than this node's clock says."""
+        """Shorten the entries' lifetime by the time that the machine was suspended."""
         self._until -= seconds
         self._asked_at -= seconds

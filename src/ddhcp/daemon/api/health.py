@@ -19,7 +19,8 @@ SILENT_AFTER = 3  # a peer that let so many block timeouts pass unheard is away
 
 PROBLEM_NAMES = (
     "server-link-down", "client-link-down", "store-failing", "pool-full", "pool-nearly-full", "clients-waiting",
-    "registry-away", "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",
+    "registry-away", "registry-degraded", "peers-unreachable",
+    "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",
     "hook-failing", "names-failing", "ddns-failing", "reservations-overruled",
 )  # fmt: skip
 
@@ -116,12 +117,26 @@ def _store(facts: Facts) -> Iterable[Problem]:
 
 
 def _registry(registry: RegistryView | None) -> Iterable[Problem]:
-    if registry is not None and registry.problem:
+    if registry is None:
+        return
+    if registry.problem:
         left = f"for another {duration(registry.left_s)} at most" if registry.left_s else "no more"
         yield Problem(
             "registry-away", WARNING if registry.left_s else FAILING,
-            f"No member of the registry answers ({registry.problem}). This node leases from its own blocks {left}, and "
-            "claims no other.",
+            f"etcd is unavailable ({registry.problem}). This node leases from its own blocks {left}, and claims no "
+            "others.",
+        )  # fmt: skip
+    elif registry.warning:
+        yield Problem(
+            "registry-degraded", WARNING, f"etcd: {registry.warning}. This node's existing claims stay valid."
+        )
+    if registry.unreachable:
+        names = ", ".join(str(address_text(address)) for address in registry.unreachable[:4])
+        yield Problem(
+            "peers-unreachable", WARNING,
+            f"No message has arrived from {len(registry.unreachable)} of the {registry.nodes} other node(s) in etcd "
+            f"({names}). Their address or this node's may be unreachable: check registry.address, the routes, the key "
+            "and UDP ports 1234 and 1235 on both sides.",
         )  # fmt: skip
 
 

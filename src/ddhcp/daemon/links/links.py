@@ -41,7 +41,11 @@ Feed = Callable[[e.Event, float], None]
 class RegistryChannel(Protocol):
     """An asynchronous connection to the block registry."""
 
-    address: bytes
+    address: bytes | None
+    address_problem: str
+
+    def start(self) -> None:
+        """Begin to serve requests."""
 
     def fileno(self) -> int:
         """Return a descriptor that is readable while responses are pending."""
@@ -99,7 +103,7 @@ class Links:
         self._probers: dict[str, Prober] = {}
         self._registry = registry
         if registry is not None:
-            self.server_name = address_text(registry.address)
+            registry.start()
             self._watch(registry.fileno(), self._on_registry)
         self._monitor = ChangeMonitor()
         self._watch(self._monitor.fileno(), self._on_change)
@@ -121,6 +125,8 @@ class Links:
     def adopt_client(self, sockets: ClientSockets) -> None:
         """Serve on an interface whose sockets are open already."""
         self._clients[sockets.interface.name] = sockets
+        if sockets.shares_port:
+            self._log.write(logging.WARNING, "dhcp-port-shared", {"interface": sockets.interface.name})
         self._watch(sockets.udp.fileno(), partial(self._on_dhcp, sockets))
 
     def serve(self, names: Iterable[str], now: float) -> None:
@@ -254,6 +260,8 @@ class Links:
     def _on_registry(self, now: float) -> None:
         for answer in self._registry.take() if self._registry is not None else ():
             self.feed(answer, now)
+        if self._server is None:  # this node's address may be known now
+            self.look(now)
 
     def _on_dhcp(self, sockets: ClientSockets, now: float) -> None:
         events = self._receive(sockets)
@@ -347,7 +355,11 @@ class Links:
         if self._registry is None:
             interface = look(name)
             lack = _lack(interface) or _server_lack(interface)
+        elif self._registry.address is None:
+            name = self.server_name = "registry"
+            interface, lack = None, self._registry.address_problem
         else:
+            name = self.server_name = address_text(self._registry.address)
             interface = look_at_address(self._registry.address)
             lack = None if interface is not None else "this machine does not have that address"
         if interface is None or interface.link_local is None or lack is not None:

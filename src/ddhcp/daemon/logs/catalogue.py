@@ -141,6 +141,14 @@ EVENTS: tuple[LogEvent, ...] = (
         "The registry does not answer. The node leases from its blocks for as long as they stand there.",
         "Look at etcd: it needs more than half of its members.", because="", seconds="how long that is",
     ),
+    _event(
+        "registry-degraded", _W, "etcd keeps this node's claims alive, but a write failed or an endpoint is unusable.",
+        "Check `etcdctl alarm list` and `etcdctl member list`.", because="",
+    ),
+    _event(
+        "dhcp-port-shared", _W, "Another DHCP server has UDP port 67 open on all interfaces.",
+        "Make sure that it does not serve this one (dnsmasq: `no-dhcp-interface`).", interface="",
+    ),
     _event("registry-back", _W, "The registry answers again.", seconds="how long it had not"),
     _event(
         "leases-moved", (_I, _W), "A block went to another node. Its clients renew there.", block=BLOCK, leases=LEASES

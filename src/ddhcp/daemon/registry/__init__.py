@@ -1,6 +1,7 @@
-"""Blocks claimed in etcd, by nodes that share no link."""
+"""Claim blocks in etcd when nodes share no multicast link."""
 
 from .client import RegistryClient
-from .etcd import Etcd, EtcdError
+from .endpoint import EtcdError
+from .etcd import Etcd
 
 __all__ = ["Etcd", "EtcdError", "RegistryClient"]

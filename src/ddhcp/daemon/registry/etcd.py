@@ -1,38 +1,20 @@
-"""Requests to etcd, by the library that OpenStack keeps for its JSON gateway: https://docs.openstack.org/etcd3gw/."""
+"""The parts of etcd's key-value and lease API that the registry uses."""
 
 from __future__ import annotations
 
-import io
-import re
 import ssl
-from base64 import b64decode, b64encode
+from base64 import b64decode
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
-from urllib.parse import urlsplit
+from typing import Any
 
-from ...errors import StartError
-from ...missing import how_to_get
-
-try:
-    from etcd3gw import Etcd3Client
-    from requests import PreparedRequest, Response, Session
-    from requests.adapters import HTTPAdapter
-except ModuleNotFoundError as error:
-    raise StartError(f"for a registry {how_to_get(error)}") from None
-
-TIMEOUT_S: Final = 3.0  # of one member; then the next one is asked
-_MOST_BYTES: Final = 64 << 20  # of an answer: the addresses of hundreds of thousands of nodes
-_REASON: Final = re.compile(r'"message": *"((?:[^"\\]|\\.)+)"')
-
-
-class EtcdError(Exception):
-    """No member did what it was asked. The text says why, in one line."""
+from .cluster import Cluster, client_urls
+from .endpoint import Endpoint, encode
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A key and its value. ``revision``: of its last change; 0 if there is no such key. ``lease``: with which it
-    ends."""
+    """A key with its value, the revision of its last change (0 if it does not exist) and its etcd lease."""
 
     key: str
     value: str = ""
@@ -40,129 +22,91 @@ class Entry:
     lease: int = 0
 
 
-def _read(entry: dict[str, str]) -> Entry:
-    key, value = (b64decode(entry.get(part, "")).decode(errors="replace") for part in ("key", "value"))
-    return Entry(key, value, int(entry["mod_revision"]), int(entry.get("lease", 0)))
+@dataclass(frozen=True, slots=True)
+class KeyRange:
+    """The keys from ``start`` up to but excluding ``end``, or only ``start``. A read returns at most ``limit``."""
+
+    start: str
+    end: str = ""
+    limit: int = 0
+
+    @classmethod
+    def below(cls, prefix: str, limit: int = 0) -> KeyRange:
+        """Return the range of all keys with a prefix."""
+        return cls(prefix, prefix[:-1] + chr(ord(prefix[-1]) + 1), limit)
+
+    def fields(self) -> dict[str, Any]:
+        """Return the range as request fields."""
+        return {"key": encode(self.start)} | ({"range_end": encode(self.end)} if self.end else {})
 
 
-def _text(text: str) -> str:
-    return b64encode(text.encode()).decode()
+def _decode(text: str) -> str:
+    return b64decode(text).decode(errors="replace")
 
 
-def _after(prefix: str) -> str:
-    """The end of the range of all keys that begin so."""
-    return prefix[:-1] + chr(ord(prefix[-1]) + 1)
+def _entries(response: dict[str, Any]) -> list[Entry]:
+    return [
+        Entry(_decode(kv["key"]), _decode(kv.get("value", "")), int(kv["mod_revision"]), int(kv.get("lease", 0)))
+        for kv in response.get("kvs", ())
+    ]
 
 
-class _Transport(HTTPAdapter):
-    """What holds for every request."""
-
-    def cert_verify(self, conn: Any, *_: Any) -> None:
-        """Trust those of the context alone; others would be added to them."""
-        conn.ca_certs = None
-
-    def send(self, request: PreparedRequest, *_: Any, **options: Any) -> Response:
-        """Send a request; the answer."""
-        response = super().send(request, **options | {"timeout": TIMEOUT_S})
-        response.raw = io.BytesIO(response.raw.read(_MOST_BYTES, decode_content=True))
-        return response
+def _change(key: str, value: str | None, lease: int) -> dict[str, Any]:
+    if value is None:
+        return {"request_delete_range": {"key": encode(key)}}
+    return {"request_put": {"key": encode(key), "value": encode(value), "lease": lease}}
 
 
 class Etcd:
-    """The members at ``endpoints`` (URLs), one after the other as they fail. ``context``: for TLS. ``user``: name and
-    password, None if none is asked for. Every method raises :class:`EtcdError`."""
+    """A client of the cluster at ``endpoints``. Every method raises :class:`EtcdError`.
+
+    ``context`` is used for TLS. ``user`` is the name and password, if etcd requires them.
+    """
 
     def __init__(
         self, endpoints: tuple[str, ...], context: ssl.SSLContext | None = None, user: tuple[str, str] | None = None
     ) -> None:
-        self._user = user
-        self._session = Session()
-        self._session.trust_env = False  # no proxy, and nobody's .netrc
-        self._session.max_redirects = 0
-        if context is not None:
-            context.check_hostname = False  # then urllib3 does it. Before 2.0 it fails for addresses otherwise
-        transport = _Transport()
-        transport.init_poolmanager(len(endpoints), 1, ssl_context=context)
-        self._members: list[Etcd3Client] = []
-        for endpoint in endpoints:
-            url = urlsplit(endpoint)
-            self._session.mount(f"{url.scheme}://", transport)
-            member = Etcd3Client(url.hostname or "", url.port or 0, url.scheme, api_path="/v3/")
-            member.session = self._session
-            self._members.append(member)
+        urls = dict.fromkeys(url.rstrip("/") for url in endpoints)
+        self.cluster = Cluster([Endpoint(url, context, user) for url in urls])
 
-    # --- leases ---------------------------------------------------------------------------------
+    def member_urls(self) -> list[str]:
+        """Return the client URLs that the members advertise."""
+        return client_urls(self.cluster.call("cluster/member/list", {}))
 
     def grant(self, ttl_s: int) -> tuple[int, int]:
-        """A new lease: its number, and for how long it runs."""
-        answer = self._ask("lease/grant", {"TTL": ttl_s})
-        return int(answer["ID"]), int(answer["TTL"])
+        """Create a lease; return its id and TTL."""
+        response = self.cluster.call("lease/grant", {"TTL": ttl_s})
+        return int(response["ID"]), int(response["TTL"])
 
     def keep_alive(self, lease: int) -> int:
-        """Have a lease begin anew. For how long it runs, 0 if it has ended."""
-        answer = self._ask("lease/keepalive", {"ID": lease})
-        return int(answer.get("result", {}).get("TTL", 0))
+        """Refresh a lease; return its TTL, or 0 if it has expired."""
+        return int(self.cluster.call("lease/keepalive", {"ID": lease})["result"].get("TTL", 0))
 
     def keys_of(self, lease: int) -> list[str]:
-        """The keys that end with a lease."""
-        answer = self._ask("lease/timetolive", {"ID": lease, "keys": True})
-        return [b64decode(key).decode(errors="replace") for key in answer.get("keys", ())]
-
-    # --- keys -----------------------------------------------------------------------------------
+        """Return the keys attached to a lease."""
+        return [*map(_decode, self.cluster.call("lease/timetolive", {"ID": lease, "keys": True}).get("keys", ()))]
 
     def get(self, key: str) -> Entry:
-        """What stands there."""
-        entries = self._ask("kv/range", {"key": _text(key)}).get("kvs", ())
-        return _read(entries[0]) if entries else Entry(key)
+        """Read one key."""
+        return next(iter(_entries(self.cluster.call("kv/range", {"key": encode(key)}))), Entry(key))
 
-    def below(self, prefix: str, since: int = 0) -> tuple[list[Entry], int, int]:
-        """The entries whose keys begin so and that were changed after the revision ``since``, how many there are in
-        all, and the revision of this answer."""
-        question = {"key": _text(prefix), "range_end": _text(_after(prefix)), "min_mod_revision": since + 1}
-        answer = self._ask("kv/range", question)
-        return [*map(_read, answer.get("kvs", ()))], int(answer.get("count", 0)), int(answer["header"]["revision"])
+    def changed(self, prefix: str, since: int = 0) -> tuple[list[Entry], int, int]:
+        """Return the entries below a prefix changed after revision ``since``, the count of all, and the revision."""
+        response = self.cluster.call("kv/range", KeyRange.below(prefix).fields() | {"min_mod_revision": since + 1})
+        return _entries(response), int(response.get("count", 0)), int(response["header"]["revision"])
 
-    def swap(self, before: Entry, value: str | None, lease: int = 0) -> bool:
-        """Put another value in the place of ``before``, or (None) none. False if that does not stand there."""
-        key = _text(before.key)
-        unchanged = {"key": key, "target": "MOD", "result": "EQUAL", "mod_revision": before.revision}
-        if value is None:
-            change: dict[str, Any] = {"request_delete_range": {"key": key}}
-        else:
-            change = {"request_put": {"key": key, "value": _text(value), "lease": lease}}
-        return bool(self._ask("kv/txn", {"compare": [unchanged], "success": [change]}).get("succeeded"))
+    def read(self, ranges: Sequence[KeyRange]) -> tuple[dict[KeyRange, list[Entry]], int]:
+        """Read several ranges atomically; return their entries and the revision."""
+        reads = [{"request_range": keys.fields() | {"limit": keys.limit}} for keys in ranges]
+        response = self.cluster.call("kv/txn", {"success": reads})
+        found = (_entries(each["response_range"]) for each in response["responses"])
+        return dict(zip(ranges, found, strict=True)), int(response["header"]["revision"])
 
-    # --- members --------------------------------------------------------------------------------
-
-    def close(self) -> None:
-        """Give the connections back."""
-        self._session.close()
-
-    def _ask(self, what: str, question: dict[str, Any]) -> Any:
-        problem = ""
-        for _ in range(len(self._members) + 1):  # the connection may have been closed while it was idle
-            member = self._members[0]
-            try:
-                if self._user is not None and "Authorization" not in self._session.headers:
-                    login = dict(zip(("name", "password"), self._user, strict=True))
-                    self._session.headers["Authorization"] = _post(member, "auth/authenticate", login)["token"]
-                return _post(member, what, question)
-            except Exception as error:  # of the library, or of any below it
-                problem = f"{member.get_url('').removesuffix('/v3/')}: {_why(error)}"
-                self.close()
-                self._session.headers.pop("Authorization", None)
-                self._members.append(self._members.pop(0))
-        raise EtcdError(problem)
-
-
-def _post(member: Etcd3Client, what: str, question: dict[str, Any]) -> Any:
-    return member.post(member.get_url(what), json=question)
-
-
-def _why(error: BaseException) -> str:
-    """In one line what etcd says, or what went wrong below all layers of the library."""
-    if reason := _REASON.search(getattr(error, "detail_text", None) or ""):
-        return reason[1]
-    while error.__context__ is not None:
-        error = error.__context__
-    return getattr(error, "strerror", None) or str(error) or type(error).__name__
+    def commit(self, guards: Iterable[KeyRange], revision: int, changes: Mapping[str, str | None], lease: int) -> bool:
+        """Put keys, or delete them (None), atomically. Return False if a guarded key is newer than ``revision``."""
+        unchanged = {"target": "MOD", "result": "LESS", "mod_revision": revision + 1}
+        request = {
+            "compare": [keys.fields() | unchanged for keys in guards],
+            "success": [_change(key, value, lease) for key, value in changes.items()],
+        }
+        return bool(self.cluster.call("kv/txn", request).get("succeeded"))

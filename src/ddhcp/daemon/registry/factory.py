@@ -1,46 +1,33 @@
-"""From settings to the client of the registry."""
+"""Build the registry client from the settings."""
 
 from __future__ import annotations
 
-import socket
 import ssl
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.parse import quote
 
 from ...core.pool import Pool
 from ...errors import StartError
 from ...settings import Settings, schema
 from ..process.secret_files import read_secret
-from .client import RegistryClient, read_address
+from .client import RegistryClient
 from .etcd import Etcd
+from .node_address import parse_address
 
-_MOST_PASSWORD_BYTES = 4096
+_MAX_PASSWORD_BYTES = 4096
 
 
-def open_registry(settings: Settings, pool: Pool) -> RegistryClient:
-    """What the settings say. Raises :class:`StartError`."""
-    address = settings[schema.REGISTRY_ADDRESS] or _address_towards(settings[schema.REGISTRY_ENDPOINTS][0])
-    return RegistryClient(etcd(settings), pool, read_address(address))
+def open_registry(settings: Settings, pool: Pool, store: Path | None) -> RegistryClient:
+    """Create the registry client, which saves its address beside ``store``. Raises :class:`StartError`."""
+    configured = settings[schema.REGISTRY_ADDRESS]
+    address = parse_address(configured) if configured else None
+    file = store.with_name(f"{store.name}.address") if store is not None else None
+    return RegistryClient(etcd(settings), pool, address, quote(settings[schema.REGISTRY_SWARM], safe=""), file)
 
 
 def etcd(settings: Settings) -> Etcd:
-    """Its members, not asked yet, with keys and password read already. Raises :class:`StartError`."""
+    """Load certificates and password into an etcd client, without connecting. Raises :class:`StartError`."""
     return Etcd(settings[schema.REGISTRY_ENDPOINTS], _tls(settings), _user(settings))
-
-
-def _address_towards(endpoint: str) -> str:
-    """This machine's address on the way to a member."""
-    url = urlsplit(endpoint)
-    try:
-        family, kind, _, _, name = socket.getaddrinfo(url.hostname, url.port, type=socket.SOCK_DGRAM)[0]
-        with socket.socket(family, kind) as sock:
-            sock.connect(name)  # sends nothing
-            return str(sock.getsockname()[0])
-    except OSError as error:
-        why = error.strerror or str(error)
-        raise StartError(
-            f"no way to {endpoint}: {why}; say with registry.address where other nodes reach this one"
-        ) from None
 
 
 def _tls(settings: Settings) -> ssl.SSLContext | None:
@@ -63,5 +50,5 @@ def _user(settings: Settings) -> tuple[str, str] | None:
     name, file = settings[schema.REGISTRY_USER], settings[schema.REGISTRY_PASSWORD_FILE]
     if name is None or file is None:
         return None
-    password, _ = read_secret(Path(file), "password file", "cat", _MOST_PASSWORD_BYTES)
+    password, _ = read_secret(Path(file), "password file", "cat", _MAX_PASSWORD_BYTES)
     return name, password.decode(errors="replace").strip()

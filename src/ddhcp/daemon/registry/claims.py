@@ -1,0 +1,110 @@
+"""Claim and release blocks in etcd transactions.
+
+Each write is guarded by the revision of the read before it, so a delayed request cannot overwrite a later claim.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from dataclasses import dataclass
+from typing import Final
+
+from ...core.pool import Pool
+from ...core.state.peers import address_text
+from ..links.routed_link import mac_for
+from . import keys
+from .endpoint import EtcdError
+from .etcd import Entry, Etcd, KeyRange
+from .node_address import parse_address
+
+_ATTEMPTS: Final = 3  # a transaction also fails when a neighbouring block is claimed at the same time
+
+
+@dataclass(frozen=True, slots=True)
+class _Snapshot:
+    """What etcd holds about one block at one revision."""
+
+    revision: int
+    guards: list[KeyRange]
+    keys: set[str]  # those that a claim must write
+    entries: list[Entry]  # those of the keys that exist
+    overlapping: list[Entry]  # blocks of other sizes
+    mismatched: list[Entry]  # nodes whose pool contains the block, but with another block size
+
+
+class BlockClaims:
+    """The blocks of the node at ``address``, each named by its first address. Methods raise :class:`EtcdError`."""
+
+    def __init__(self, etcd: Etcd, pool: Pool, address: bytes) -> None:
+        self._etcd = etcd
+        self._size = pool.block_size
+        self._home = Pool(pool.prefix, pool.prefix_len, pool.block_size)
+        self._value = f"{address_text(address)} {mac_for(address).hex()}"
+
+    def claim(self, first: int, giver: bytes, lease: int, own_leases: Container[int]) -> tuple[bytes, bytes] | None:
+        """Attach a block to ``lease`` if it is free, ours or ``giver``'s. Otherwise return its owner's id and address.
+
+        Only :meth:`held` confirms a claim.
+        """
+        for _ in range(_ATTEMPTS):
+            block = self._read(first)
+            if block.overlapping:
+                return _owner(block.overlapping[0])
+            # A version 0.2 node that takes a block over rewrites only the legacy key: the newest entry counts.
+            newest = max(block.entries, key=lambda entry: entry.revision, default=None)
+            if newest is not None and newest.lease not in own_leases and _owner(newest)[1] != giver:
+                return _owner(newest)
+            if newest is None and block.mismatched:
+                node = block.mismatched[0]
+                raise block_size_error(node.key.rpartition("/")[2], node.value, self._size)
+            if self._etcd.commit(block.guards, block.revision, dict.fromkeys(block.keys, self._value), lease):
+                break
+        return None
+
+    def release(self, first: int, own_leases: Container[int]) -> None:
+        """Delete those of a block's keys that are still ours."""
+        block = self._read(first)
+        ours = [entry.key for entry in block.entries if entry.lease in own_leases]
+        if ours:
+            self._etcd.commit(map(KeyRange, ours), block.revision, dict.fromkeys(ours), 0)
+
+    def held(self, lease: int) -> tuple[set[int], set[int]]:
+        """Return the blocks attached to a lease, and those that a version 0.2 node has taken over from it."""
+        attached = set(self._etcd.keys_of(lease))
+        blocks = {keys.parse_block_key(key).start for key in attached if key.startswith(keys.BLOCKS)}
+        home = self._home
+        taken = {first for first in blocks if first in home and keys.legacy_block_key(home, first) not in attached}
+        return blocks - taken, taken
+
+    def _read(self, first: int) -> _Snapshot:
+        own_key, around = keys.block_key(first, self._size), keys.blocks_around(first)
+        pools = keys.legacy_pools(first, self._size)
+        legacy = {pool: KeyRange(keys.legacy_block_key(pool, first)) for pool in pools}
+        any_node = {pool: KeyRange.below(keys.legacy_nodes_prefix(pool), limit=1) for pool in pools}
+        guards = [around, *legacy.values()]
+        found, revision = self._etcd.read([*guards, *any_node.values()])
+        block = _Snapshot(revision, guards, {own_key}, [], [], [])
+        for entry in found[around]:
+            other = keys.parse_block_key(entry.key)
+            if entry.key == own_key:
+                block.entries.append(entry)
+            elif other.start < first + self._size and first < other.stop:
+                block.overlapping.append(entry)
+        for pool in pools:
+            nodes, entries = found[any_node[pool]], found[legacy[pool]]
+            if nodes and nodes[0].value != str(self._size):
+                block.mismatched.extend(nodes)
+            elif nodes or entries or pool == self._home:
+                block.keys.add(legacy[pool].start)
+                block.entries.extend(entries)
+        return block
+
+
+def block_size_error(node: str, theirs: str, ours: int) -> EtcdError:
+    """Describe a node with another block size."""
+    return EtcdError(f"{node} has blocks of {theirs} addresses, this node of {ours}; block-bits must be equal")
+
+
+def _owner(entry: Entry) -> tuple[bytes, bytes]:
+    address, _, mac = entry.value.partition(" ")
+    return bytes.fromhex(mac) + bytes(2), parse_address(address)

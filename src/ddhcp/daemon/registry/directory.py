@@ -1,0 +1,61 @@
+"""Register this node in etcd, and list the others."""
+
+from __future__ import annotations
+
+from ...core.pool import Pool
+from ...core.state.peers import address_text
+from . import keys
+from .claims import block_size_error
+from .endpoint import EtcdError
+from .etcd import Etcd, KeyRange
+from .node_address import parse_address
+
+
+class _Listing:
+    """A copy of the values below a prefix, by key suffix, that is updated incrementally."""
+
+    def __init__(self, etcd: Etcd, prefix: str) -> None:
+        self._etcd = etcd
+        self.prefix = prefix
+        self.values: dict[str, str] = {}
+        self.revision = 0
+
+    def update(self) -> None:
+        """Fetch what has changed. Deletions show only in the count, and take a full read."""
+        entries, count, revision = self._etcd.changed(self.prefix, self.revision)
+        self.values |= {entry.key.removeprefix(self.prefix): entry.value for entry in entries}
+        if len(self.values) != count or revision < self.revision:
+            entries, _, revision = self._etcd.changed(self.prefix)
+            self.values = {entry.key.removeprefix(self.prefix): entry.value for entry in entries}
+        self.revision = revision
+
+
+class NodeDirectory:
+    """The nodes of one swarm, including those of version 0.2 with the same pool. Methods raise :class:`EtcdError`."""
+
+    def __init__(self, etcd: Etcd, pool: Pool, address: bytes, swarm: str) -> None:
+        self._etcd = etcd
+        self._block_size = pool.block_size
+        self._name = address_text(address)
+        self._current = _Listing(etcd, keys.nodes_prefix(swarm))
+        self._legacy = _Listing(etcd, keys.legacy_nodes_prefix(pool))
+
+    def addresses(self) -> tuple[bytes, ...]:
+        """Return the addresses of the nodes with our block size, as of the last :meth:`update`."""
+        nodes = self._legacy.values | self._current.values
+        return tuple(parse_address(name) for name, size in nodes.items() if size == str(self._block_size))
+
+    def update(self) -> None:
+        """Read the node list. Within one pool all block sizes must be equal, as legacy keys are block indices."""
+        self._current.update()
+        self._legacy.update()
+        for name, size in self._legacy.values.items():
+            if size != str(self._block_size):
+                raise block_size_error(name, size, self._block_size)
+
+    def register(self, lease: int) -> None:
+        """Attach this node's keys to a lease. Call :meth:`update` first."""
+        own = {listing.prefix + self._name: str(self._block_size) for listing in (self._current, self._legacy)}
+        if not self._etcd.commit(map(KeyRange, own), self._legacy.revision, own, lease):
+            raise EtcdError(f"another node registers as {self._name}; give each its own registry.address")
+        self.update()  # a node that registered at the same moment may not have seen this one either

@@ -1,0 +1,63 @@
+"""The layout of the registry's keys.
+
+    ddhcp/blocks/010.000.000.064/32     a block, by first address and size: the owner's address and node id
+    ddhcp/nodes/SWARM/10.1.0.1          a node: its block size
+
+Version 0.2 knows only keys below the name of its pool. These *legacy* keys are read and written too, in the same
+transactions, so that both versions exclude each other during an upgrade and after a rollback:
+
+    ddhcp/10.0.0.0/16/blocks/2          a block, by its index in that pool
+    ddhcp/10.0.0.0/16/nodes/10.1.0.1
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ...core.pool import MAX_BLOCK_SIZE, MAX_PREFIX_LEN, MIN_PREFIX_LEN, Pool, dotted
+from .etcd import KeyRange
+
+BLOCKS: Final = "ddhcp/blocks/"
+
+
+def block_key(first: int, size: int) -> str:
+    """Return a block's key. Octets are padded so that keys sort by address."""
+    return f"{BLOCKS}{'.'.join(f'{octet:03}' for octet in first.to_bytes(4, 'big'))}/{size}"
+
+
+def parse_block_key(key: str) -> range:
+    """Return the addresses of the block with this key. Raises ValueError."""
+    address, size = key.removeprefix(BLOCKS).split("/")
+    first = int.from_bytes(bytes(map(int, address.split("."))), "big")
+    return range(first, first + int(size))
+
+
+def blocks_around(first: int) -> KeyRange:
+    """Return a range with every block, of any size, that may overlap the one at ``first``."""
+    start = first - first % MAX_BLOCK_SIZE
+    return KeyRange(block_key(start, 0), block_key(start + MAX_BLOCK_SIZE, 0))
+
+
+def nodes_prefix(swarm: str) -> str:
+    """Return the prefix of a swarm's node keys."""
+    return f"ddhcp/nodes/{swarm}/"
+
+
+def legacy_pools(first: int, size: int) -> list[Pool]:
+    """Return every pool in which version 0.2 could have claimed a block."""
+    lengths = (length for length in range(MIN_PREFIX_LEN, MAX_PREFIX_LEN + 1) if 1 << (32 - length) >= size)
+    return [Pool(first - first % (1 << (32 - length)), length, size) for length in lengths]
+
+
+def legacy_block_key(pool: Pool, first: int) -> str:
+    """Return a block's legacy key in a pool."""
+    return f"{_legacy_prefix(pool)}blocks/{pool.index_of(first)}"
+
+
+def legacy_nodes_prefix(pool: Pool) -> str:
+    """Return the prefix of a pool's legacy node keys."""
+    return f"{_legacy_prefix(pool)}nodes/"
+
+
+def _legacy_prefix(pool: Pool) -> str:
+    return f"ddhcp/{dotted(pool.prefix)}/{pool.prefix_len}/"

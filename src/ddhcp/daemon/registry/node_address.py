@@ -1,0 +1,64 @@
+"""Determine the address at which peers reach this node, which is also its identity in the registry."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+from ipaddress import IPv6Address
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from ...core.state.peers import address_text
+from ..links.routed_link import look_at_address
+from .endpoint import EtcdError
+from .etcd import Etcd
+
+
+def parse_address(text: str) -> bytes:
+    """Parse an IPv4 or IPv6 address into 16 bytes. Raises ValueError."""
+    return IPv6Address(text if ":" in text else f"::ffff:{text}").packed
+
+
+def _is_loopback(address: bytes) -> bool:
+    """Whether an address is reachable only from this machine."""
+    parsed = IPv6Address(address)
+    return (parsed.ipv4_mapped or parsed).is_loopback
+
+
+def saved_address(file: Path | None) -> bytes | None:
+    """Return the address of the previous run, if this machine has it now."""
+    if file is not None:
+        with contextlib.suppress(OSError, ValueError):
+            address = parse_address(file.read_text().strip())
+            return address if look_at_address(address) is not None else None
+    return None
+
+
+def discover_address(etcd: Etcd, file: Path | None) -> bytes:
+    """Return the source address of the route to etcd, and save it in ``file``. Raises :class:`EtcdError`.
+
+    The route counts only once etcd has answered with a quorum. Before a tunnel is up, the default route would yield an
+    address that no peer can reach.
+    """
+    etcd.get("ddhcp/")
+    if saved := saved_address(file):  # it came up during the request
+        return saved
+    sources = [source for url in (*etcd.cluster.urls, *etcd.member_urls()) if (source := _source_towards(url))]
+    if not sources:
+        raise EtcdError("no route to any etcd member; set registry.address")
+    address = min(sources, key=_is_loopback)
+    if file is not None and not _is_loopback(address):
+        with contextlib.suppress(OSError):  # the store beside it reports a failing disk
+            file.write_text(f"{address_text(address)}\n")
+    return address
+
+
+def _source_towards(url: str) -> bytes | None:
+    try:
+        parts = urlsplit(url)
+        family, kind, _, _, name = socket.getaddrinfo(parts.hostname, parts.port, type=socket.SOCK_DGRAM)[0]
+        with socket.socket(family, kind) as sock:
+            sock.connect(name)  # selects a route and sends nothing
+            return parse_address(sock.getsockname()[0])
+    except (OSError, ValueError):
+        return None

@@ -1,0 +1,99 @@
+"""Carry out the core's registry requests, and keep this node's etcd leases alive."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Iterator
+from itertools import takewhile
+from typing import Final, TypeVar
+
+from ...core.effects import AskRegistry
+from ...core.events import RegistryAnswered
+from ...core.pool import Pool
+from ...core.state.blocks import UNKNOWN_ADDRESS
+from .claims import BlockClaims
+from .directory import NodeDirectory
+from .endpoint import EtcdError
+from .etcd import Etcd
+
+WRITE_BUDGET_S: Final = 10.0  # per request; remaining writes wait for the next one
+_T = TypeVar("_T")
+
+
+class Session:
+    """One run of a node in the registry.
+
+    All its keys are attached to one etcd lease. A longer TTL takes a new lease; the old one is kept alive, and its TTL
+    is the one reported, until the last block has moved.
+    """
+
+    def __init__(self, etcd: Etcd, pool: Pool, address: bytes, swarm: str = "default") -> None:
+        self._etcd = etcd
+        self._pool = pool
+        self._claims = BlockClaims(etcd, pool, address)
+        self._directory = NodeDirectory(etcd, pool, address, swarm)
+        self._ttls: dict[int, int] = {}  # by lease, as etcd confirmed them during the current request
+        self._lease = 0  # the one for new claims
+        self._registered = 0  # the one that the node keys are attached to
+        self._releasing: set[int] = set()  # never reported as held: a delete that timed out may still arrive
+        self._deadline = 0.0
+
+    def handle(self, request: AskRegistry) -> RegistryAnswered:
+        """Refresh, claim and release; report what etcd then holds. Raises :class:`EtcdError` if that is unknown.
+
+        A failed write only becomes a warning: an etcd over its quota still keeps existing claims alive.
+        """
+        self._deadline = time.monotonic() + WRITE_BUDGET_S
+        self._ttls = {lease: ttl_s for lease in self._ttls if (ttl_s := self._etcd.keep_alive(lease))}
+        self._directory.update()
+        refused: list[tuple[int, bytes, bytes]] = []
+        warning = ""
+        try:
+            self._release(request.unwanted)
+            self._ensure_lease(request.ttl_s)
+            self._claim(request.wanted, refused)
+            self._etcd.cluster.check_foreign()
+        except EtcdError as error:
+            if not self._ttls:
+                raise
+            warning = str(error)
+        held = self._confirm()
+        ttl_s = min(self._ttls.values(), default=0)
+        return RegistryAnswered(request.number, "", ttl_s, held, tuple(refused), self._directory.addresses(), warning)
+
+    def _in_time(self, items: Iterable[_T]) -> Iterator[_T]:
+        return takewhile(lambda _: time.monotonic() < self._deadline, items)
+
+    def _release(self, indices: Iterable[int]) -> None:
+        self._releasing |= set(map(self._pool.first_address, indices))
+        for first in self._in_time(sorted(self._releasing)):
+            self._claims.release(first, self._ttls)
+            self._releasing.remove(first)
+
+    def _ensure_lease(self, ttl_s: int) -> None:
+        """Attach all keys to a lease with at least this TTL."""
+        if self._ttls.get(self._lease, 0) < ttl_s:
+            self._lease, granted_s = self._etcd.grant(ttl_s)
+            self._ttls[self._lease] = granted_s
+        if self._registered != self._lease:
+            self._directory.register(self._lease)
+            self._registered = self._lease
+        for old in self._ttls.keys() - {self._lease}:
+            for first in self._in_time(self._claims.held(old)[0]):
+                self._claims.claim(first, UNKNOWN_ADDRESS, self._lease, self._ttls)
+
+    def _claim(self, wanted: Iterable[tuple[int, bytes]], refused: list[tuple[int, bytes, bytes]]) -> None:
+        for index, giver in self._in_time(wanted):
+            if owner := self._claims.claim(self._pool.first_address(index), giver, self._lease, self._ttls):
+                refused.append((index, *owner))
+
+    def _confirm(self) -> tuple[int, ...]:
+        """Return the indices of the blocks that etcd holds for this node, and drop the leases left empty."""
+        held: set[int] = set()
+        for lease in list(self._ttls):
+            blocks, taken = self._claims.held(lease)
+            held |= blocks
+            self._releasing |= taken
+            if not blocks and lease not in (self._lease, self._registered):
+                del self._ttls[lease]
+        return tuple(map(self._pool.index_of, sorted(held - self._releasing)))
