@@ -304,9 +304,9 @@ def test_following_events_goes_on_after_a_restart(run: Run, daemon: Daemon) -> N
         (["status"], "8192 blocks of 4"),
         (["blocks"], "this node"),
         (["stats"], "dhcp."),
-        (["peers"], "owners of blocks only"),
+        (["peers"], "block owners only"),
         (["options"], "Leases last"),
-        (["explain", "10.0.255.255"], "classic daemon tells no more"),
+        (["explain", "10.0.255.255"], "classic daemon reports no further details"),
         (["options", "set", "6:4:1.2.3.4"], "Leases last"),
     ],
 )

@@ -5,16 +5,17 @@ from __future__ import annotations
 import math
 import random
 import sqlite3
-from collections.abc import Callable
 from contextlib import closing
 from dataclasses import replace
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
 import pytest
-from test_api import CONFIG
+from test_api import CONFIG, client
+from test_api import lease as grant
 from test_clients_of_all import Together
-from test_shared_hosts import pass_time
+from test_shared_hosts import command, pass_time
 from test_store import committed, remembered
 
 from ddhcp.core import Node, NodeConfig, Pool
@@ -29,7 +30,7 @@ from ddhcp.daemon.cluster.messages import HISTORY_PER_MESSAGE, HistoryReply, His
 from ddhcp.daemon.cluster.poll import Polls
 from ddhcp.daemon.host_names import HostNames
 from ddhcp.daemon.runtime.background_task import BackgroundTasks
-from ddhcp.daemon.runtime.deferred import Deferred
+from ddhcp.daemon.runtime.deferred import settled
 from ddhcp.store.changes import pack, unpack
 from ddhcp.store.database import APPLICATION_ID, MIGRATIONS, SqliteStore
 from ddhcp.store.history import HistoryRow, read_past
@@ -152,23 +153,15 @@ def test_a_store_of_the_released_version_is_taken_over(tmp_path: Path) -> None:
         assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (7,)
 
 
-class Known(Deferred[list[HistoryRow]]):
-    """What a store says at once."""
-
-    def __init__(self, rows: list[HistoryRow]) -> None:
-        self._rows = rows
-
-    def then(self, done: Callable[[list[HistoryRow] | Exception], None]) -> None:
-        done(self._rows)
-
-
 def asked_of_others(config: NodeConfig) -> tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]:
     """What two other nodes answer, of which the second is then cut off."""
     together = Together(config)
     pass_time(together, 30)
     for number, host in enumerate(together.hosts):
         seen_there = HistoryRow(ADDRESS, PHONE, 100 + number, 200, None if number == 1 else 300)
-        host.api.exchange.read_history = lambda subject, at, row=seen_there: Known([row] if subject == ADDRESS else [])  # type: ignore[misc]
+        host.api.exchange.read_history = lambda subject, at, row=seen_there: settled(
+            [row] if subject == ADDRESS else []
+        )  # type: ignore[misc]
     together.swarm.cut = lambda sender, receiver: 2 in (sender, receiver)
     found: list[Any] = []
     together.hosts[0].api.exchange.query_history(ADDRESS, 0, together.swarm.now).then(found.append)
@@ -219,3 +212,20 @@ def test_questions_about_the_past_are_read_as_they_were_written(subject: int | b
         7, (HistoryRow(ADDRESS, PHONE, 1, 2, None), HistoryRow(ADDRESS, PRINTER, 1, 2, 3)) * (HISTORY_PER_MESSAGE // 2)
     )
     assert read(write(told)) == told
+
+
+def test_a_row_ends_with_its_lease_although_its_node_missed_the_release(monkeypatch: pytest.MonkeyPatch) -> None:
+    together = Together()
+    monkeypatch.setattr(module, "boot_time", lambda: together.swarm.now)
+    address, host = grant(together.swarm, 1, 1), together.hosts[0]
+    history = History(
+        host.node, lambda _: None, None, BackgroundTasks(lambda *_: None, lambda _: None), host.api.exchange
+    )
+    history.keep(3600, 0.0)
+    row = HistoryRow(int(IPv4Address(address)), client(1)[:6], 100, 200, None)
+    monkeypatch.setattr(history, "read", lambda subject, at: settled([row]))
+    monkeypatch.setattr(host, "history", history.answer, raising=False)
+    assert command(together, host, "history", subject=address)["history"][0]["ended_at"] is None
+    command(together, together.hosts[1], "release", address=address)
+    pass_time(together, 2)
+    assert command(together, host, "history", subject=address)["history"][0]["ended_at"] == 200

@@ -5,11 +5,12 @@ from __future__ import annotations
 import random
 import re
 from dataclasses import replace
+from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
 import pytest
-from test_api import CONFIG
+from test_api import CONFIG, SERVER_ID, client, lease
 from test_clients_of_all import NAMES, Together
 from test_shared_hosts import PHONE, PRINTER, command, pass_time, reload, reserved, restart
 
@@ -18,6 +19,8 @@ from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.shared_config import document
 from ddhcp.daemon.shared_config.entries import is_equivalent
 from ddhcp.daemon.shared_config.records import Record
+from ddhcp.dhcp import Message
+from ddhcp.dhcp import constants as c
 from ddhcp.settings import parse, schema
 from ddhcp.settings.document import example
 from ddhcp.swarm import Key, KeyRing
@@ -185,6 +188,15 @@ def test_a_file_without_reservations_keeps_those_made_by_command(cluster: Cluste
     cluster.run(0, "deny", mac=PHONE)
     assert cluster.run(1, "config-apply", toml="dhcp.lease-time = 99")["kept"] == 2
     assert reserved(cluster.hosts[2]) == {PRINTER: "10.0.3.9"}
+
+
+def test_a_device_denied_on_another_node_cannot_renew_until_it_is_allowed(cluster: Cluster) -> None:
+    address = int(IPv4Address(lease(cluster.swarm, 2, 2)))
+    request = Message(xid=9, chaddr=client(2), ciaddr=address, options={c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,))})
+    for name in ("config-status", "deny", "allow"):
+        cluster.run(0, name, mac=PHONE)
+        replies = cluster.swarm.client_sends(2, request, source=address, destination=SERVER_ID)
+        assert any(reply.message_type == c.ACK for reply in replies) == (name != "deny")
 
 
 def test_editing_one_field_keeps_the_others(cluster: Cluster) -> None:

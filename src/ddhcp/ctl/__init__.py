@@ -1,1 +1,1 @@
-"""The command-line client ``ddhcpctl``."""
+"""``ddhcpctl``, the command-line client of the control socket."""

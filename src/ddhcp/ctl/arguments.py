@@ -1,4 +1,4 @@
-"""What the subcommands of ``ddhcpctl`` take, and how ``--help`` explains them."""
+"""Command-line syntax and help of the subcommands."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from . import client_commands, commands
 from .cluster_arguments import CLIENT_HELP, add_client_commands, add_config_commands
 from .commands import DEFAULT_ROWS, EXIT_FAILURE, Handler
 
-MAX_MISTYPED = 100  # characters that are compared with what there is
+MAX_MISTYPED = 100  # characters considered for a suggestion
 
 
 class Parser(argparse.ArgumentParser):
-    """Errors are one line, without the usage text that would bury them."""
+    """An argument parser that reports errors in one line, without the usage text."""
 
     def error(self, message: str) -> NoReturn:
         if choice := re.search(r"invalid choice: '(.*)' \(choose from (.*)\)$", message):
-            from difflib import get_close_matches  # only now: most people make no mistake
+            from difflib import get_close_matches  # on demand, for a faster start
 
             near = get_close_matches(choice[1][:MAX_MISTYPED], re.findall(r"[a-z-]+", choice[2]), n=2, cutoff=0.7)
             message = f"{message[: choice.end(1) + 1]}; did you mean {' or '.join(near)}?" if near else message
@@ -29,9 +29,9 @@ class Parser(argparse.ArgumentParser):
 
 
 def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
-    """Give ``parser`` the subcommands; ``common`` has the options that every one of them takes."""
+    """Add all subcommands. ``common`` holds the options that each accepts."""
     made = parser.add_subparsers(
-        title="commands for people",
+        title="commands",
         metavar="COMMAND",
         dest="subcommand",
         prog="ddhcpctl",
@@ -50,11 +50,11 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     add(
         "status",
         commands.status,
-        "how the node is and what is wrong",
+        "show the node's health and problems",
         "  ddhcpctl status\n  ddhcpctl status --json | jq .health",
     )
     blocks = add(
-        "blocks", commands.blocks, "who owns which block: a map of the pool, and a table",
+        "blocks", commands.blocks, "show block ownership as a map and a table",
         "  ddhcpctl blocks               the map, then the blocks in use\n"
         "  ddhcpctl blocks --map         the map alone\n"
         "  ddhcpctl blocks --ours        the blocks of this node",
@@ -63,82 +63,83 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     blocks.add_argument("--ours", action="store_true", help="list the blocks of this node only")
     _add_limit(blocks)
     leases = add(
-        "leases", commands.leases, "the clients of all nodes, and where each of them is",
-        "  ddhcpctl leases                    all of them\n"
-        "  ddhcpctl leases printer            those whose name has \"printer\" in it\n"
-        "  ddhcpctl leases 02:00:00           those whose hardware address has that in it\n"
-        "  ddhcpctl leases roof-west          those that are at that node\n"
-        "  ddhcpctl leases --sort heard       the one that was heard last comes first\n"
-        "  ddhcpctl leases --state leased     those whose lease runs now",
+        "leases", commands.leases, "list the leases of all nodes",
+        "  ddhcpctl leases                    all leases\n"
+        "  ddhcpctl leases printer            search by name\n"
+        "  ddhcpctl leases 02:00:00           search by MAC address\n"
+        "  ddhcpctl leases roof-west          search by node\n"
+        "  ddhcpctl leases --sort heard       most recently seen first\n"
+        "  ddhcpctl leases --state leased     active leases only\n"
+        "  ddhcpctl leases --csv > leases.csv",
     )  # fmt: skip
     leases.add_argument(
-        "search", nargs="?", metavar="TEXT", help="part of an address, hardware address, name, maker or node"
+        "search", nargs="?", metavar="TEXT", help="part of an address, MAC address, name, vendor or node"
     )
     leases.add_argument(
         "--sort", choices=COLUMNS, default="address", metavar="COLUMN",
-        help=f"in the order of {', '.join(COLUMNS)} (default address)",
+        help=f"sort by {', '.join(COLUMNS)} (default address)",
     )  # fmt: skip
-    leases.add_argument("--reverse", action="store_true", help="the other way round")
+    leases.add_argument("--reverse", action="store_true", help="reverse the order")
     leases.add_argument("--here", action="store_true", help="leases of this node's blocks only")
     leases.add_argument(
         "--state",
         choices=("offered", "leased", "kept", "released", "expired", "declined"),
-        help="those in this state only",
+        help="only leases in this state",
     )
-    leases.add_argument(
-        "--copies", action="store_true", help="leases of other nodes, of which this one keeps copies in case they fail"
-    )
+    leases.add_argument("--copies", action="store_true", help="this node's replicas of other nodes' leases")
+    leases.add_argument("--csv", action="store_true", help="print all matching leases as CSV")
     _add_limit(leases)
-    add("peers", commands.peers, "the other nodes, as this one hears them")
-    add("stats", commands.stats, "counters of packets, decisions and drops")
+    add("peers", commands.peers, "list the other nodes and their state")
+    add("stats", commands.stats, "show counters of packets, decisions and drops")
     events = add(
-        "events", commands.events, "what happened lately",
+        "events", commands.events, "show recent events",
         "  ddhcpctl events              the latest\n"
-        "  ddhcpctl events --follow     those, and new ones as they happen, until Ctrl-C",
+        "  ddhcpctl events --follow     also new ones, until Ctrl-C",
     )  # fmt: skip
-    events.add_argument("-f", "--follow", action="store_true", help="go on with new ones as they happen")
+    events.add_argument("-f", "--follow", action="store_true", help="keep printing new events")
     events.add_argument(
-        "-n", "--lines", type=_whole, default=50, metavar="COUNT", help="begin with so many (default 50)"
+        "-n", "--lines", type=_whole, default=50, metavar="COUNT", help="number of past events (default 50)"
     )
     explain = add(
-        "explain", commands.explain, "why an address or a client is served, or is not",
+        "explain", commands.explain, "explain the decisions about an address or client",
         "  ddhcpctl explain 10.0.0.5\n  ddhcpctl explain 02:00:00:00:00:01\n  ddhcpctl explain printer",
     )  # fmt: skip
     explain.add_argument(
-        "subject", metavar="ADDRESS|MAC|NAME", help="an IPv4 address, a hardware address, or a client's whole name"
+        "subject", metavar="ADDRESS|MAC|NAME", help="an IPv4 address, a MAC address or a client's full name"
     )
-    top = add("top", commands.top, "a live view of the node, full screen", "  ddhcpctl top        q or Ctrl-C ends it")
-    top.add_argument("--interval", type=_seconds, default=1.0, metavar="SECONDS", help="between two looks (default 1)")
-    top.add_argument("--once", action="store_true", help="print one picture and end")
+    top = add("top", commands.top, "show a live, full-screen view", "  ddhcpctl top        q or Ctrl-C ends it")
+    top.add_argument("--interval", type=_seconds, default=1.0, metavar="SECONDS", help="refresh interval (default 1)")
+    top.add_argument("--once", action="store_true", help="print one frame and exit")
     add_client_commands(add)
     history = add(
-        "history", client_commands.history, "who had an address, and which addresses a device had",
+        "history", client_commands.history, "show past leases of an address or client",
         "  ddhcpctl history 10.0.3.7 --at 14:12\n"
         "  ddhcpctl history 02:00:00:00:00:01\n"
-        "This node remembers it only if store.history says for how long.",
+        "Recording needs store.history; querying other nodes needs the swarm key.",
     )  # fmt: skip
     history.add_argument("subject", metavar="CLIENT", help=CLIENT_HELP)
     history.add_argument("--at", type=_instant, metavar="TIME", help='at that moment: 14:12, or "2026-05-01 14:12"')
     add_config_commands(add, common)
     options = add(
-        "options", commands.dhcp_options, "the DHCP options that clients get, and changes to them until the next start",
+        "options", commands.dhcp_options, "show DHCP options, or change them locally and temporarily",
         "  ddhcpctl options\n"
         "  ddhcpctl options set dns-servers=10.0.0.53\n"
-        "  ddhcpctl options set 6:4:10.0.0.53    the same in the classic way: 4 bytes\n"
+        "  ddhcpctl options set 6:4:10.0.0.53    classic syntax: CODE:LEN:BYTES\n"
         "  ddhcpctl options remove dns-servers\n"
-        "  ddhcpctl options list                 all names that options have\n"
-        "  ddhcpctl options list boot            those with boot in them",
+        "  ddhcpctl options list                 list option names\n"
+        "  ddhcpctl options list boot            search them\n"
+        "For a permanent change on all nodes, use ddhcpctl config set.",
     )  # fmt: skip
-    options.add_argument("change", nargs="?", choices=("set", "remove", "list"), help="what to do; nothing: show them")
+    options.add_argument("change", nargs="?", choices=("set", "remove", "list"), help="default: show the options")
     options.add_argument("option", nargs="?", metavar="NAME[=VALUE]", help="the option, by name or code")
     add("drain", commands.drain, "hand all blocks over to other nodes, then stop the daemon")
-    add("reload", commands.reload, "have the daemon read its configuration file anew")
+    add("reload", commands.reload, "reload this node's configuration file")
 
 
 def _add_limit(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--limit", type=_whole, default=DEFAULT_ROWS, metavar="COUNT",
-        help=f"rows at most, 0 for all (default {DEFAULT_ROWS})",
+        help=f"maximum rows, 0 for all (default {DEFAULT_ROWS})",
     )  # fmt: skip
 
 
@@ -149,7 +150,7 @@ def _whole(text: str) -> int:
 
 
 def _instant(text: str) -> int:
-    """The Unix time of a moment as people write it; a time of day is the last one that was."""
+    """Parse a date and time as Unix time. A time of day means its most recent occurrence."""
     now = datetime.now().astimezone()
     try:
         if re.fullmatch(r"\d{1,2}:\d\d(:\d\d)?", text, re.ASCII):

@@ -13,7 +13,7 @@ _REASONS = {
     "unreachable": "unreachable; updated on return",
     "pending": "still updating; see ddhcpctl config status",
     "opted-out": "opted out of the shared configuration",
-    "older": "older version; upgrade it",
+    "older": "older version; 0.2 takes reservations only",
     "no-key": "lacks the swarm key",
     "failed": "could not save it",
 }

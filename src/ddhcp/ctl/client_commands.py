@@ -8,10 +8,10 @@ import sys
 from ..durations import duration
 from .change_report import confirmations, say
 from .client_lookup import ClientLookup
-from .cluster_commands import show, tell_missing
 from .config_commands import change, read_input
 from .connection import CtlError
 from .daemon import Daemon, Object
+from .lease_commands import show, warn_missing
 
 
 def _report(options: argparse.Namespace, reply: Object, *lines: str) -> Object:
@@ -127,5 +127,5 @@ def history(daemon: Daemon, options: argparse.Namespace) -> Object:
     rows = sorted((row for reply in replies for row in reply["history"]), key=lambda row: -row["began_at"])
     show(options, lambda: views.history(rows))
     silent = replies[0].get("silent", ())
-    tell_missing({"missing": [{"name": name, "address": None, "why": "silent"} for name in silent]})
+    warn_missing({"missing": [{"name": name, "address": None, "why": "silent"} for name in silent]})
     return replies[0] | {"history": rows}

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from functools import cached_property
 
-from .cluster_commands import ask_all_nodes, tell_missing
 from .connection import CtlError
 from .daemon import Daemon, Object
+from .lease_commands import ask_all_nodes, warn_missing
 
 _MAX_LISTED = 5
 
@@ -59,7 +59,7 @@ class ClientLookup:
             active = {(row["mac"],): row["address"] for row in rows if row["state"] == "leased"}
             devices = active or devices or {(row["mac"],): row["address"] for row in rows}
         if not devices:
-            tell_missing(self._nodes)
+            warn_missing(self._nodes)
             raise CtlError(f"no lease or reservation matches {self._subject!r}; give a MAC address (02:00:5e:10:00:01)")
         if len(devices) > 1:
             listed = ", ".join(f"{macs[0]} ({address})" for macs, address in list(devices.items())[:_MAX_LISTED])

@@ -1,7 +1,6 @@
-"""The subcommands of ``ddhcpctl``: what each asks of the daemon and how it shows the answer.
+"""Subcommands that inspect or control one node.
 
-A handler gets the daemon, the options of its subcommand and the screen. It returns what ``--json`` prints, after having
-shown it itself where JSON was not asked for.
+A handler prints its result unless ``--json`` is given, and returns what ``--json`` prints.
 """
 
 from __future__ import annotations
@@ -17,21 +16,22 @@ from typing import Any, NoReturn
 from .. import output
 from ..control_protocol.client_search import about, address_of, is_called, only_address, with_maker, with_whereabouts
 from ..control_protocol.protocol import Command, Request
-from .cluster_commands import (
+from .connection import CtlError, find_socket
+from .daemon import PAGE, ClassicDaemon, Daemon, map_of_blocks
+from .lease_commands import (
     ask_all_nodes,
+    export_leases,
     leases_everywhere,
     no_classic_leases,
     show,
-    tell_missing,
+    warn_missing,
 )
-from .connection import CtlError, find_socket
-from .daemon import PAGE, ClassicDaemon, Daemon, map_of_blocks
 from .rows import print_json, show_rows
 
 Object = dict[str, Any]
 Handler = Callable[[Daemon, argparse.Namespace], Object | None]
 
-FOLLOW_EVERY_S = 0.5  # between two questions for new events
+FOLLOW_EVERY_S = 0.5  # polling interval
 DEFAULT_ROWS = 1000  # shown of a list unless --limit says otherwise
 MAP_CELLS = 1024
 EXIT_FAILURE = 2
@@ -103,10 +103,10 @@ def _show_list(
     cells: Callable[[Object], Sequence[str]],
 ) -> None:
     shown = show_rows(rows, lambda few: show(options, lambda: table(few)), columns, cells)
-    _tell_limit(options, shown)
+    _warn_limit(options, shown)
 
 
-def _tell_limit(options: argparse.Namespace, shown: int) -> None:
+def _warn_limit(options: argparse.Namespace, shown: int) -> None:
     if options.limit and shown >= options.limit:
         print(f"ddhcpctl: {shown} shown, there may be more; --limit 0 shows all", file=sys.stderr)
 
@@ -114,6 +114,9 @@ def _tell_limit(options: argparse.Namespace, shown: int) -> None:
 def leases(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     from . import views
 
+    if options.csv and not options.json:
+        export_leases(daemon, options)
+        return None
     if not (options.here or options.copies):
         return leases_everywhere(daemon, options)
     filters = {"search": options.search, "state": options.state, "copies": options.copies}
@@ -139,7 +142,7 @@ def peers(daemon: Daemon, options: argparse.Namespace) -> Object:
         return {"owners": sorted({row["owner"] for row in table["blocks"]})}
     show(options, lambda: views.peers(found["peers"]))
     if found.get("left_out"):
-        print(f"ddhcpctl: {found['left_out']} more, unheard for longer, are not shown", file=sys.stderr)
+        print(f"ddhcpctl: {found['left_out']} more, inactive for longer, are not shown", file=sys.stderr)
     return found
 
 
@@ -161,12 +164,12 @@ def events(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     try:
         found = daemon.ask("events", limit=max(1, min(PAGE, options.lines)))
     except ClassicDaemon:
-        raise ClassicDaemon("a classic daemon tells no events; look into its log (syslog, or ddhcpd -D)") from None
+        raise ClassicDaemon("a classic daemon reports no events; see its log (syslog, or ddhcpd -D)") from None
     if options.json and not options.follow:
         return found
     screen = console()
 
-    def tell(answer: Object) -> None:
+    def emit(answer: Object) -> None:
         for event in answer["events"]:
             if options.json:
                 print(json.dumps(event), flush=True)
@@ -174,16 +177,16 @@ def events(daemon: Daemon, options: argparse.Namespace) -> Object | None:
                 screen.print(views.event(event), soft_wrap=True)
         sys.stdout.flush()
 
-    tell(found)
+    emit(found)
     if not found["events"] and not options.follow:
         screen.print("Nothing has happened yet.")
     if options.follow:
-        _follow(daemon, found, tell)
+        _follow(daemon, found, emit)
     return None
 
 
-def _follow(daemon: Daemon, found: Object, tell: Callable[[Object], None]) -> NoReturn:
-    """Tell new events until the user has seen enough. A daemon that is restarted meanwhile is waited for."""
+def _follow(daemon: Daemon, found: Object, emit: Callable[[Object], None]) -> NoReturn:
+    """Print new events until interrupted, across restarts of the daemon."""
     instance, latest = found["instance"], found["latest"]
     is_away = False
     while True:
@@ -203,7 +206,7 @@ def _follow(daemon: Daemon, found: Object, tell: Callable[[Object], None]) -> No
         is_away = False
         if found["missed"]:
             print(f"ddhcpctl: {found['missed']} events were missed", file=sys.stderr)
-        tell(found)
+        emit(found)
         latest = found["events"][-1]["seq"] if found["events"] else latest
 
 
@@ -212,7 +215,7 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
 
     try:
         found = _explained(daemon, options.subject)
-        is_ours = (found.get("lease") or {}).get("state") == "leased"  # nobody knows more of it than this node
+        is_ours = (found.get("lease") or {}).get("state") == "leased"  # then other nodes add nothing
         nodes = None if is_ours else ask_all_nodes(daemon)
         if (address := only_address(found)) is not None:
             clients = iter(daemon.ask("leases", everywhere=True, after=address, limit=1)["leases"])
@@ -220,7 +223,7 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
             clients = daemon.rows("leases", "leases", everywhere=True)
         found = with_whereabouts(found, filter(about(found), map(with_maker, clients)))
         if nodes is not None and not found["clients"]:
-            tell_missing(nodes)
+            warn_missing(nodes)
     except ClassicDaemon:
         found = _explain_classic(daemon, options.subject)
     show(options, lambda: views.explanation(found))
@@ -228,7 +231,7 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def _explained(daemon: Daemon, subject: str) -> Object:
-    """What the daemon says of an address, a hardware address, or the client of that name."""
+    """Request the explanation of an address, MAC address or client name."""
     try:
         return daemon.ask("explain", subject=subject)
     except ClassicDaemon:
@@ -246,7 +249,7 @@ def _explained(daemon: Daemon, subject: str) -> Object:
 
 
 def _explain_classic(daemon: Daemon, subject: str) -> Object:
-    """What the block table of a classic daemon says of an address."""
+    """Explain an address from a classic daemon's block table."""
     from ipaddress import AddressValueError, IPv4Address
 
     try:
@@ -257,7 +260,11 @@ def _explain_classic(daemon: Daemon, subject: str) -> Object:
         if IPv4Address(row["first"]) <= address <= IPv4Address(row["last"]):
             who = "this node" if row["state_name"] == "ours" else f"node {row['owner']}"
             because = [f"Block {row['index']} ({row['first']} to {row['last']}) is {row['state_name']}: {who}."]
-            return {"address": subject, "block": row, "because": [*because, "A classic daemon tells no more."]}
+            return {
+                "address": subject,
+                "block": row,
+                "because": [*because, "A classic daemon reports no further details."],
+            }
     return {"address": subject, "block": None, "because": ["Nobody claims its block, as far as this node knows."]}
 
 
@@ -265,7 +272,7 @@ def top(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     from .top import run_top
 
     if options.json:
-        raise CtlError("top is for people; use status --json")
+        raise CtlError("top has no JSON output; use status --json")
     try:
         run_top(daemon, options.interval, once=options.once)
     except ClassicDaemon:
@@ -293,7 +300,7 @@ def drain(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def reload(daemon: Daemon, options: argparse.Namespace) -> Object:
-    found = _act(daemon, options, "reload", "The configuration was read anew.")
+    found = _act(daemon, options, "reload", "The configuration was reloaded.")
     if not options.json:
         from .text import safe
 
@@ -335,7 +342,7 @@ def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def _option_names(options: argparse.Namespace) -> Object:
-    """What options are called, of which no daemon needs to be asked."""
+    """List option names. This needs no daemon."""
     from ..dhcp import OPTIONS, option_aliases
     from . import views
 

@@ -1,4 +1,4 @@
-"""Reaching a daemon's control socket: one connection, one request, one answer."""
+"""Connects to the control socket: one request and one reply per connection."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 
 from ..control_protocol.protocol import ERROR_PREFIX, RUNTIME_DIR_VARIABLE, Command, Request, default_socket_path
 
-TIMEOUT_S = 10.0  # a daemon that says nothing for so long is stuck
+TIMEOUT_S = 10.0  # without data, after which the daemon counts as stuck
 MAX_ANSWER = 1 << 28  # bytes read for --json; a block table of four million rows stays below
 CHUNK = 1 << 16
 CLASSIC_SOCKET_PATH = Path("/tmp/ddhcpd_ctl")
@@ -19,12 +19,11 @@ SYSTEM_DIRECTORY = Path("/run/ddhcp")  # where daemons that root started have th
 
 
 class CtlError(Exception):
-    """What went wrong, in one line for people."""
+    """An error with a message for the operator."""
 
 
 def ask(path: Path, request: Request, timeout_s: float = TIMEOUT_S) -> Iterator[bytes]:
-    """Send ``request`` to the daemon at ``path`` and yield its answer as it arrives. Raises :class:`CtlError`
-    if there is no daemon, it falls silent for ``timeout_s``, or it answers with an error."""
+    """Send a request and yield the reply in chunks. Raises :class:`CtlError` on failure, timeout or refusal."""
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
             connection.settimeout(timeout_s)
@@ -48,11 +47,10 @@ def ask(path: Path, request: Request, timeout_s: float = TIMEOUT_S) -> Iterator[
 
 
 def find_socket(given: str | None = None) -> Path:
-    """The control socket that ``given`` names: a path, or the swarm NAME of a daemon that runs as ddhcp@NAME.
+    """Resolve a socket path, or the NAME of the service ddhcp@NAME.
 
-    Without it the default one; where there is none, that of the only ddhcp@NAME that runs. Raises :class:`CtlError` if
-    several run. Last, where the environment does not insist on a directory, that of a classic daemon, which is told on
-    standard error. That one lies where every user can write, so it counts only if root or the caller made it.
+    Without either, try the default path, then the only running ddhcp@NAME (several raise :class:`CtlError`), then a
+    classic daemon's socket. That one is in a world-writable directory, so it must belong to root or the caller.
     """
     path = default_socket_path()
     if given is not None:
@@ -77,7 +75,7 @@ def find_socket(given: str | None = None) -> Path:
 
 
 def collect(chunks: Iterator[bytes]) -> bytes:
-    """The whole answer. Raises :class:`CtlError` if it is absurdly long."""
+    """Join the chunks of a reply. Raises :class:`CtlError` beyond MAX_ANSWER."""
     answer = bytearray()
     for chunk in chunks:
         answer += chunk
@@ -94,7 +92,7 @@ def _error_line(connection: socket.socket, beginning: bytes) -> str:
 
 
 def printable(text: str) -> str:
-    """``text`` without anything that could move the cursor of a terminal or start a new line."""
+    """Replace control characters, so that the text is safe for a terminal."""
     return "".join(character if character.isprintable() else "?" for character in text).strip()
 
 

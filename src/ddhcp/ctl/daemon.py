@@ -1,4 +1,4 @@
-"""A running daemon as the subcommands see it: our own through its API, a classic one as far as it can answer."""
+"""A client for the JSON commands of ddhcp and the text commands of the classic daemon."""
 
 from __future__ import annotations
 
@@ -13,25 +13,25 @@ from ..control_protocol.protocol import Command, Request
 from .connection import TIMEOUT_S, CtlError, ask, collect
 
 Object = dict[str, Any]
-PAGE = 1000  # rows at most that a daemon gives at a time
-ROWS_AT_ONCE = 250  # asked for of a long list, so that its clients hardly wait
+PAGE = 1000  # the daemon's maximum page size
+ROWS_AT_ONCE = 250  # page size for long lists, so that DHCP clients are not delayed
 LONG_TIMEOUT_S = 120.0
 _SLOW_PREFIXES = ("reload", "config-", "import-hosts", "reserve-host", "unreserve-host", "deny", "allow")
 
 
 class ClassicDaemon(CtlError):
-    """The daemon does not know our requests."""
+    """The daemon is a classic one and lacks the JSON commands."""
 
 
 class Daemon:
-    """The daemon behind a control socket. Every method raises :class:`CtlError` when it cannot be asked or refuses."""
+    """The daemon behind a control socket. All methods raise :class:`CtlError`."""
 
     def __init__(self, path: Path, timeout_s: float = TIMEOUT_S) -> None:
         self.path = path
         self._timeout_s = timeout_s
 
     def ask(self, command: str, **arguments: object) -> Object:
-        """The answer to one API request."""
+        """Send a JSON command and return the reply."""
         given = {name: value for name, value in arguments.items() if value is not None}
         timeout_s = max(self._timeout_s, LONG_TIMEOUT_S if command.startswith(_SLOW_PREFIXES) else 0.0)
         answer = collect(ask(self.path, Request(Command.JSON, arguments={"command": command, **given}), timeout_s))
@@ -46,7 +46,7 @@ class Daemon:
         return value
 
     def rows(self, command: str, key: str, limit: int | None = None, **arguments: object) -> Iterator[Object]:
-        """The rows of a list, asked for page by page; ``limit`` of them at most."""
+        """Yield up to ``limit`` rows of a paginated list."""
         after, left = None, limit
         while left is None or left > 0:
             answer = self.ask(
@@ -60,7 +60,7 @@ class Daemon:
                 return
 
     def reservations(self) -> Object:
-        """All reservations, page by page."""
+        """Fetch all pages of the reservations."""
         found = self.ask("reservations")
         while (following := found.pop("next", None)) is not None:
             page = self.ask("reservations", skip=following)
@@ -68,7 +68,7 @@ class Daemon:
         return found
 
     def count_clients(self, first: str) -> int:
-        """How many clients all nodes have from an address on. An earlier daemon tells them instead."""
+        """Count the swarm's leases from address ``first`` on. Older daemons return the rows instead."""
         total, after = 0, first
         while after is not None:
             answer = self.ask("leases", everywhere=True, count=True, after=after, limit=PAGE)
@@ -77,7 +77,7 @@ class Daemon:
         return total
 
     def map(self, cells: int) -> Object:
-        """The whole pool in at most ``cells`` cells, put together from however many answers it takes."""
+        """Fetch the ownership map of the pool in at most ``cells`` cells."""
         whole: Object | None = None
         after = None
         owners: dict[tuple[str | None, str], int] = {}
@@ -108,7 +108,7 @@ class Daemon:
     # --- what a classic daemon can answer --------------------------------------------------------
 
     def classic_blocks(self) -> Object:
-        """The block table of any daemon, with the addresses of each block worked out."""
+        """Fetch the block table and add each block's address range."""
         table: Object = parse_blocks(self._text(Command.SHOW_BLOCKS))
         network = IPv4Network(table.get("network", "0.0.0.0/0"), strict=False)
         size = table.get("block_size", 1)
@@ -119,7 +119,7 @@ class Daemon:
         return table
 
     def classic_options(self, request: Request | None = None) -> Object:
-        """The options of any daemon, after ``request`` (which sets or removes one) if that is given."""
+        """Fetch the options, after sending ``request`` if one is given."""
         if request is not None:
             self._request(request)
         found = parse_options(self._text(Command.SHOW_OPTIONS))
@@ -130,7 +130,7 @@ class Daemon:
         }
 
     def classic_statistics(self) -> Object:
-        """The counters of any daemon."""
+        """Fetch the counters."""
         return {"statistics": parse_statistics(self._text(Command.STATISTICS))}
 
     def _text(self, command: Command) -> str:
@@ -147,7 +147,7 @@ class Daemon:
 
 
 def map_of_blocks(table: Object, cells: int) -> Object:
-    """What :meth:`Daemon.map` says, from a classic block table."""
+    """Build the result of :meth:`Daemon.map` from a classic block table."""
     count = max(1, table.get("block_count", 1))
     cell_size = 1 << (max(1, -(-count // cells)) - 1).bit_length()
     own = str(table.get("node_id", "")).lower()

@@ -1,4 +1,4 @@
-"""``ddhcpctl``: ask a running daemon, classic or ours, and change its DHCP options."""
+"""Entry point of ``ddhcpctl``, and the flags of the classic tool."""
 
 from __future__ import annotations
 
@@ -24,35 +24,36 @@ _ACTIONS = (
 )  # fmt: skip
 
 DESCRIPTION = """\
-Shows and changes what a running ddhcp daemon does. Works with the classic
-daemon as well."""
+Inspect and manage a running ddhcp swarm. Some commands also work with the
+classic daemon."""
 EPILOG = """\
 examples:
-  ddhcpctl status                    how the node is, and what is wrong
-  ddhcpctl explain 10.0.0.5          whose is it, and why does nobody get it
-  ddhcpctl leases printer            leases of clients with that in their name
-  ddhcpctl events --follow           what happens, as it happens
-  ddhcpctl top                       all of it, live
+  ddhcpctl status                    health and problems
+  ddhcpctl explain 10.0.0.5          owner, lease and recent decisions
+  ddhcpctl leases printer            search the leases of all nodes
+  ddhcpctl config apply policy.toml  change the DHCP policy of all nodes
+  ddhcpctl events --follow           stream events
+  ddhcpctl top                       live overview
   ddhcpctl COMMAND -h                more about a command
 
 examples of the classic actions:
   ddhcpctl -b                        which node owns which block of the pool
-  ddhcpctl -b --json | jq .blocks    the same for programs
+  ddhcpctl -b --json | jq .blocks    the same as JSON
   ddhcpctl -o 6:4:10.0.0.53          a name server for clients (option 6)
-  ddhcpctl -r 6                      and no more
+  ddhcpctl -r 6                      remove that option
   ddhcpctl -l 3600                   leases last an hour from now on
   ddhcpctl -C /tmp/ddhcpd_ctl -s     statistics of a classic daemon
 
 block states:
-  0 free   1 tentative (somebody asks for it)   2 claimed by another node
-  3 we ask for it   4 ours   5 never used
+  0 free   1 tentative (a peer is claiming it)   2 claimed by another node
+  3 claiming   4 ours   5 never used
 
 exit status: 0 if the daemon answered, 2 if not or if the request is wrong.
 """
 
 
 def build_parser() -> argparse.ArgumentParser:
-    """The command line."""
+    """Build the argument parser."""
     parser = Parser(
         prog="ddhcpctl",
         usage="ddhcpctl [-C PATH] [--json] COMMAND ...\n       ddhcpctl [-C PATH] [--json] ACTION",
@@ -82,7 +83,7 @@ def build_parser() -> argparse.ArgumentParser:
     actions.add_argument("-v", "--log-level", metavar="LEVEL", help="set the log level (0: least)")
     actions.add_argument("--status", action="store_true", help="show the node (not on a classic daemon)")
 
-    how = parser.add_argument_group("how")
+    how = parser.add_argument_group("options")
     default = str(default_socket_path()).replace("%", "%%")  # argparse formats its help texts
     how.add_argument(
         "-C",
@@ -98,7 +99,7 @@ def build_parser() -> argparse.ArgumentParser:
 
 
 def _common_options() -> Parser:
-    """What may stand behind a subcommand as well as before it."""
+    """Return the options that may precede or follow a subcommand."""
     common = Parser(add_help=False)
     common.add_argument(
         "-C", "--socket", metavar="PATH|NAME", default=argparse.SUPPRESS, help="control socket, or NAME of ddhcp@NAME"
@@ -108,8 +109,7 @@ def _common_options() -> Parser:
 
 
 def build_request(options: argparse.Namespace) -> tuple[Request, AnswerParser | None]:
-    """The request that the command line asks for, and who reads its answer (None: there is nothing to read).
-    Raises :class:`ValueError` for a malformed argument."""
+    """Translate classic flags into a request and the parser of its reply, if any. Raises ValueError."""
     if not any(getattr(options, action) not in (None, False) for action in _ACTIONS):
         raise ValueError("a command such as status, or an action such as -b, is required (try -h)")
     if options.blocks:
@@ -123,7 +123,7 @@ def build_request(options: argparse.Namespace) -> tuple[Request, AnswerParser | 
     if options.status:
         return Request(Command.JSON, arguments={"command": "status"}), _parse_json
     if options.set_option is not None:
-        from ..control_protocol.options import parse_option  # only now: it knows all options
+        from ..control_protocol.options import parse_option  # on demand: loads the option table
 
         code, payload = parse_option(options.set_option)
         return Request(Command.SET_OPTION, code=code, payload=payload), None
@@ -151,7 +151,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except ModuleNotFoundError as error:
         print(f"ddhcpctl: {how_to_get(error)}", file=sys.stderr)
         return EXIT_FAILURE
-    except BrokenPipeError:  # whoever reads our output has seen enough
+    except BrokenPipeError:  # the reader closed the pipe
         output.discard()
         return output.EXIT_UNREAD
     except OSError as error:  # those of the socket are CtlErrors by now

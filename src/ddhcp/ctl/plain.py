@@ -1,5 +1,4 @@
-"""What of the package rich is used here, under the same names, for machines without it, such as routers: the same text
-without colours."""
+"""A colourless substitute for the parts of ``rich`` that ddhcpctl uses, for hosts without that package."""
 
 from __future__ import annotations
 
@@ -21,27 +20,27 @@ class Text:
 
     @classmethod
     def assemble(cls, *parts: tuple[str, str]) -> Text:
-        """Pieces with their styles."""
+        """Join pairs of text and style."""
         return cls("".join(text for text, _ in parts))
 
     def append(self, text: str, style: str = "") -> None:
-        """Add some."""
+        """Append text."""
         self.plain += text
 
     def lines(self, width: int) -> Iterable[str]:
-        """As it is printed, folded where it does not fit."""
+        """Yield the output lines, wrapped to ``width``."""
         for line in self.plain.split("\n"):
             yield from [line] if self._no_wrap else wrap(line, width, break_on_hyphens=False) or [""]
 
 
 class Group:
-    """Things below each other."""
+    """Renderables stacked vertically."""
 
     def __init__(self, *parts: object) -> None:
         self._parts = parts
 
     def lines(self, width: int) -> Iterable[str]:
-        """As they are printed."""
+        """Yield the output lines, wrapped to ``width``."""
         for part in self._parts:
             yield from _text(part).lines(width)
 
@@ -58,22 +57,22 @@ class Table:
 
     @classmethod
     def grid(cls, *, padding: tuple[int, int, int, int]) -> Table:
-        """A table without names of columns."""
+        """Create a table without a header."""
         made = cls(padding=padding)
         made.show_header = False
         return made
 
     def add_column(self, name: str, *, justify: str, overflow: str) -> None:
-        """One more at the right."""
+        """Append a column."""
         self._names.append(name)
         self._is_right.append(justify == "right")
 
     def add_row(self, *cells: object, style: str = "") -> None:
-        """One more at the end."""
+        """Append a row."""
         self._rows.append(cells)
 
     def lines(self, width: int) -> Iterable[str]:
-        """As it is printed. The widest columns are folded if the table does not fit."""
+        """Yield the output lines, wrapped to ``width``."""
         rows = [*([tuple(self._names)] if self.show_header else []), *self._rows]
         if not rows:
             return
@@ -98,7 +97,7 @@ class Console:
         self.width = width or shutil.get_terminal_size().columns
 
     def print(self, what: object, *, soft_wrap: bool = False) -> None:
-        """Print it; with ``soft_wrap`` nothing is folded."""
+        """Print a renderable; ``soft_wrap`` disables wrapping."""
         for line in _text(what).lines(1 << 16 if soft_wrap else self.width):
             print(line)
 

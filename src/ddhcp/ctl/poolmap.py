@@ -1,4 +1,4 @@
-"""The pool as a picture of characters: one letter for each owner, so that it reads without colours too."""
+"""Draws block ownership as text, with one letter per owner so that it works without colour."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _STATE_SIGNS = {1: TENTATIVE, 3: CLAIMING, 5: BLOCKED}
 
 
 class PoolMap:
-    """A map as the daemon gives it, with a sign and a colour for each owner."""
+    """The daemon's ownership map, with a symbol and colour per owner."""
 
     def __init__(self, found: dict[str, Any], network: IPv4Network, block_size: int) -> None:
         self._found = found
@@ -40,7 +40,7 @@ class PoolMap:
                 rank += 1
 
     def rows(self) -> list[Text]:
-        """The picture, row by row, each with its first address."""
+        """Render the rows, each labelled with its first address."""
         size = self._found["cell_size"]
         cells = -(-(self._found["end"] - self._found["first"]) // size)
         signs = [(FREE, "dim")] * cells
@@ -57,7 +57,7 @@ class PoolMap:
         return rows
 
     def _sign(self, owners: list[list[int]]) -> tuple[str, str]:
-        """What stands for a cell: the owner of most of its blocks; whoever owns goes before whoever only asks."""
+        """Choose a cell's symbol by its main owner; confirmed claims outrank tentative ones."""
         slot, state, _ = max(owners, key=lambda row: (row[1] in (2, 4), row[2]))
         if state in _STATE_SIGNS:
             return _STATE_SIGNS[state], "dim"

@@ -1,4 +1,4 @@
-"""Long lists, printed as they come: one line for each row, and JSON as :func:`json.dumps` indents it, but quickly."""
+"""Streams long lists as text lines or indented JSON."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 
 Object = dict[str, Any]
 
-TABLE_ROWS = 1000  # up to so many a table is fitted to what is in it, and folded to the screen's width
+TABLE_ROWS = 1000  # longer lists use fixed column widths
 
 
 def show_rows(
@@ -19,8 +19,10 @@ def show_rows(
     columns: Sequence[tuple[str, int]],
     cells: Callable[[Object], Sequence[str]],
 ) -> int:
-    """Show the rows; returns how many there were. ``table``: prints few. ``columns``: heads and widths for many: of
-    those each is a line of ``cells``, printed as it comes, for programs and for people who do not want to wait."""
+    """Print rows and return their number.
+
+    Short lists go to ``table``. Long ones are streamed as ``cells``, under the headings and widths in ``columns``.
+    """
     found = list(islice(rows, TABLE_ROWS + 1))
     if len(found) <= TABLE_ROWS:
         table(found)
@@ -39,7 +41,7 @@ def _print_line(cells: Sequence[str], columns: Sequence[tuple[str, int]]) -> Non
 
 
 def print_json(answer: Object) -> None:
-    """Print an answer as ``json.dumps(answer, indent=2)`` does, which takes a minute for a hundred thousand rows."""
+    """Print the same as ``json.dumps(answer, indent=2)``, but much faster for long lists."""
     write = sys.stdout.write
     write("{")
     for place, (key, value) in enumerate(answer.items()):

@@ -1,5 +1,4 @@
-"""Values as people read them. Whatever came from the network is made harmless here: a host name can neither move the
-cursor of a terminal nor colour anything."""
+"""Formats values for a terminal, escaping control characters and markup in untrusted text."""
 
 from __future__ import annotations
 
@@ -40,7 +39,7 @@ __all__ = [
 
 
 def safe(value: object) -> str:
-    """A value with every character that is not plainly printable (control characters, direction marks) escaped."""
+    """Format a value with unprintable characters escaped."""
     if value is None:
         return "-"
     plain = str(value)
@@ -50,42 +49,41 @@ def safe(value: object) -> str:
 
 
 def text(value: object, style: str = "") -> Text:
-    """A value as it stands: unlike a plain string, rich finds no markup in it."""
+    """Wrap a value so that ``rich`` does not interpret it as markup."""
     return Text(safe(value), style=style)
 
 
 def clock(at: float) -> str:
-    """The time of day of a Unix time, with the date if that is not today's."""
+    """Format a Unix time, with the date unless it is today."""
     then, now = time.localtime(at), time.localtime()
     is_today = (then.tm_year, then.tm_yday) == (now.tm_year, now.tm_yday)
     return time.strftime("%H:%M:%S" if is_today else "%Y-%m-%d %H:%M:%S", then)
 
 
 def moment(at: float) -> str:
-    """Date and time of a Unix time."""
+    """Format a Unix time as date and time."""
     return time.strftime("%Y-%m-%d %H:%M", time.localtime(at))
 
 
 def count(value: object) -> str:
-    """A number with thousands set apart."""
+    """Format a number with thousands separators."""
     return f"{value:,}".replace(",", " ") if isinstance(value, int) else safe(value)
 
 
 class _Screen(Console):
     def on_broken_pipe(self) -> None:
-        """Leave it to the caller, where rich would end the program with a status of its own."""
+        """Raise instead of exiting, so that the caller chooses the exit status."""
         raise BrokenPipeError
 
 
 def console() -> Console:
-    """Standard output. Colour only on a terminal, and not where NO_COLOR is set; a line that does not fit is folded,
-    never cut."""
+    """Return a console for standard output that wraps long lines and honours NO_COLOR."""
     width = None if sys.stdout.isatty() or "COLUMNS" in os.environ else 80
     return _Screen(highlight=False, markup=False, emoji=False, soft_wrap=False, width=width)
 
 
 def table(*columns: str, right: tuple[str, ...] = ()) -> Table:
-    """An empty table. ``right``: the columns whose values are numbers."""
+    """Create an empty table. ``right`` names the right-aligned columns."""
     made = Table(box=None, pad_edge=False, header_style="bold", padding=(0, 2, 0, 0))
     for column in columns:
         made.add_column(column, justify="right" if column in right else "left", overflow="fold")

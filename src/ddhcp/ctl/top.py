@@ -1,4 +1,4 @@
-"""``ddhcpctl top``: the node as it lives, on the whole screen."""
+"""``ddhcpctl top``: a live, full-screen view of a node."""
 
 from __future__ import annotations
 
@@ -38,8 +38,8 @@ _QUIT = frozenset("qQ\x03\x1b")
 
 
 @dataclass
-class Look:
-    """What one look at the daemon found."""
+class Snapshot:
+    """The daemon's state at one instant."""
 
     at: float
     status: Object
@@ -48,9 +48,9 @@ class Look:
     events: list[Object] = field(default_factory=list)
 
 
-def look(daemon: Daemon) -> Look:
-    """Ask everything that the screen shows."""
-    return Look(
+def take_snapshot(daemon: Daemon) -> Snapshot:
+    """Fetch everything that a frame shows."""
+    return Snapshot(
         at=time.monotonic(),
         status=daemon.ask("status"),
         map=daemon.map(MAP_CELLS),
@@ -59,8 +59,8 @@ def look(daemon: Daemon) -> Look:
     )
 
 
-def picture(now: Look, before: Look | None, height: int) -> RenderableType:
-    """The screen for two looks in a row, ``height`` lines high."""
+def render(now: Snapshot, before: Snapshot | None, height: int) -> RenderableType:
+    """Render a frame of ``height`` lines; rates come from two successive snapshots."""
     status = now.status
     drawn = PoolMap(now.map, IPv4Network(status["pool"]["network"]), status["pool"]["block_size"])
     parts: list[RenderableType] = [
@@ -106,7 +106,7 @@ def _gauges(status: Object) -> RenderableType:
 
 
 def _bar(part: int, whole: int, ours: int) -> Text:
-    """How much of ``whole`` is taken; what is ours in green."""
+    """Draw a utilisation bar with this node's share in green."""
     full = 0 if not whole else max(1, round(BAR * part / whole)) if part else 0
     green = min(full, round(BAR * ours / whole) if whole else 0)
     bar = Text("█" * green, "green")
@@ -114,7 +114,7 @@ def _bar(part: int, whole: int, ours: int) -> Text:
     return bar.append("░" * (BAR - full), "dim")
 
 
-def _rates(now: Look, before: Look | None) -> Text:
+def _rates(now: Snapshot, before: Snapshot | None) -> Text:
     line = Text.assemble(("per s   ", "dim"))
     for name, counters in _RATES:
         rate = "-"
@@ -125,14 +125,14 @@ def _rates(now: Look, before: Look | None) -> Text:
     return line
 
 
-def _counter(look: Look, name: str) -> int:
-    value = look.status["statistics"].get(name, 0)
+def _counter(snapshot: Snapshot, name: str) -> int:
+    value = snapshot.status["statistics"].get(name, 0)
     return value if isinstance(value, int) else 0
 
 
 @contextlib.contextmanager
 def _keys() -> Iterator[None]:
-    """Keys arrive one by one and are not echoed."""
+    """Put the terminal in cbreak mode."""
     before = termios.tcgetattr(sys.stdin)
     try:
         tty.setcbreak(sys.stdin)
@@ -142,32 +142,29 @@ def _keys() -> Iterator[None]:
 
 
 def _wait_for_quit(seconds: float) -> bool:
-    """Wait so long; whether the user wants to end it."""
+    """Wait up to ``seconds``; return whether a quit key was pressed."""
     ready, _, _ = select.select([sys.stdin], [], [], seconds)
     return bool(ready) and not _QUIT.isdisjoint(os.read(sys.stdin.fileno(), 64).decode("latin-1") or "q")
 
 
 def run_top(daemon: Daemon, interval_s: float, *, once: bool) -> None:
-    """Draw until the user quits. A daemon that goes away is waited for. Raises :class:`CtlError` if it is not there
-    at the beginning."""
+    """Redraw until the user quits. Raises :class:`CtlError` only if the daemon is unreachable at the start."""
     screen = console()
-    now = look(daemon)
+    now = take_snapshot(daemon)
     if once:
-        screen.print(picture(now, None, screen.height))
+        screen.print(render(now, None, screen.height))
         return
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
-        raise CtlError("top needs a terminal; ddhcpctl top --once prints one picture")
+        raise CtlError("top needs a terminal; ddhcpctl top --once prints one frame")
     with _keys(), Live(console=screen, screen=True, auto_refresh=False) as live:
-        before: Look | None = None
+        before: Snapshot | None = None
         while True:
-            live.update(picture(now, before, screen.height), refresh=True)
+            live.update(render(now, before, screen.height), refresh=True)
             if _wait_for_quit(interval_s):
                 return
             try:
-                before, now = now, look(daemon)
+                before, now = now, take_snapshot(daemon)
             except ClassicDaemon:
                 raise
             except CtlError as error:
-                live.update(
-                    Group(picture(now, None, screen.height - 1), text(f"{error}; waiting", "red")), refresh=True
-                )
+                live.update(Group(render(now, None, screen.height - 1), text(f"{error}; waiting", "red")), refresh=True)

@@ -1,4 +1,4 @@
-"""The answers of a daemon as tables and sentences."""
+"""Renders the daemon's replies as tables and text."""
 
 from __future__ import annotations
 
@@ -42,12 +42,12 @@ def pairs(rows: Iterable[tuple[str, RenderableType]]) -> RenderableType:
 
 
 def status(found: Object) -> RenderableType:
-    """How the node is."""
+    """Render the node's status."""
     pool, blocks, leases, peers = found["pool"], found["blocks"], found["leases"], found["peers"]
     state = "stopping" if found["stopping"] else _waits(found) or "serving"
     clients = ", ".join(map(safe, found["client_interfaces"])) or "none"
     others = peers["known"] - peers["ddhcp"] - peers["classic"]  # known from others, or from before a restart
-    unclear = f", {others} not heard enough to tell" if others > 0 else ""
+    unclear = f", {others} unidentified" if others > 0 else ""
     rows: list[tuple[str, RenderableType]] = [
         ("health", Text(found["health"], HEALTH_STYLES.get(found["health"], ""))),
         ("node", text(" ".join(filter(None, (found.get("name"), found["node_id"], "at", safe(found["address"])))))),
@@ -73,13 +73,13 @@ def status(found: Object) -> RenderableType:
             ),
         ),
         ("peers", text(f"{peers['known']} known: {peers['ddhcp']} ddhcp, {peers['classic']} classic{unclear}")),
-        ("promised", text(f"its blocks, for at least another {duration(found['promise_margin_s'])}")),
+        ("claims", text(f"valid for at least another {duration(found['promise_margin_s'])}")),
     ]
     if found["promise_margin_s"] is None:
         rows.pop()
     if registry := found.get("registry"):
         state = f"has not answered for {duration(registry['away_s'])}" if registry["is_away"] else "answers"
-        rows.append(("registry", text(f"{state}; blocks stand there for {duration(registry['left_s'])}")))
+        rows.append(("registry", text(f"{state}; registration valid for {duration(registry['left_s'])}")))
     if "config" in found:
         key = found["key"]
         rows.append(("key", text(f"{key['id']}, {key['mode']} mode" if key else "none: peers are not authenticated")))
@@ -88,7 +88,7 @@ def status(found: Object) -> RenderableType:
 
 
 def _waits(found: Object) -> str:
-    """What has to happen before a client gets an address, "" if nothing has."""
+    """Describe what the node waits for before it can serve clients; empty if nothing."""
     waits = found.get("waits")
     if not waits:
         return "learning who owns what" if found["learning"] else ""
@@ -97,12 +97,12 @@ def _waits(found: Object) -> str:
 
 
 def _software(found: Object) -> str:
-    """The daemon's version, and how it was built if it tells."""
+    """Format the daemon's version and build type."""
     return ", ".join(safe(found[name]) for name in ("version", "build") if name in found)
 
 
 def problem_lines(problems: Iterable[Object]) -> list[RenderableType]:
-    """What is wrong, each in a line of its own."""
+    """Render one line per health problem."""
     lines: list[RenderableType] = []
     for problem in problems:
         line = Text("\n" if not lines else "")
@@ -113,7 +113,7 @@ def problem_lines(problems: Iterable[Object]) -> list[RenderableType]:
 
 
 def classic_status(found: Object) -> RenderableType:
-    """What the block table of a classic daemon says of its node."""
+    """Render a classic daemon's status from its block table."""
     own = str(found.get("node_id", "")).lower()
     ours = [row for row in found["blocks"] if row["state_name"] == "ours"]
     others = {row["owner"] for row in found["blocks"] if row["state_name"] == "claimed"} - {own}
@@ -124,7 +124,7 @@ def classic_status(found: Object) -> RenderableType:
         ("leases", text(f"{sum(row['leased'] or 0 for row in ours)} leased in our blocks")),
         ("others", text(f"{len(others)} node ids own blocks")),
     ]
-    return Group(pairs(rows), Text("\nA classic daemon does not tell its health, links, store and peers.", "dim"))
+    return Group(pairs(rows), Text("\nA classic daemon does not report its health, links, store and peers.", "dim"))
 
 
 def pool_map(found: Object, network: str, block_size: int) -> RenderableType:
@@ -177,16 +177,17 @@ LEASE_COLUMNS = (("address", 15), ("hardware address", 17), ("state", 8), ("left
 
 
 def lease_cells(row: Object) -> tuple[str, ...]:
-    """A lease as text, column by column. Where: in whose realm the client renewed last; of a copy, whose it is."""
+    """Format a lease's columns. Its location is the node of the last renewal, or the owner of a replica."""
     left = duration(row["expires_in_s"] if row["state"] in ("leased", "offered", "kept", "declined") else None)
     where = row.get("at_name") or row.get("at") or row.get("lessor_name") or row.get("lessor") or HERE
     return tuple(map(safe, (row["address"], row["mac"], row["state"], left, where, row["hostname"])))
 
 
 CLIENT_COLUMNS = (
-    ("address", 15), ("name", 16), ("maker", 13), ("node", 12), ("there for", 9), ("heard", 7), ("hardware address", 0),
+    ("address", 15), ("name", 16), ("vendor", 13), ("node", 12), ("there for", 9), ("heard", 7),
+    ("hardware address", 0),
 )  # fmt: skip
-MAKER_CHARACTERS = 12  # enough to know the device by
+VENDOR_CHARACTERS = 12  # enough to know the device by
 _WIDE = 100  # columns of a screen on which hardware addresses have room beside the rest
 
 
@@ -204,22 +205,21 @@ def clients(rows: Sequence[Object], is_search: bool) -> RenderableType:
 
 
 def client_cells(row: Object) -> tuple[str, ...]:
-    """A client as text, column by column. One without a name goes by its hardware address; of a lease that does not run
-    is told what became of it."""
+    """Format a client's columns, with the MAC address in place of a missing name."""
     there = duration(row["there_s"]) if row["state"] == "leased" else row["state"]
-    maker = row["maker"] and row["maker"][:MAKER_CHARACTERS].strip()
+    maker = row["maker"] and row["maker"][:VENDOR_CHARACTERS].strip()
     cells = (row["address"], row["hostname"] or row["mac"], maker, row["node"], there)
     return tuple(map(safe, (*cells, duration(row["heard_ago_s"]), row["mac"])))
 
 
 _WHY_MISSING = {
-    "silent": "does not answer", "private": "tells its clients to nobody", "classic": "is a classic one",
-    "older": "runs a version that does not tell its clients", "endless": "came to no end",
+    "silent": "does not answer", "private": "does not share its leases", "classic": "is a classic one",
+    "older": "runs an older version", "endless": "sent too many pages",
 }  # fmt: skip
 
 
 def missing_nodes(nodes: Object) -> Iterator[str]:
-    """A line for each kind of reason why nodes are missing from the list."""
+    """Yield the nodes missing from a query, one line per reason."""
     by_reason: dict[str, list[str]] = {}
     for node in nodes.get("missing", ()):
         by_reason.setdefault(node["why"], []).append(safe(node["name"] or node["address"]))
@@ -227,13 +227,13 @@ def missing_nodes(nodes: Object) -> Iterator[str]:
         more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
         yield f"missing, {_WHY_MISSING.get(why, safe(why))}: {', '.join(names[:_NAMED])}{more}"
     if nodes.get("too_many_clients"):
-        yield "there are more clients than one node keeps in mind"
+        yield "the list is truncated: too many clients"
 
 
 def peers(rows: Sequence[Object]) -> RenderableType:
     """Peers as a table."""
     if not rows:
-        return Text("No other node was heard.", "dim")
+        return Text("No peers.", "dim")
     made = table("name", "address", "kind", "heard", "refresh", "loss", right=("refresh", "loss"))
     for row in rows:
         loss = "-" if row["loss"] is None else f"{100 * row['loss']:.0f} %"
@@ -246,7 +246,7 @@ def peers(rows: Sequence[Object]) -> RenderableType:
 
 
 def _heard(row: Object) -> Text:
-    """When a node was last heard, and whether it should have been heard since."""
+    """Format when a peer was last seen, highlighted if it is overdue."""
     ago, state = duration(row["heard_ago_s"]), row.get("state", "up")
     if state == "unheard":
         return Text("never", "yellow")
@@ -263,7 +263,7 @@ def classic_peers(found: Object) -> RenderableType:
     made = table("node id", "blocks", right=("blocks",))
     for owner, number in sorted(owned.items(), key=lambda item: -item[1]):
         made.add_row(text(owner), text(number))
-    note = Text("\nA classic daemon tells the owners of blocks only, not when they were heard.", "dim")
+    note = Text("\nA classic daemon reports block owners only.", "dim")
     return Group(made if owned else Text("Nobody else owns a block.", "dim"), note)
 
 
@@ -278,7 +278,7 @@ def statistics(found: dict[str, int]) -> RenderableType:
 
 
 def options(found: Object) -> RenderableType:
-    """The DHCP options by the names that the configuration has for them, for each network with where they come from."""
+    """Render each network's DHCP options and their sources."""
     parts: list[RenderableType] = [text(f"Leases last {duration(found['lease_time_s'])}.")]
     for each in found.get("networks") or [found]:
         parts.append(Text(""))
@@ -301,15 +301,15 @@ def _option_rows(rows: list[Object]) -> RenderableType:
 
 
 def option_names(rows: list[Object]) -> RenderableType:
-    """What options are called, and what their values are."""
+    """Render option names, aliases and value types."""
     made = table("code", "option", "also", "value", right=("code",))
     for row in rows:
         made.add_row(text(row["code"]), text(row["name"]), text(", ".join(row["also"])), text(row["value"]))
-    return made if rows else Text("No option is called so. One without a name goes by its code, 1 to 254.")
+    return made if rows else Text("No option matches. Unnamed options are set by code, 1 to 254.")
 
 
 def reservations(found: Object) -> RenderableType:
-    """Reserved hosts, those of the list that all nodes keep, and held addresses."""
+    """Render local reservations, shared reservations and held addresses."""
     parts: list[RenderableType] = []
     hosts = [host for host in found["hosts"] if not host.get("shared")]
     if hosts:
@@ -317,21 +317,22 @@ def reservations(found: Object) -> RenderableType:
         for host in hosts:
             what = "never served" if host["deny"] else host["address"] or "any"
             made.add_row(text(host["name"]), text(what), text(", ".join(host["macs"])))
-        parts += [Text("Reserved by the configuration of this node:", "bold"), made, Text("")]
+        parts += [Text("Local reservations:", "bold"), made, Text("")]
     if found.get("shared"):
         made = table("device", "address", "name", "")
         for host in found["shared"]:
+            what = "never served" if host.get("deny") else host["address"] or "any"
             why = "" if host["in_force"] else f"not at this node: {host['why_not']}"
-            made.add_row(text(host["mac"]), text(host["address"] or "any"), text(host["name"]), text(why, "yellow"))
-        parts += [Text("Reserved on all nodes:", "bold"), made, Text("")]
+            made.add_row(text(host["mac"]), text(what), text(host["name"]), text(why, "yellow"))
+        parts += [Text("Shared reservations:", "bold"), made, Text("")]
     held = Text("Held back: " + (", ".join(map(safe, found["held"])) or "nothing") + ".")
     return Group(*(parts or [Text("No host is reserved.", "dim")]), held)
 
 
 def history(rows: Sequence[Object]) -> RenderableType:
-    """Who had an address, or which addresses a device had."""
+    """Render the lease history."""
     if not rows:
-        return Text("Nothing is remembered of that.", "dim")
+        return Text("No history matches.", "dim")
     made = table("address", "hardware address", "node", "from", "to")
     for row in rows:
         ended = row["ended_at"]
@@ -354,13 +355,13 @@ def event(found: Object) -> Text:
 
 
 def _few(values: Sequence[object]) -> str:
-    """The first of a list, which may have thousands; JSON has all."""
+    """Abbreviate a long list."""
     more = len(values) - _NAMED
     return ", ".join(map(str, values[:_NAMED])) + (f" and {more} more" if more > 0 else "")
 
 
 def explanation(found: Object) -> RenderableType:
-    """Why an address or a client is served, or is not."""
+    """Render the explanation of an address or client."""
     subject = found.get("address") or found.get("mac")
     because = Table.grid(padding=(0, 1, 0, 0))  # so that long sentences stand beside their sign
     for reason in found["because"]:
@@ -371,7 +372,7 @@ def explanation(found: Object) -> RenderableType:
     for row in reversed(found["decisions"]):
         whose = [] if row["mac"] == subject else [text(row["mac"])]
         decisions.add_row(text(f"{duration(row['ago_s']):>7} ago", "dim"), *whose, _decision(row))
-    return Group(text(subject, "bold"), because, Text("\nDecided lately:"), decisions)
+    return Group(text(subject, "bold"), because, Text("\nRecent decisions:"), decisions)
 
 
 def _decision(row: Object) -> Text:
@@ -385,5 +386,5 @@ def _decision(row: Object) -> Text:
 
 
 def show(screen: Console, what: RenderableType) -> None:
-    """Print it."""
+    """Print a renderable."""
     screen.print(what)

@@ -1,10 +1,11 @@
-"""Who had which address when, if the operator wants that to be remembered."""
+"""Records and queries the lease history: which device had which address, and when."""
 
 from __future__ import annotations
 
 import math
 import time
 from collections.abc import Callable, Mapping
+from functools import partial
 from ipaddress import AddressValueError, IPv4Address
 from operator import itemgetter
 from pathlib import Path
@@ -17,18 +18,21 @@ from ...core.records import StoredPast
 from ...store.history import MAX_ROWS, HistoryRow, read_past
 from ..cluster.dispatcher import ClusterDispatcher
 from ..runtime.background_task import BackgroundTasks
-from ..runtime.deferred import Deferred, both
+from ..runtime.deferred import Deferred, both, settled
 from .arguments import MAX_NUMBER, MAX_SEARCH, Answer, RequestError, number, text
 from .rows import ETHERNET_SIZE, address_text, mac_text, parse_mac
 
 WRITTEN_EVERY_S: Final = 600.0  # while a client renews: not every renewal costs a write
 FORGET_EVERY_S: Final = 3600.0
-MAX_KNOWN: Final = 65536  # clients whose last row is known; of others a renewal more is written
+MAX_VERIFIED: Final = 8  # open rows per query that are checked against the current leases
+MAX_KNOWN: Final = 65536  # cached last writes; a miss costs one extra write
 
 
 class History:
-    """``save(effect)``: has the store remember something. ``path``: the store's file, None if there is none.
-    ``exchange``: asks other nodes. ``kept_s``: for how long, 0 if nothing is remembered."""
+    """The lease history.
+
+    ``save`` writes to the store, whose file is ``path``. ``kept_s`` is the retention time; 0 disables recording.
+    """
 
     def __init__(
         self,
@@ -49,7 +53,7 @@ class History:
         self._forget_at = math.inf
 
     def keep(self, kept_s: int, now: float, *, has_past: bool = True) -> None:
-        """Remember for so long from now on. ``has_past``: something may be remembered that is to be forgotten."""
+        """Set the retention time. ``has_past``: the store may have rows to prune."""
         self.kept_s = kept_s
         self._forget_at = now + FORGET_EVERY_S if kept_s else math.inf
         if has_past:
@@ -59,7 +63,7 @@ class History:
         self._save(SavePast(None, time.time() - self.kept_s if self.kept_s else math.inf))
 
     def note(self, arguments: tuple[str, ...]) -> None:
-        """A client was acknowledged an address, or has it no more; the arguments are those of hooks."""
+        """Record an ACK or the end of a lease, given as hook arguments."""
         if not self.kept_s or arguments[0] not in ("lease", "release"):
             return
         kind, address, mac = arguments
@@ -79,28 +83,30 @@ class History:
         self._save(SavePast(past, at - self.kept_s))
 
     def _until(self, address: int, at: float) -> float | None:
-        """Up to when a client has an address for sure or nearly so. The end of a lease is heard of at its own node."""
+        """Estimate the end of a lease; None if this node holds it and will see it end."""
         is_own = self._node.inspect.lease(address) is not None
-        return None if is_own else at + self._node.lease_time_s + WRITTEN_EVERY_S
+        if is_own:
+            return None
+        times = (each.profile.lease_time_s for each in self._node.config.policy.subnets if address in each.network)
+        return at + (next(times, None) or self._node.lease_time_s) + WRITTEN_EVERY_S
 
     def deadline(self) -> float:
-        """When :meth:`run` wants to be called next; infinity if never."""
+        """Return when :meth:`run` is due; infinity if never."""
         return self._forget_at
 
     def run(self, now: float) -> None:
-        """Forget what is too old."""
+        """Prune rows older than the retention time."""
         if now >= self._forget_at:
             self._forget_at = now + FORGET_EVERY_S
             self._forget_old()
 
     def read(self, subject: int | bytes, at: float | None) -> Deferred[list[HistoryRow]]:
-        """What this node's store says of an address, or of a device (6 bytes)."""
+        """Read the local history of an IPv4 or MAC address."""
         path = self._path
         return self._tasks.run(lambda: read_past(path, subject, at) if path is not None and self.kept_s else [])
 
     def answer(self, arguments: Mapping[str, object]) -> Deferred[Answer]:
-        """Who had an address, or which ones a device had, as far as this node and others remember it. Raises
-        :class:`RequestError`."""
+        """Combine the history of all nodes for an IPv4 or MAC address. Raises :class:`RequestError`."""
         subject = text(arguments, "subject", MAX_SEARCH)
         at = None if arguments.get("at") is None else number(arguments, "at", None, MAX_NUMBER)
         chaddr = parse_mac(subject)
@@ -109,18 +115,32 @@ class History:
         except AddressValueError:
             raise RequestError(f"{subject!r} is neither an IPv4 address nor a hardware address") from None
         if not self.kept_s and not self._exchange.shares_history:
-            raise RequestError(
-                "this node does not remember who had an address; set store.history to a time such as 30d", "conflict"
-            )
+            raise RequestError("this node keeps no lease history; set store.history to a time such as 30d", "conflict")
         others = self._exchange.query_history(wanted, at or 0, boot_time())
-        return both(self.read(wanted, at), others).made(lambda found: self._told(*found))
+        return both(self.read(wanted, at), others).made(lambda found: self._merge(*found)).chain(self._close_ended)
 
-    def _told(self, own: list[HistoryRow], others: tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]) -> Answer:
+    def _merge(self, own: list[HistoryRow], others: tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]) -> Answer:
         answers, silent = others
         rows = [self._row(past, self._node.inspect.address) for past in own]
         rows += [self._row(past, node) for node, told in answers.items() for past in told]
         rows.sort(key=itemgetter("began_at"), reverse=True)
         return {"history": rows[:MAX_ROWS], "kept_s": self.kept_s, "silent": [self._name(node) for node in silent]}
+
+    def _close_ended(self, answer: dict[str, Any]) -> Deferred[Answer]:
+        """Close rows whose node missed the end of the lease, because it was down or only forwarded the renewals."""
+        rows: list[dict[str, Any]] = answer["history"]
+
+        def close(row: dict[str, Any], results: tuple[Answer, bool]) -> Answer:
+            if results[1]:
+                ends = (x["ended_at"] or 0 for x in rows if (x["address"], x["mac"]) == (row["address"], row["mac"]))
+                row["ended_at"] = min((end for end in ends if end >= row["heard_at"]), default=row["heard_at"])
+            return answer
+
+        result: Deferred[Answer] = settled(answer)
+        for row in [row for row in rows if row["ended_at"] is None][:MAX_VERIFIED]:
+            address, mac = int(IPv4Address(row["address"])), bytes.fromhex(row["mac"].replace(":", ""))
+            result = both(result, self._exchange.has_ended(address, mac, boot_time())).made(partial(close, row))
+        return result
 
     def _name(self, node: bytes) -> str | None:
         return self._node.inspect.name_of(node) or address_text(node)

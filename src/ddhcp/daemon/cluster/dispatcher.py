@@ -149,12 +149,24 @@ class ClusterDispatcher:
         """Find the active lease of an address, and the peer that holds it (empty for this node)."""
         if (client := self._responder.active(address, now)) is not None:
             return settled((b"", client))
-        peers, pool = self._reachable(now), self._node.config.pool
+        peers = self._reachable(now)
         if len(peers) > SMALL_SWARM:
-            block = self._node.inspect.block(pool.index_of(address), now) if address in pool else None
-            peers = [peer for peer in peers if block is not None and peer == block.owner_address]
+            peers = self._remote_owner(address, now)
         poll = self._lease_polls.begin(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
         return poll.made(lambda found: next(((peer, c[0]) for peer, c in found[0].items() if c), None))
+
+    def has_ended(self, address: int, mac: bytes, now: float) -> Deferred[bool]:
+        """Whether a device is known to have lost its lease. False if the block's owner does not reply."""
+        if (client := self._responder.active(address, now)) is not None:
+            return settled(client.mac != mac)
+        owner = self._remote_owner(address, now)
+        poll = self._lease_polls.begin(owner, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
+        return poll.made(lambda found: not found[1] and all(c.mac != mac for reply in found[0].values() for c in reply))
+
+    def _remote_owner(self, address: int, now: float) -> list[bytes]:
+        pool, inspect = self._node.config.pool, self._node.inspect
+        block = inspect.block(pool.index_of(address), now) if address in pool else None
+        return [block.owner_address] if block is not None and block.owner_address != inspect.address else []
 
     def release_lease(self, holder: bytes, client: m.Client, now: float) -> Deferred[bool]:
         """Release a lease that :meth:`find_lease` returned. The result is whether its node confirmed."""
@@ -167,7 +179,9 @@ class ClusterDispatcher:
         return poll.made(lambda found: any(found[0].values()))
 
     def _reply_lease(self, source: bytes, request: m.LeaseRequest, now: float) -> None:
-        client = self._responder.active(request.address, now) if self.shares_leases else None
+        if not self.shares_leases:
+            return
+        client = self._responder.active(request.address, now)
         if client is not None and request.release:
             if client.mac == request.release and self._config.is_enabled:
                 self._feed(e.EndLease(request.address))

@@ -1,9 +1,10 @@
-"""What ``ddhcpctl`` tells of all nodes: their clients, and the reservations that they keep together."""
+"""Lists and exports the leases of all nodes."""
 
 from __future__ import annotations
 
 import argparse
 import sys
+import time
 from collections.abc import Callable
 from typing import Any
 
@@ -15,7 +16,7 @@ Object = dict[str, Any]
 
 
 def show(options: argparse.Namespace, render: Callable[[], Any]) -> None:
-    """Print something, unless JSON is asked for."""
+    """Print a view unless ``--json`` is given."""
     if not options.json:
         from .text import console  # rich is loaded only where something is drawn
 
@@ -23,10 +24,8 @@ def show(options: argparse.Namespace, render: Callable[[], Any]) -> None:
 
 
 def no_classic_leases() -> ClassicDaemon:
-    """What to raise where a classic daemon is asked for leases."""
-    return ClassicDaemon(
-        "a classic daemon does not tell its leases, only how many each of its blocks has: ddhcpctl blocks"
-    )
+    """Return the error for requesting leases from a classic daemon."""
+    return ClassicDaemon("a classic daemon reports only lease counts per block: ddhcpctl blocks")
 
 
 def leases_everywhere(daemon: Daemon, options: argparse.Namespace) -> Object | None:
@@ -34,34 +33,53 @@ def leases_everywhere(daemon: Daemon, options: argparse.Namespace) -> Object | N
     from . import views
 
     is_search = bool(options.search or options.state)
-    is_told_first = not is_search and is_in_order(options.sort, is_descending=options.reverse)
+    is_presorted = not is_search and is_in_order(options.sort, is_descending=options.reverse)
     most = options.limit or None
     ranking = Ranking(options.sort, most, is_descending=options.reverse)
     matches = matcher(options.search or "")
     try:
         nodes = ask_all_nodes(daemon)
-        rows = map(with_maker, daemon.rows("leases", "leases", most if is_told_first else None, everywhere=True))
+        rows = map(with_maker, daemon.rows("leases", "leases", most if is_presorted else None, everywhere=True))
         ranking.add(row for row in rows if matches(row) and options.state in (None, row["state"]))
     except ClassicDaemon:
         raise no_classic_leases() from None
     found = ranking.rows()
-    if options.json:  # programs go on finding this node's own leases where they were
+    if options.json:  # "leases" keeps its meaning from version 0.1: this node only
         own = daemon.rows("leases", "leases", options.limit or None, search=options.search, state=options.state)
         return {"leases": list(own), "clients": found, "nodes": nodes}
     show_rows(
         iter(found), lambda few: show(options, lambda: views.clients(few, is_search)), views.CLIENT_COLUMNS,
         views.client_cells,
     )  # fmt: skip
-    is_cut = is_told_first and len(found) == most
+    is_cut = is_presorted and len(found) == most
     more = daemon.count_clients(found[-1]["address"]) - 1 if is_cut else ranking.total - len(found)
     if more:
         print(f"ddhcpctl: {more} more are not shown; --limit 0 shows all", file=sys.stderr)
-    tell_missing(nodes)
+    warn_missing(nodes)
     return None
 
 
-def tell_missing(nodes: Object) -> None:
-    """Say which nodes did not answer."""
+def export_leases(daemon: Daemon, options: argparse.Namespace) -> None:
+    """Print all matching leases as CSV."""
+    from .spreadsheet import write
+    from .text import moment
+
+    is_local = options.here or options.copies
+    nodes = {} if is_local else ask_all_nodes(daemon)
+    rows = map(with_maker, daemon.rows("leases", "leases", everywhere=not is_local, copies=options.copies))
+    ranking, matches = Ranking(options.sort, None, is_descending=options.reverse), matcher(options.search or "")
+    ranking.add(row for row in rows if matches(row) and options.state in (None, row["state"]))
+    now, fields = time.time(), ("address", "mac", "hostname", "state", "node", "maker")
+    write(
+        sys.stdout,
+        ("address", "mac", "name", "state", "node", "vendor", "expires"),
+        ([*map(row.get, fields), moment(now + row["expires_in_s"])] for row in ranking.rows()),
+    )
+    warn_missing(nodes)
+
+
+def warn_missing(nodes: Object) -> None:
+    """Warn about nodes that did not reply."""
     from . import views
 
     for line in views.missing_nodes(nodes):
@@ -69,15 +87,15 @@ def tell_missing(nodes: Object) -> None:
 
 
 def ask_all_nodes(daemon: Daemon) -> Object:
-    """Have the daemon ask all others, and tell on a terminal how far it is. Which nodes answered."""
-    is_told = False
+    """Run a swarm-wide lease query, showing progress on a terminal. Returns which nodes replied."""
+    shows_progress = False
     while True:
         nodes: Object = daemon.ask("leases", everywhere=True, limit=1).get("nodes", {})
         if not nodes.get("waiting"):
-            if is_told:
+            if shows_progress:
                 print("\r\x1b[K", end="", file=sys.stderr, flush=True)
             return nodes
         if sys.stderr.isatty():
-            is_told = True
+            shows_progress = True
             answered = nodes["asked"] - nodes["waiting"]
             print(f"\r{answered} of {nodes['asked']} nodes have answered", end="", file=sys.stderr, flush=True)
