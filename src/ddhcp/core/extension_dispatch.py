@@ -7,7 +7,6 @@ from dataclasses import replace
 
 from ..swarm import (
     Challenge,
-    Claim,
     DecodeError,
     Extension,
     Found,
@@ -25,6 +24,7 @@ from ..swarm import (
     SurrenderAck,
     read_extension,
 )
+from ..swarm.sync import Sync
 from .effects import HeardMemo
 from .pool_migration import rebase_extension
 from .state.peers import Peer
@@ -44,8 +44,9 @@ class ExtensionDispatcher:
             HandoverAck: self._on_earlier,
             LookupMessage: components.lookup.on_lookup,
             Found: components.lookup.on_found,
-            Replicate: components.replicas.on_replicate,
-            ReplicateAck: components.replication.on_ack,
+            Replicate: self._on_earlier,
+            ReplicateAck: self._on_earlier,
+            Sync: components.sync_receiver.on_sync,
             Redirect: self._on_redirect,
             Surrender: components.surrenders.on_surrender,
             SurrenderAck: components.surrenders.on_ack,
@@ -85,8 +86,7 @@ class ExtensionDispatcher:
     def _on_hello(self, message: Hello, peer: Peer, now: float, *, is_to_all: bool) -> None:
         """A peer tells who it is. It may ask for consent to its owning blocks, or give it."""
         components, blocks = self._components, message.blocks
-        if blocks and message.wants_answer and not message.are_doubted:
-            blocks = components.handover.settled(peer, blocks, now)
+        described = _description(peer)
         consents = components.consents.on_hello(message, blocks, peer, now) if blocks else ()
         is_new = components.discovery.on_hello(message, peer, now, consents, is_to_all=is_to_all)
         if not peer.is_ours:
@@ -95,25 +95,23 @@ class ExtensionDispatcher:
             components.foreign_claims.note_owns_nothing(peer, now)
         components.load_balancer.heard(peer, message.served)
         components.persisted_peers.heard(peer, now)
-        if peer.has_left:
-            components.replication.on_left(peer, now)
-            return
-        if is_new:
-            components.replicas.on_started_anew(peer.address)
+        components.detector.on_hello(peer, message.served, now)
+        components.channels.on_hello(peer, now)
+        if is_new and not peer.has_left:
             components.directory.on_started_anew()
-        components.replication.on_ours(peer, is_new, now)
-        components.handover.on_alive(peer, now)
+        if is_new or described != _description(peer):
+            components.supervisor.on_candidate(peer, now)
 
     def _on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
         """A peer tells whose blocks are. What it says of its own counts as if it had announced it."""
         own = self._components.foreign_claims.told_own(message, peer)
         if own:
             self._components.foreign_claims.on_told_own(peer, own, now)
-            self.on_claims(own, peer, now)
+            self._components.discovery.greet(peer, now)
         self._components.foreign_claims.on_hearsay(message, peer, now)
 
     def _on_earlier(self, message: object, peer: Peer, now: float) -> None:
-        """Only nodes of version 0.1 say this to each other."""
+        """Drop a replication message of version 0.1 or 0.2."""
         self._context.count("swarm.drop.earlier-version")
 
     def _on_memo(self, message: Memo, peer: Peer, now: float) -> None:
@@ -139,10 +137,7 @@ class ExtensionDispatcher:
                 return
         self._context.count("swarm.drop.unasked-answer")
 
-    def on_claims(self, claims: tuple[Claim, ...], peer: Peer, now: float) -> None:
-        """A peer announced blocks; they have been entered."""
-        for claim in claims:
-            self._components.replicas.on_claimed(claim.index, peer.address, claim.timeout_s)
-            if claim.timeout_s:
-                self._components.handover.on_claimed(claim.index, peer, now)
-        self._components.discovery.greet(peer, now)
+
+def _description(peer: Peer) -> tuple[object, ...]:
+    """Return what decides whether a peer is a candidate for replica sets."""
+    return peer.capabilities, peer.plans[1], peer.served.spans if peer.served is not None else ()

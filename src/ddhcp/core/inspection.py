@@ -12,12 +12,15 @@ from collections.abc import Callable, Collection, Iterator
 
 from ..swarm import CAN_TELL
 from .ownership.inquirer import INQUIRIES
+from .policy import LONGEST_GRANT_S
 from .pool import Pool
 from .records import StoredLease
 from .state.blocks import Block, BlockState
 from .state.component import Component
+from .state.lease import DECLINED, LEASED, SELF
 from .state.peers import GREETINGS, Peer
-from .views import BlockView, Census, PeerView, RegistryView, Sighting, Totals, Wait
+from .state.replica_sets import NOBODY
+from .views import BlockView, Census, PeerView, RedundancyView, RegistryView, Sighting, Totals, Wait
 from .wiring import Components
 
 MAX_LOOKED_AT = 16384  # block indices tried for one page: about a millisecond
@@ -52,6 +55,9 @@ class Inspection(Component):
         self._peer_log = components.peer_log
         self._keepers = components.keepers
         self._holds = components.holds
+        self._authority = components.authority
+        self._detector = components.detector
+        self._channels = components.channels
         self._registry = components.registry
 
     @property
@@ -88,16 +94,24 @@ class Inspection(Component):
             clients_waiting=self._demand.total,
             is_learning=self._learning.is_under_way,
             is_stopping=self._context.stopping,
-            link_up=self._context.link_up,
+            link_up=self._context.has_carrier,
         )
 
     def wait(self, now: float) -> Wait | None:
         """Why this node has no addresses to lease yet; None if it has, needs none, or is not connected."""
-        if not self._context.link_up or not self._context.config.serves_clients or self._table.ours:
+        if (
+            not self._context.link_up
+            or not self._context.config.serves_clients
+            or self._table.ours
+            or self._has_share()
+        ):
             return None
         if self._learning.is_under_way:
             return Wait("learning", self._learning.left_s(now))
         return Wait("claiming", max(0.0, self._inquirer.left_s(now))) if self._table.claiming else None
+
+    def _has_share(self) -> bool:
+        return any(self._leases.free_in_zone(zone) for zone in range(self._leases.plan.zone_count))
 
     def other_swarms(self, now: float) -> list[str]:
         """The parameters of other swarms on the server link, which this node heard lately."""
@@ -155,7 +169,7 @@ class Inspection(Component):
 
     def view_of(self, block: Block, now: float) -> BlockView:
         """A block as it is now."""
-        is_kept = self._leases.has_block(block.index)
+        is_kept = self._leases.is_own(block.index)
         offered, leased = self._leases.usage(block.index) if is_kept else (None, None)
         return BlockView(
             index=block.index,
@@ -174,12 +188,15 @@ class Inspection(Component):
     def lease(self, address: int) -> StoredLease | None:
         """The latest binding of ``address`` in a block of ours."""
         lease = self._leases.at(address)
-        return lease.stored() if lease is not None else None
+        return lease.stored() if lease is not None and self._is_own(lease.address) else None
 
     def lease_of(self, chaddr: bytes) -> StoredLease | None:
         """The latest binding of a client by its chaddr (16 bytes)."""
         lease = self._leases.of(b"", chaddr)
-        return lease.stored() if lease is not None else None
+        return lease.stored() if lease is not None and self._is_own(lease.address) else None
+
+    def _is_own(self, address: int) -> bool:
+        return self._leases.is_own(self._context.pool.index_of(address))
 
     def place(self, address: int) -> bytes:
         """The node (16 bytes) in whose realm the client of ``address``, of ours, renewed last; b"" if that is ours."""
@@ -198,9 +215,9 @@ class Inspection(Component):
         )
 
     def copied_from(self, address: int) -> bytes:
-        """The node that told of the lease of ``address`` of which a copy is kept here, b"" if there is none."""
-        block = self._copies.blocks.get(self._context.pool.index_of(address))
-        return block.owner if block is not None else b""
+        """Return the node that announces the block of a replicated address, b"" if there is none."""
+        index = self._context.pool.index_of(address)
+        return self._authority.owner_address(index) or b"" if index in self._leases.replica_indices else b""
 
     def is_for_a_host(self, address: int) -> bool:
         """Whether ``address`` is reserved for somebody."""
@@ -217,7 +234,7 @@ class Inspection(Component):
         on (None: that was all). ``copies``: those of other nodes' blocks that are kept here in case their owner fails,
         instead of our own."""
         pool = self._context.pool
-        blocks = self._copies.blocks.keys() if copies else self._leases.block_indices
+        blocks = self._leases.replica_indices if copies else self._leases.own_indices
         indices, following = self._by_address(blocks, first)
         found: list[StoredLease] = []
         looked_at = 0
@@ -253,13 +270,30 @@ class Inspection(Component):
         return (lease.stored() for lease in self._leases.in_block(index))
 
     def _copies_in(self, index: int) -> list[StoredLease]:
-        return sorted(self._copies.of_block(index), key=lambda lease: lease.address)
+        return [lease.stored() for lease in self._leases.in_block(index) if lease.state in (LEASED, DECLINED)]
 
     def registry(self, now: float) -> RegistryView | None:
         """How the registry is, None if there is none."""
         return self._registry.view(now) if self._registry.is_used else None
 
     # --- peers ----------------------------------------------------------------------------------
+
+    def redundancy(self, now: float) -> RedundancyView:
+        """Return how well the stored leases are replicated. Takes time for each stored block."""
+        leases, config = self._leases, self._context.config
+        unreplicated, recovering_s = 0, 0.0
+        for replicas in self._replica_sets.all():
+            has_had_peers = bool(self._peers.partners) or any(x not in (SELF, NOBODY) for x in replicas.members)
+            wanted = min(config.replicas, max(len(replicas.peers), has_had_peers))
+            lacking = [x for x in replicas.uncompared if not replicas.has_active(x)]
+            if sum(not x.is_unreachable and x.address not in lacking for x in replicas.peers) < wanted:
+                unreplicated += leases.usage(replicas.index)[1]
+            if (lost_at := replicas.members[SELF].lost_at) is not None:
+                recovering_s = max(recovering_s, lost_at + self._times.lead_s(replicas.index) - now)
+        watched = [channel.peer for channel in self._channels.all() if self._channels.is_watched(channel.peer)]
+        peers = tuple(self._detector.view(peer, self.name_of(peer.address), now) for peer in watched)
+        cap_s = LONGEST_GRANT_S if self._authority.has_older_nodes(now) else None
+        return RedundancyView(leases.leased_count + leases.replica_count, unreplicated, peers, recovering_s, cap_s)
 
     def peers(self, now: float) -> list[PeerView]:
         """Every node heard so far (:data:`~ddhcp.core.state.peers.MAX_PEERS` at most), the most recently heard last."""
@@ -289,4 +323,4 @@ def _state_of(peer: Peer, now: float) -> str:
     if peer.has_left:
         return "stopped"
     is_late = peer.expected_s > 0 and now - peer.heard_at > peer.expected_s + LATE_S
-    return "silent" if is_late else "up"
+    return "silent" if is_late or peer.is_unreachable else "up"

@@ -6,7 +6,6 @@ import logging
 import math
 import random
 from collections.abc import Callable
-from typing import Final
 
 from ..dhcp.constants import OPT_LEASE_TIME
 from ..swarm import CAN_TELL, Memo
@@ -14,33 +13,30 @@ from . import events as e
 from .config import NodeConfig
 from .effects import (
     Effect,
-    ForgetBlock,
-    ForgetLease,
-    ProlongLease,
+    SaveBlock,
+    SaveClaim,
     SaveLease,
-    SendDhcp,
-    SendUnicast,
+    SavePeer,
+    SaveReplicaSet,
     Stopped,
+    StoreEffect,
 )
 from .errors import ConfigError
 from .events import SwarmReceived
 from .inspection import Inspection
-from .ownership.claim_lifetime import PROMISE_MARGIN_S
+from .membership.failure_detection import BEACON
 from .peer_dispatch import PeerDispatcher
 from .policy import Reservation
 from .records import StoredBlock, StoredClaim, StoredLease, StoredPeer
-from .state.blocks import BlockState
+from .state.blocks import UNKNOWN_ADDRESS, BlockState
 from .state.decisions import Decisions
-from .state.internal_events import AddressesFree
+from .state.internal_events import AddressesFree, PeerChanged
 from .state.lease import LeaseState
-from .state.lease_restore import LeaseRestorer
 from .views import BlockView, NetworkView, NodeView
 from .wiring import Components
 
 MAX_HELD = 4096  # addresses that the operator may keep from being handed out; more is a range in the configuration
 REFRESH_FACTOR = 4  # what classic control tools show; classic nodes refresh when a quarter of T has passed
-
-_CHANGES: Final = frozenset({SaveLease, ProlongLease, ForgetLease, ForgetBlock})  # what others are told of
 
 
 class Node:
@@ -81,6 +77,8 @@ class Node:
             e.SendMemo: self._on_send_memo,
             e.ResetStatistics: self._on_reset_statistics,
             e.Reconfigure: self._on_reconfigure,
+            e.DeclarePeerDown: self._on_declare_peer_down,
+            e.StoreHealth: self._on_store_health,
             e.SendFailed: self._on_send_failed,
             e.RegistryAnswered: self._on_registry_answered,
             e.ClockStoodStill: self._on_clock_stood_still,
@@ -94,13 +92,16 @@ class Node:
         self._ownership.catch_up(now)
         if self._context.authenticator.has_key:
             self._context.authenticator.catch_up(now)
-        if isinstance(event, e.DhcpReceived):  # the most frequent of all
-            self._server.receive(event, now)
-        else:
+        components = self._components
+        components.supervisor.catch_up(now)
+        if not isinstance(event, e.DhcpReceived):
             self._handlers[type(event)](event, now)
-        if self._context.internal_events:
-            self._components.pass_on(now)
-        self._tell_others(now)
+        elif event.data.startswith(BEACON):
+            components.detector.on_beacon(event.data, now)
+        else:
+            self._server.receive(event, now)
+        components.settle(now)
+        components.directory.note(self._context.effects, now)
         if self._context.stopping:
             self._finish_stop(now)
         return self._context.take_effects()
@@ -113,22 +114,6 @@ class Node:
         """Whether a datagram seems to come from a client that has an address here, or had one: when more come than can
         be answered, these go first."""
         return self._server.is_known(event)
-
-    def _tell_others(self, now: float) -> None:
-        """An event has been handled: what it changed goes to replicas and registrars before its other effects leave."""
-        components, effects = self._components, self._context.effects
-        count = len(effects)
-        changes = [effect for effect in effects if type(effect) in _CHANGES]
-        if changes:
-            components.replication.note(changes, now)
-            components.directory.note(changes, now)
-        components.replication.run(now)
-        if changes:
-            _put_first(effects, count)
-        if self._context.stopping:
-            components.ack_gate.release_all()
-        else:
-            components.ack_gate.hold(now)
 
     def deadline(self, now: float = -math.inf) -> float | None:
         """When the node next wants a Wake, in seconds on the clock of ``now``; None if nothing is pending. It may turn
@@ -143,14 +128,16 @@ class Node:
         components = self._components
         if self._has_stopped:
             return math.inf
-        at = min(components.handover.deadline(), components.forwarding.questions.deadline())
-        at = min(at, components.streams.deadline())
+        at = min(components.supervisor.deadline(), components.forwarding.questions.deadline())
+        at = min(at, components.channels.deadline())
         if self._context.stopping:
             return at
         # The least of two is compiled to a comparison, that of more to a call.
         at = min(at, self._ownership.deadline())
         at = min(at, self._server.deadline())
         at = min(at, components.ack_gate.deadline())
+        at = min(at, components.detector.deadline())
+        at = min(at, components.balancer.deadline())
         at = min(at, components.discovery.deadline())
         at = min(at, components.lookup.questions.deadline())
         at = min(at, components.lending.questions.deadline())
@@ -160,29 +147,27 @@ class Node:
     # --- life -----------------------------------------------------------------------------------
 
     def _on_start(self, event: e.Start, now: float) -> None:
-        self._components.served_links.include_stored(lease.address for lease in event.leases)
+        components, context = self._components, self._context
+        context.started_at = now
+        replicated = [context.pool.first_address(each.index) for each in event.replica_sets]
+        components.served_links.include_stored([*replicated, *(lease.address for lease in event.leases)])
         self._block_out_unusable()
         # Even if the store knows of nothing: a disk gets lost.
-        self._context.past_until = now + self._ownership.longest_promise_s
-        self._leases.begin_restoring()
-        restoring = LeaseRestorer(self._context, self._leases, event.leases)
-        ends = restoring.latest_ends()
-        resumed = set[int]()
-        for block in event.blocks:
-            index, end = block.index, ends.get(block.index, -math.inf)
-            promised_until = max(block.promised_until, end + PROMISE_MARGIN_S)
-            if not self._context.pool.has_block(index):
-                continue
-            is_kept = restoring.is_kept(end, now)
-            if self._own_blocks.resume(StoredBlock(index, promised_until), now, are_addresses_kept=is_kept):
-                resumed.add(index)
-        restoring.enter(resumed, now)
+        context.past_until = now + self._ownership.longest_promise_s
+        if event.node is not None:
+            components.data_loss.restore(event.node)
+            context.has_partner = event.node.has_partner
+            if not context.link_up:
+                context.identify(event.node.node_id[:6], event.node.address)
+        components.restorer.restore(event, now)
         for claim in event.claims:
-            self._components.foreign_claims.restore(claim, now)
+            components.foreign_claims.restore(claim, now)
         for peer in event.peers:
-            self._components.persisted_peers.restore(peer, now)
-        if resumed:
-            self._context.log(logging.INFO, "resumed", blocks=len(resumed), leases=len(self._leases))
+            components.persisted_peers.restore(peer, now)
+        context.internal_events += [PeerChanged(partner) for partner in self._peers.partners.values()]
+        components.supervisor.resynchronise(now)
+        if context.has_partner and not context.link_up:
+            self._join_swarm(now)
 
     def _block_out_unusable(self) -> None:
         """Blocks in which no address can ever be leased are never claimed."""
@@ -197,10 +182,11 @@ class Node:
         self._context.stopping = True
         self._own_blocks.abandon()
         self._components.registry.say_last(now)
-        self._components.handover.give_all(now)
+        self._components.ack_gate.run(now)
+        self._components.supervisor.stop(now)
 
     def _finish_stop(self, now: float) -> None:
-        if self._components.handover.is_idle:
+        if self._components.supervisor.finish_stop(now):
             self._has_stopped = True
             self._ownership.announce_last(now)
             self._components.discovery.say_goodbye(now)
@@ -209,9 +195,17 @@ class Node:
     def _on_wake(self, event: e.Wake, now: float) -> None:
         components = self._components
         components.forwarding.questions.run(now)
-        components.handover.run(now)
-        if self._context.stopping:
-            return
+        components.supervisor.run(now)
+        if not self._context.stopping:
+            self._run_timers(now)
+        components.settle(now)
+        components.channels.run(now)
+
+    def _run_timers(self, now: float) -> None:
+        components = self._components
+        components.ack_gate.run(now)
+        components.detector.run(now)
+        components.balancer.run(now)
         components.discovery.run(now)
         components.lookup.questions.run(now)
         components.lending.questions.run(now)
@@ -225,24 +219,49 @@ class Node:
     # --- links ----------------------------------------------------------------------------------
 
     def _on_server_link_up(self, event: e.ServerLinkUp, now: float) -> None:
-        self._context.identify(event.mac, event.address)
+        components, context = self._components, self._context
+        former = context.address
+        context.identify(event.mac, event.address)
+        context.has_carrier = True
+        if former not in (event.address, UNKNOWN_ADDRESS):
+            components.restorer.change_address(former, now)
+            context.effects.append(components.data_loss.row())
+        self._join_swarm(now)
+        components.supervisor.resynchronise(now)
+
+    def _join_swarm(self, now: float) -> None:
         self._context.link_up, self._context.link_up_at = True, now
         self._components.discovery.greet_all(now)
         self._ownership.link_up(now)
+        self._components.detector.set_links(self._components.policies.links, now)
 
     def _on_server_link_down(self, event: e.ServerLinkDown, now: float) -> None:
-        self._context.link_up = False
+        self._context.has_carrier, self._context.link_up = False, self._context.has_partner
+        self._components.detector.set_links(self._components.policies.links, now)
 
     def _on_send_failed(self, event: e.SendFailed, now: float) -> None:
-        self._ownership.send_failed(event.left, now)
+        if not self._context.has_partner:  # to partners it is a partition, in which both keep serving
+            self._ownership.send_failed(event.left, now)
+
+    def _on_store_health(self, event: e.StoreHealth, now: float) -> None:
+        self._context.can_commit = event.is_writable
+        self._context.internal_events.append(AddressesFree())
+
+    def _on_declare_peer_down(self, event: e.DeclarePeerDown, now: float) -> None:
+        peer = self._peers.get(event.address)
+        if peer is not None:
+            self._components.detector.declare_down(peer, now, "operator")
 
     def _on_registry_answered(self, event: e.RegistryAnswered, now: float) -> None:
-        was_alone = not self._context.nodes
+        nodes = self._context.nodes
+        was_alone = not nodes
         if not self._components.registry.on_answered(event, now):
             return
         for index, owner_id, owner in event.refused:
             self._components.foreign_claims.refused(index, owner_id, owner, now)
         self._ownership.registered(now)
+        if nodes != self._context.nodes or any(x.peer.is_unreachable for x in self._components.channels.all()):
+            self._components.supervisor.review_all()
         if was_alone and self._context.nodes:  # whatever this node said before nobody heard
             self._components.discovery.greet_all(now)
             self._ownership.link_up(now)
@@ -251,7 +270,7 @@ class Node:
         self._context.authenticator.doubt_time()
         if self._peers:  # else nobody could have taken anything
             self._context.log(logging.WARNING, "clock-stood-still", seconds=int(event.seconds))
-            self._components.copies.doubt_all()
+            self._components.supervisor.resynchronise(now)
             self._ownership.clock_stood_still(event.seconds, now)
 
     def _on_client_link_up(self, event: e.ClientLinkUp, now: float) -> None:
@@ -265,6 +284,8 @@ class Node:
         self._tell_of_links(now)
 
     def _tell_of_links(self, now: float) -> None:
+        self._components.detector.set_links(self._components.policies.links, now)
+        self._components.supervisor.review_all()
         if self._components.load_balancer.update_served():
             self._components.discovery.tell_news(now)
 
@@ -281,7 +302,7 @@ class Node:
     def _on_end_lease(self, event: e.EndLease, now: float) -> None:
         lease = self._leases.at(event.address)
         if lease is not None and lease.state is LeaseState.LEASED:
-            self._components.endings.release(event.address, now)
+            self._components.termination.release(event.address, now)
 
     def _on_reconfigure(self, event: e.Reconfigure, now: float) -> None:
         before, config = self._context.config, event.config
@@ -289,6 +310,7 @@ class Node:
             raise ConfigError("the block size of a running node cannot change")
         plan = self._leases.plan.digest
         self._context.reconfigure(config)
+        self._components.authority.note_reservations(before.policy, config.policy, now)
         self._components.served_links.reconfigure(before, config)
         self._server.reconfigure(before, config)
         self._tell_of_links(now)
@@ -383,7 +405,19 @@ class Node:
 
     def leases(self) -> list[StoredLease]:
         """Every binding of this node's blocks, whatever its state."""
-        return [lease.stored() for lease in self._leases]
+        return [lease.stored() for index in sorted(self._leases.own_indices) for lease in self._leases.in_block(index)]
+
+    def snapshot(self, now: float) -> list[StoreEffect]:
+        """Return the effects that write this node's whole state into an empty store."""
+        components = self._components
+        effects: list[StoreEffect] = [components.data_loss.row()] if self._context.address != UNKNOWN_ADDRESS else []
+        for replicas in components.replica_sets.all():
+            effects.append(SaveReplicaSet(replicas.stored()))
+            effects += [SaveLease(self._leases.row(address)) for address in self._leases.recorded(replicas.index)]
+        for index in self._leases.own_indices:
+            block = components.table.ours.get(index)
+            effects.append(SaveBlock(StoredBlock(index, now if block is None else block.expires_at)))
+        return [*effects, *map(SaveClaim, self.claims()), *map(SavePeer, self.peers_of_ours())]
 
     def claims(self) -> list[StoredClaim]:
         """What is remembered, in case of a restart, of other nodes' claims."""
@@ -409,18 +443,6 @@ class Node:
             "dhcp.declined": self._leases.declined_count,
             "dhcp.waiting": components.demand.total,
             "swarm.forwards": len(components.forwarding.questions),
-            "swarm.replica_leases": len(components.copies),
-            "swarm.replication_lag": components.streams.lag(),
+            "swarm.replica_leases": self._leases.replica_count,
+            "swarm.replication_lag": components.channels.lag(),
         }
-
-
-def _put_first(effects: list[Effect], count: int) -> None:
-    """Put what was added after the first ``count`` before the answers that they promise leases with. What is to be
-    stored stays first."""
-    added = effects[count:]
-    if added:
-        for at, effect in enumerate(effects):
-            if isinstance(effect, (SendDhcp, SendUnicast)) and effect.binding is not None:
-                del effects[count:]
-                effects[at:at] = added
-                return

@@ -78,8 +78,8 @@ class PeerDispatcher(Component):
             context.nodes |= {source}  # it has just come
         if not peer.is_up:
             self._components.peer_log.heard(peer)
-        if not peer.is_candidate:
-            self._components.replication.on_heard(peer, now)
+        if peer.is_unreachable:
+            self._components.channels.on_heard(peer, now)
         heeded = self._outsiders.heed(message, peer)
         if heeded is None:
             return
@@ -89,7 +89,7 @@ class PeerDispatcher(Component):
             peer.note_refresh(now - waited_s)
             claims = _aged(message.claims, int(waited_s))
             self._components.foreign_claims.on_update_claim(peer, claims, now)
-            self._extensions.on_claims(claims, peer, now)
+            self._components.discovery.greet(peer, now)
         elif isinstance(message, Inquire):
             context.counters["mcast.recv_inquire"] += 1
             self._components.foreign_claims.on_inquire(peer, message.indices, now)

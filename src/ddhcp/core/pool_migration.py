@@ -20,8 +20,6 @@ from ..swarm import (
     Hello,
     Inquire,
     Message,
-    Replicate,
-    ReplicateAck,
     UpdateClaim,
     decode,
     read_extension,
@@ -111,10 +109,4 @@ def rebase_extension(message: object, theirs: Pool, ours: Pool) -> object:
         return replace(message, blocks=tuple(_rebase(index, theirs, ours) for index in message.blocks))
     if isinstance(message, Hearsay):
         return replace(message, claims=tuple(replace(x, index=_rebase(x.index, theirs, ours)) for x in message.claims))
-    if isinstance(message, Replicate):
-        for section in message.sections:
-            section.index = _rebase(section.index, theirs, ours)
-    elif isinstance(message, ReplicateAck):
-        for progress in message.blocks:
-            progress.index = _rebase(progress.index, theirs, ours)
     return message

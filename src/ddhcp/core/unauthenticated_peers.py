@@ -10,19 +10,19 @@ from dataclasses import replace
 from typing import Final, TypeVar
 
 from ..swarm import (
-    CAN_INHERIT,
     CAN_REPLICATE,
+    CAN_SYNC,
     RELEASE,
     Found,
     Hearsay,
     Hello,
     LeaseMessage,
     Locate,
-    Replicate,
     Surrender,
     UpdateClaim,
     is_sealed,
 )
+from ..swarm.sync import Sync
 from .state.blocks import BlockState
 from .state.component import Component
 from .state.peers import Peer
@@ -39,7 +39,7 @@ class UnauthenticatedPeers(Component):
     def __init__(self, components: Components) -> None:
         super().__init__(components)
         self._trust = components.context.authenticator
-        self._ownership = components.ownership
+        self._authority = components.authority
 
     def may_speak(self, data: bytes, source: bytes, now: float) -> bool:
         """Whether a datagram may come from the node at ``source``. One that has proved that it has the key seals, but
@@ -73,7 +73,7 @@ class UnauthenticatedPeers(Component):
             return replace(message, claims=tuple(told))
         if isinstance(message, Hello):
             # It gets neither this node's blocks nor copies of its leases, and no address is kept from clients for it.
-            can = message.capabilities & ~(CAN_INHERIT | CAN_REPLICATE)
+            can = message.capabilities & ~(CAN_SYNC | CAN_REPLICATE)
             return replace(message, capabilities=can, served=())
         is_about_protected = (
             isinstance(message, (Found, Surrender))
@@ -82,7 +82,7 @@ class UnauthenticatedPeers(Component):
         )
         is_refused = (
             is_about_protected
-            or (isinstance(message, Replicate) and any(x.is_lost for x in message.sections))
+            or isinstance(message, Sync)
             or (isinstance(message, LeaseMessage) and message.command == RELEASE)
             or (isinstance(message, Locate) and message.wants_any)
         )
@@ -90,7 +90,7 @@ class UnauthenticatedPeers(Component):
 
     def _is_protected(self, index: int) -> bool:
         """Whether a node with the key owns block ``index``."""
-        owner = self._ownership.owner_address(index)
+        owner = self._authority.owner_address(index)
         is_anothers = owner is not None and self._trust.is_trusted(owner)
         return is_anothers or self._table.state(index) is BlockState.OURS
 

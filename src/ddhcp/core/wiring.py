@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import random
 
-from .bindings.endings import Endings
 from .bindings.granting import Granting
+from .bindings.termination import Termination
 from .clients.admission.load_balancing import LoadBalancer
 from .clients.admission.rate_limits import RateLimits
 from .clients.allocation.allocator import Allocator
@@ -27,26 +27,28 @@ from .clients.served_links import ServedLinks
 from .clients.server import Server
 from .clients.subnets.client_policy import PolicyResolver
 from .config import NodeConfig
-from .copies.ack_gate import AckGate
-from .copies.handover import Handover
-from .copies.replicas import Replicas
-from .copies.replication import Replication
-from .copies.streams import Streams
+from .failover.announcement import Announcement
+from .failover.balancing import AddressBalancer
+from .failover.replica_selection import ReplicaSelector
+from .failover.restore import Restorer
+from .failover.supervisor import Supervisor
+from .failover.takeover import Takeover
 from .membership.claim_sync import ClaimSync
 from .membership.discovery import PeerDiscovery
+from .membership.failure_detection import FailureDetector
 from .membership.learning import Learning
 from .membership.peer_log import PeerLog
 from .membership.persisted_claims import PersistedClaims
 from .membership.persisted_peers import PersistedPeers
 from .membership.placement import Placement
 from .ownership.announcer import Announcer
+from .ownership.authority import Authority
 from .ownership.block_selection import BlockSelector
 from .ownership.consents import Consents
 from .ownership.foreign_claims import ForeignClaims
 from .ownership.holds import Holds
 from .ownership.inquirer import Inquirer
 from .ownership.keepers import Keepers
-from .ownership.lease_merge import LeaseMerger
 from .ownership.orphans import Orphans
 from .ownership.own_blocks import OwnBlocks
 from .ownership.ownership import Ownership
@@ -54,6 +56,14 @@ from .ownership.registry import Registry
 from .ownership.relayed_claims import RelayedClaims
 from .ownership.spare_addresses import SpareAddresses
 from .ownership.unreachable_owners import UnreachableOwners
+from .replication.ack_gate import AckGate
+from .replication.agreement import Agreement
+from .replication.channels import Channels
+from .replication.data_loss import DataLoss
+from .replication.encoding import Encoder
+from .replication.merge import RecordMerger
+from .replication.publisher import Publisher
+from .replication.receiver import SyncReceiver
 from .roaming.client_directory import ClientDirectory
 from .roaming.forwarding import Forwarding
 from .roaming.lending import Lending
@@ -63,13 +73,13 @@ from .roaming.surrender import Surrenders
 from .state.component import State
 from .state.internal_events import (
     AddressesFree,
-    BlockLost,
     BlockSettled,
     ClientLocated,
-    LeasesAcknowledged,
-    LeasesInherited,
+    PeerChanged,
+    RecordsStored,
     RenewalAnswered,
 )
+from .state.peers import Peer
 
 
 class Components(State):
@@ -85,6 +95,7 @@ class Components(State):
         learning = self.learning = Learning(self)
         persisted_claims = self.persisted_claims = PersistedClaims(self)
         self.persisted_peers = PersistedPeers(self)
+        detector = self.detector = FailureDetector(self)
         self.peer_log = PeerLog(self)
 
         # ownership: which block is whose
@@ -95,9 +106,8 @@ class Components(State):
         choice = BlockSelector(self, placement, keepers)
         inquirer = self.inquirer = Inquirer(self, learning, choice, keepers, supply, registry)
         holds = self.holds = Holds(self, discovery, persisted_claims, keepers, announcer)
-        merger = self.merger = LeaseMerger(self)
         unreachable = UnreachableOwners(self)
-        orphans = self.orphans = Orphans(self, placement, unreachable, inquirer, holds, merger)
+        orphans = self.orphans = Orphans(self, placement, unreachable, inquirer, holds)
         relayed = RelayedClaims(self, keepers, unreachable)
         own_blocks = self.own_blocks = OwnBlocks(
             self, persisted_claims, choice, announcer, supply, inquirer, holds, orphans
@@ -120,45 +130,57 @@ class Components(State):
         ownership = self.ownership = Ownership(
             self, learning, sync, persisted_claims, keepers, announcer, inquirer, holds, orphans, own_blocks, registry
         )
+        authority = self.authority = Authority(self, learning, announcer, holds, registry)
 
-        # copies: leases that other nodes know, or that this one knows of theirs
-        replicas = self.replicas = Replicas(self, ownership, foreign_claims, own_blocks, merger, registry)
-        streams = self.streams = Streams(self, ownership)
-        replication = self.replication = Replication(self, placement, streams)
-        self.ack_gate = AckGate(self, replication)
-        self.handover = Handover(self, discovery, own_blocks, streams, replication)
+        # replication: how members exchange and merge lease records
+        encoder = Encoder(self)
+        data_loss = self.data_loss = DataLoss(self)
+        channels = self.channels = Channels(self, encoder, data_loss)
+        publisher = self.publisher = Publisher(self, channels, data_loss)
+        agreement = Agreement(self, publisher)
+        merger = RecordMerger(self, publisher, agreement)
+        self.sync_receiver = SyncReceiver(self, foreign_claims, channels, encoder, data_loss, merger)
+        ack_gate = self.ack_gate = AckGate(self, publisher)
 
-        # bindings: how an own address is bound to a client, and how that ends
-        endings = self.endings = Endings(self, ownership, streams, replication)
-        granting = Granting(self, ownership, endings)
+        # failover: who is a member, who announces, who allocates
+        selector = ReplicaSelector(self, placement, detector, channels)
+        announcement = Announcement(self, announcer, inquirer, own_blocks, registry, channels)
+        takeover = Takeover(self, publisher)
+        balancer = self.balancer = AddressBalancer(self, placement, inquirer, publisher, takeover)
+        self.supervisor = Supervisor(self, holds, channels, agreement, selector, announcement, takeover, balancer)
+        self.restorer = Restorer(self, own_blocks, publisher)
+
+        # bindings: how an address is bound to a client, and how that ends
+        termination = self.termination = Termination(self, authority, publisher, agreement)
+        granting = Granting(self, authority, publisher, ack_gate, selector, termination)
 
         # roaming: clients whose address is another node's
         directory = self.directory = ClientDirectory(self, placement)
-        forwarding = self.forwarding = Forwarding(self, placement, learning, ownership, replicas)
-        self.renewals = RemoteRenewals(self, ownership, relayed, replicas, granting, endings, forwarding)
-        lending = self.lending = Lending(self, ownership, granting)
-        lookup = self.lookup = Lookup(self, placement, ownership, relayed, directory, lending)
-        surrenders = self.surrenders = Surrenders(self, relayed, endings)
+        forwarding = self.forwarding = Forwarding(self, placement, learning, authority)
+        self.renewals = RemoteRenewals(self, ownership, relayed, authority, granting, termination, forwarding)
+        lending = self.lending = Lending(self, authority, granting)
+        lookup = self.lookup = Lookup(self, placement, authority, relayed, directory, lending)
+        surrenders = self.surrenders = Surrenders(self, relayed, termination)
 
         # clients: what a client is told
         policies = self.policies = PolicyResolver(self)
         exchanges = Exchanges(self, policies)
         load_balancer = self.load_balancer = LoadBalancer(self, policies)
         replies = ReplySender(self)
-        arp_probes = ArpProbes(self, ProxyArpDetector(self, endings, policies))
+        arp_probes = ArpProbes(self, ProxyArpDetector(self, termination, policies))
         probed_addresses, duplicate_ids = (
-            ProbedAddresses(self, arp_probes, endings),
+            ProbedAddresses(self, arp_probes, termination),
             DuplicateClientIds(self, arp_probes),
         )
-        allocator = Allocator(self, granting, endings, arp_probes, probed_addresses)
+        allocator = Allocator(self, granting, termination, arp_probes, probed_addresses)
         rate_limits = RateLimits(self)
         wait_queue = WaitQueue(self, lending, rate_limits, exchanges, replies)
         offers = self.offers = Offers(
             self,
-            ownership,
+            authority,
             inquirer,
             granting,
-            endings,
+            termination,
             exchanges,
             replies,
             arp_probes,
@@ -170,7 +192,7 @@ class Components(State):
         discovers = DiscoverHandler(
             self,
             orphans,
-            ownership,
+            authority,
             inquirer,
             lookup,
             rate_limits,
@@ -180,16 +202,17 @@ class Components(State):
             wait_queue,
             offers,
         )
-        queries = LeaseQueryHandler(self, ownership)
-        moves = ReservationMoves(self, inquirer, endings, lookup, replies, arp_probes, offers)
+        queries = LeaseQueryHandler(self, authority)
+        moves = ReservationMoves(self, inquirer, termination, lookup, replies, arp_probes, offers)
         ack_nak = AckNakDecider(
-            self, ownership, granting, rate_limits, replies, arp_probes, duplicate_ids, moves, offers, queries
+            self, authority, granting, rate_limits, replies, arp_probes, duplicate_ids, moves, offers
         )
         requests = self.requests = RequestHandler(
             self,
             learning,
             orphans,
             ownership,
+            authority,
             forwarding,
             policies,
             exchanges,
@@ -200,11 +223,11 @@ class Components(State):
             moves,
             ack_nak,
         )
-        release_decline = ReleaseDeclineHandler(self, ownership, endings, forwarding, surrenders, policies, replies)
+        release_decline = ReleaseDeclineHandler(self, authority, termination, forwarding, surrenders, policies, replies)
         self.served_links = ServedLinks(self, directory, policies, arp_probes, offers)
         self.server = Server(
             self,
-            endings,
+            termination,
             policies,
             exchanges,
             load_balancer,
@@ -217,27 +240,42 @@ class Components(State):
             queries,
         )
 
-    def pass_on(self, now: float) -> None:
-        """Tell the higher parts what the lower ones have to say. That may lead to more."""
-        context, are_addresses_free = self.context, False
+    def settle(self, now: float) -> None:
+        """Process what an event has set off in the lower layers."""
+        sets = self.replica_sets
+        self._dispatch(now)
+        if sets.to_review or self.table.changed:
+            self.supervisor.review_queued(now)
+            self._dispatch(now)
+        if sets.to_send or sets.to_compare:
+            self.publisher.send_sets(now)
+
+    def _dispatch(self, now: float) -> None:
+        """Deliver internal events to the higher layers, including those that this causes."""
+        context = self.context
         while context.internal_events:
             batch, context.internal_events = context.internal_events, []
-            for news in batch:
-                if isinstance(news, AddressesFree):
+            are_addresses_free = False
+            for event in batch:
+                if isinstance(event, AddressesFree):
                     are_addresses_free = True
-                elif isinstance(news, LeasesAcknowledged):
-                    self.ack_gate.on_acknowledged(news.addresses)
-                    self.endings.on_acknowledged(news, now)
-                elif isinstance(news, RenewalAnswered):
-                    self.requests.owner_answered(news, now)
-                elif isinstance(news, ClientLocated):
-                    self.server.client_located(news, now)
-                elif isinstance(news, BlockSettled):
-                    self.server.block_settled(news.index, now)
-                elif isinstance(news, LeasesInherited):
-                    self.handover.inherited(news.index, news.heir, now)
-                elif isinstance(news, BlockLost):
-                    self.handover.give(news, now)
+                elif isinstance(event, RecordsStored):
+                    self.ack_gate.on_stored(event, now)
+                elif isinstance(event, RenewalAnswered):
+                    self.requests.owner_answered(event, now)
+                elif isinstance(event, ClientLocated):
+                    self.server.client_located(event, now)
+                elif isinstance(event, BlockSettled):
+                    self.server.block_settled(event.index, now)
+                elif isinstance(event, PeerChanged):
+                    self._on_peer_changed(event.peer, now)
             if are_addresses_free:
-                are_addresses_free = False
                 self.offers.serve_waiting(now)
+
+    def _on_peer_changed(self, peer: Peer, now: float) -> None:
+        if peer.partner_address and not self.context.has_partner:
+            self.context.has_partner = True
+            self.context.effects.append(self.data_loss.row())
+        self.persisted_peers.changed(peer)
+        self.detector.watch(now)
+        self.supervisor.on_peer_changed(peer, now)

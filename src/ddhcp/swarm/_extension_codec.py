@@ -51,6 +51,7 @@ from ._extensions import (
     WantedClient,
 )
 from ._messages import Extension
+from .sync import SYNC_HEAD, Sync, read_block_section, write_block_section
 
 REMEMBERED: Final = 64  # messages to all, of at most 1.4 kB, that are not read anew when they are heard again
 _ADDRESS_SIZE = 16
@@ -59,6 +60,7 @@ _ADDRESS_SIZE = 16
 _SOFTWARE, _LEASE, _IDENTITY, _SECTION, _PROGRESS, _CLIENT, _CLAIM, _PLAN, _BLOCKS, _NEAR, _SERVED = range(1, 12)
 
 _NAME, _MEMO, _WANTED = 13, 14, 15
+_BLOCK_SECTION = 32
 
 # Flags, by command.
 _WANTS_ANSWER = 1  # HELLO
@@ -306,8 +308,18 @@ def _write_surrender(m: Surrender) -> _Written:
     return c.SURRENDER, _DECLINED * m.is_declined, fixed, [(_IDENTITY, m.identity)]
 
 
+def _write_sync(m: Sync) -> _Written:
+    fixed = SYNC_HEAD.pack(m.incarnation, m.addressee, m.number, m.base, m.acknowledged, m.sequence, m.seen)
+    return c.SYNC, 0, fixed, [(_BLOCK_SECTION, write_block_section(section)) for section in m.sections]
+
+
+def _read_sync(flags: int, fixed: tuple[bytes, bytes, int, int, int, int, int], fields: Fields) -> Sync:
+    return Sync(*fixed, [read_block_section(value) for value in _all(fields, _BLOCK_SECTION)])
+
+
 _WRITERS: dict[type, Callable[..., _Written]] = {
     Hello: _write_hello,
+    Sync: _write_sync,
     HandoverMessage: _write_handover,
     HandoverAck: lambda m: (c.HANDOVER_ACK, 0, _INDEX.pack(m.index), ()),
     LookupMessage: _write_lookup,
@@ -375,6 +387,7 @@ def _read_locate(flags: int, fixed: tuple[()], fields: Fields) -> Locate:
 
 _NOTHING: Final = struct.Struct("")
 _READERS: dict[int, tuple[struct.Struct, Callable[..., ExtensionMessage]]] = {
+    c.SYNC: (SYNC_HEAD, _read_sync),
     c.HELLO: (_HELLO, _read_hello),
     c.HANDOVER: (_HANDOVER, _read_handover),
     c.HANDOVER_ACK: (_INDEX, lambda flags, f, fields: HandoverAck(f[0])),

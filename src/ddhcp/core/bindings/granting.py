@@ -1,20 +1,21 @@
-"""Leasing an address of an own block to a client, here or at another node."""
+"""Grant a lease to a client, at this node or on behalf of another."""
 
 from __future__ import annotations
 
-import logging
 import math
 from typing import Final
 
-from ..effects import ProlongLease, RunHook, SaveLease
-from ..formatting import mac_text
-from ..ownership.ownership import Ownership
-from ..pool import dotted
+from ...dhcp import Message
+from ...dhcp.constants import OPT_FQDN, OPT_RELAY_AGENT
+from ..effects import ProlongLease
+from ..failover.replica_selection import ReplicaSelector
+from ..ownership.authority import Authority
+from ..replication.ack_gate import AckGate, Reply
+from ..replication.publisher import REAFFIRM, REASSIGN, Publisher
 from ..state.component import Component, State
-from ..state.lease import HELD, ITS_CLIENTS, KEPT, LEASED, OFFERED, Lease, is_twin
+from ..state.lease import HELD, ITS_CLIENTS, LEASED, OFFERED, SELF, Lease, is_twin
 from ..state.leases import FEW_FREE, SHORTEST_GRANT_S
-from ..state.peers import address_text
-from .endings import Endings
+from .termination import Termination
 
 # Whoever takes addresses in made-up names has most of them back within this, while clients that are there renew.
 FIRST_LEASE_S: Final = 120
@@ -23,64 +24,105 @@ _SAMPLES: Final = 16  # blocks of a subnet that are looked at
 
 
 class Granting(Component):
-    """Binds addresses, for as long as their blocks are promised, and has that stored."""
+    """Binds addresses, and has the bindings stored and replicated."""
 
-    def __init__(self, state: State, ownership: Ownership, endings: Endings) -> None:
+    def __init__(
+        self, state: State, authority: Authority, publisher: Publisher, ack_gate: AckGate, selector: ReplicaSelector,
+        termination: Termination,
+    ) -> None:  # fmt: skip
         super().__init__(state)
-        self._ownership = ownership
-        self._endings = endings
+        self._authority = authority
+        self._publisher = publisher
+        self._ack_gate = ack_gate
+        self._selector = selector
+        self._termination = termination
 
     def bind(
-        self, address: int, key: bytes, chaddr: bytes, lease_s: int, now: float, hostname: bytes = b"", at: bytes = b""
-    ) -> int:
-        """Lease an address that is free or the client's own. ``at``: the node in whose realm the client is, b"" if it
-        is here. Returns the seconds granted, 0 if none may be."""
-        leases = self._leases
-        holder = leases.at(address)
-        former_chaddr = holder.chaddr if holder is not None and holder.state is LEASED else chaddr
+        self, address: int, key: bytes, chaddr: bytes, term_s: int, now: float, request: Message | None = None,
+        at: bytes = SELF,
+    ) -> int:  # fmt: skip
+        """Lease an address that is free or the client's own. Returns the seconds granted, 0 if it cannot be.
+
+        ``request``: the message that describes the client, unless it is known already. ``at``: the node at which the
+        client is. Before it replies, the caller checks :meth:`must_wait`.
+        """
+        leases, holder = self._leases, self._leases.at(address)
         is_its_own = holder is not None and holder.state in ITS_CLIENTS and holder.chaddr == chaddr
         if holder is not None and is_its_own and (is_twin(holder) or (holder.identity[:1] == b"\0" != key[:1])):
             key = holder.identity  # it sent its client identifier before and leaves it out now
-        other = leases.beside(address, key)
-        before = holder.state if holder is not None else None
-        is_new = holder is None or before not in HELD or holder.identity != key
+        is_new = holder is None or holder.state not in HELD or holder.identity != key
+        is_renewal = holder is not None and holder.state is LEASED and is_its_own and not is_new
+        lease_s = term_s
         if is_new or (holder is not None and holder.granted_s == FIRST_LEASE_S):
-            lease_s = int(min(lease_s, self.longest_s(address, key, chaddr, now)))
-        previous_end = holder.expires_at if holder is not None else now
-        lease = leases.bind(address, key, chaddr, LEASED, now + lease_s, hostname)
-        index = self._context.pool.index_of(address)
-        granted_s = self._ownership.promise(index, lease_s, now)
-        if granted_s < min(lease_s, SHORTEST_GRANT_S):  # the link is down and what was promised runs out
+            lease_s = int(min(term_s, self.longest_s(address, key, chaddr, now)))
+        index, other = self._context.pool.index_of(address), leases.beside(address, key)
+        self._context.cover_lease(lease_s)
+        granted_s = self._authority.cover(index, lease_s, now)
+        if granted_s < min(lease_s, SHORTEST_GRANT_S):  # the link is down and the claim runs out
             self._context.count("dhcp.unpromised")
-            if before is LEASED:
-                lease.expires_at = previous_end
-            elif before is KEPT:
-                leases.keep(lease, previous_end)
-            else:
-                leases.forget(lease)
             return 0
+        if holder is not None and holder.chaddr != chaddr:  # another interface of the same host
+            self._publisher.report_end(holder)
+        was_unbound = leases.binding(address) is None
+        lease = leases.bind(address, key, chaddr, LEASED, now + granted_s)
+        if was_unbound:
+            self._begin(lease, term_s, now)
+        if lease.is_pending:
+            granted_s = self._limit_to_lead_time(lease, granted_s, now)
+        lease.renewed_at = lease.granted_at = now
+        _describe(lease, request, term_s)
+        self._record(lease, granted_s, 0 if is_renewal else REASSIGN if is_new else REAFFIRM, at, now)
         if other is not None:
             self._leave(other, now)
-        if former_chaddr != chaddr:  # another card of the same host
-            self._context.effects.append(RunHook(("release", dotted(address), mac_text(former_chaddr))))
-        lease.expires_at, lease.renewed_at = now + granted_s, now
-        if is_new:
-            lease.since, lease.place = now, b""
-        if lease.place != at:
-            self._note_move(lease, at, now)
-        if lease.is_covered(granted_s):
-            self._context.effects.append(ProlongLease(address, self._ownership.counts_on(index, granted_s, now)))
-        else:
-            self._context.effects.append(SaveLease(lease.cover(granted_s, self._context.config.renewal_slack_s)))
         return granted_s
 
-    def _note_move(self, lease: Lease, at: bytes, now: float) -> None:
-        lease.place, lease.moved_at = at, now
-        peer = self._peers.get(at)
-        self._context.log(
-            logging.INFO, "client-moved", address=dotted(lease.address), mac=mac_text(lease.chaddr),
-            to=address_text(at) if at else "here", **({"name": peer.name} if peer is not None and peer.name else {}),
-        )  # fmt: skip
+    def _begin(self, lease: Lease, term_s: int, now: float) -> None:
+        """Prepare a new binding for replication."""
+        config, replicas = self._context.config, self._replica_sets.at(lease.address)
+        if not replicas.is_staffed and not replicas.peers:
+            self._selector.staff(replicas, now)
+        lease.since, lease.place = now, SELF
+        is_dynamic = self._leases.plan.reservation(lease.address) is None
+        lease.is_pending = (is_dynamic and term_s > config.lead_time_s) or config.replicas_before_ack > 0
+
+    def _limit_to_lead_time(self, lease: Lease, granted_s: int, now: float) -> int:
+        """Shorten an unreplicated lease if it has replicas and none of them is going to answer."""
+        lease.is_pending = bool(self._replica_sets.at(lease.address).peers)
+        if not lease.is_pending or self._ack_gate.can_wait(lease.address):
+            return granted_s
+        granted_s = min(granted_s, self._context.config.lead_time_s)
+        self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, now + granted_s)
+        return granted_s
+
+    def _record(self, lease: Lease, granted_s: int, step: int, at: bytes, now: float) -> None:
+        """Store and replicate a grant. ``step``: by which the generation grows, 0 for a renewal."""
+        address, has_moved = lease.address, lease.place != at
+        if has_moved:
+            self._publisher.report_place(lease, at, now)
+        is_changed = not lease.held_until or granted_s > lease.granted_s
+        if step:
+            lease.cover(granted_s, self._context.config.renewal_slack_s)
+            self._publisher.publish(address, step, now)
+            return
+        if lease.is_covered(granted_s):
+            claim = self._authority.counts_on(self._context.pool.index_of(address), granted_s, now)
+            self._context.effects.append(ProlongLease(address, claim))
+        else:
+            lease.cover(granted_s, self._context.config.renewal_slack_s)
+            self._publisher.save(address)
+        if is_changed or lease.is_pending or (has_moved and not self._peers.partners):
+            self._publisher.send(address, now)
+        else:
+            self._publisher.send_renewal(lease, now)
+
+    def must_wait(self, address: int) -> bool:
+        """Return whether the reply about a lease just bound has to go through :meth:`wait`."""
+        lease = self._leases.at(address)
+        return lease is not None and lease.is_pending and self._ack_gate.can_wait(address)
+
+    def wait(self, address: int, granted_s: int, reply: Reply, now: float) -> None:
+        """Call ``reply`` with the lease time once a replica has stored the lease, or has failed to."""
+        self._ack_gate.wait(address, granted_s, reply, now)
 
     def longest_s(self, address: int, key: bytes, chaddr: bytes, now: float) -> float:
         """For how many seconds a client may have ``address`` at first, if it is new here and few others are free:
@@ -112,5 +154,15 @@ class Granting(Component):
         """One client, one address in a subnet (RFC 2131 2.1): it has chosen another one than this."""
         if other.state is OFFERED:
             self._leases.forget(other)
-        elif other.state in HELD:
-            self._endings.release(other.address, now)
+        elif other.state is LEASED:
+            self._termination.release(other.address, now, is_hearsay=True)
+
+
+def _describe(lease: Lease, request: Message | None, term_s: int) -> None:
+    if request is None:
+        lease.describe(b"", b"", -1, term_s)
+        return
+    # Without a relay, option 82 comes from the client itself and is not trusted (RFC 3046 2.1).
+    relay_info = request.options.get(OPT_RELAY_AGENT, b"") if request.giaddr else b""
+    fqdn = request.options.get(OPT_FQDN, b"")
+    lease.describe(request.name, relay_info, fqdn[0] if fqdn else -1, term_s)

@@ -123,7 +123,6 @@ class ServedLinks(Component):
             self._table.grow(context.pool)
         prefix = Network(config.pool.prefix, config.pool.prefix_len)
         if self._leases.replan(AddressPlan(context.pool, config.policy, networks, prefix)):
-            self._copies.replan()
             self._directory.replan()
         self._offers.configure()
 

@@ -11,7 +11,7 @@ from typing import Final
 
 from ...dhcp import DecodeError, Message, identity, parse_bootp, parse_request
 from ...dhcp import constants as c
-from ..bindings.endings import Endings
+from ..bindings.termination import Termination
 from ..config import NodeConfig
 from ..effects import RunHook
 from ..events import STALE_AFTER_S, ClientLink, DhcpReceived
@@ -46,7 +46,7 @@ class Server(Component):
     def __init__(
         self,
         state: State,
-        endings: Endings,
+        termination: Termination,
         policies: PolicyResolver,
         exchanges: Exchanges,
         load_balancer: LoadBalancer,
@@ -59,7 +59,7 @@ class Server(Component):
         queries: LeaseQueryHandler,
     ) -> None:
         super().__init__(state)
-        self._endings = endings
+        self._termination = termination
         self._policies = policies
         self._exchanges = exchanges
         self._load_balancer = load_balancer
@@ -249,17 +249,17 @@ class Server(Component):
             self._renewals = RenewalCache()
             self._replies.configure()
             self._rate_limits.configure()
-            self._endings.configure()
+            self._termination.configure()
 
     # --- time -----------------------------------------------------------------------------------
 
     def deadline(self) -> float:
         """When :meth:`run` wants to be called next; infinity if never."""
-        return min(self._offers.deadline(), self._endings.deadline(), self._load_balancer.deadline())
+        return min(self._offers.deadline(), self._termination.deadline(), self._load_balancer.deadline())
 
     def run(self, now: float) -> None:
         """End what has run out."""
-        self._endings.run(now)
+        self._termination.run(now)
         for x in self._load_balancer.take_due(now):
             current = self._exchanges.refreshed(x)
             if current is not None:

@@ -17,13 +17,12 @@ from itertools import islice
 from ...swarm import (
     CAN_CONSENT,
     CAN_HEARSAY,
-    CAN_INHERIT,
     CAN_KEEP,
     CAN_LOOKUP,
     CAN_REDIRECT,
-    CAN_REPLICATE,
     CAN_SUBNETS,
     CAN_SURRENDER,
+    CAN_SYNC,
     CAN_TELL,
     MAX_WANTED,
     VERSION,
@@ -42,16 +41,7 @@ ANSWERED_WITHIN_S = ANSWER_PAUSE_S + MAX_SPREAD_S  # after this node asked every
 TOGETHER_S = 1.0  # nodes that are heard within this are asked for together
 ALL_FROM = 3  # nodes that asked meanwhile are told by one HELLO to all, fewer each by itself
 CAPABILITIES = (
-    CAN_LOOKUP
-    | CAN_REPLICATE
-    | CAN_REDIRECT
-    | CAN_SURRENDER
-    | CAN_HEARSAY
-    | CAN_CONSENT
-    | CAN_KEEP
-    | CAN_TELL
-    | CAN_INHERIT
-    | CAN_SUBNETS
+    CAN_LOOKUP | CAN_SYNC | CAN_REDIRECT | CAN_SURRENDER | CAN_HEARSAY | CAN_CONSENT | CAN_KEEP | CAN_TELL | CAN_SUBNETS
 )
 
 

@@ -68,7 +68,7 @@ class PersistedClaims(Component):
 
     def _slack_s(self, block: Block) -> int:
         """By how much a row outlasts the claim. What was told by others is that much longer already."""
-        return 0 if block.is_hearsay else self._context.promise_s
+        return 0 if block.is_hearsay else self._context.silence_s
 
     def heard(self, block: Block, now: float) -> None:
         """Another node owns ``block`` (CLAIMED) up to its ``expires_at``."""

@@ -27,6 +27,7 @@ class PersistedPeers(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._rows: dict[bytes, float] = {}  # by address: up to when, as the store has it
+        self._states: dict[bytes, tuple[int, bool]] = {}  # the stored partner address, and whether it is down
         self._new: dict[bytes, None] = {}
         self._save_new_at = math.inf
         self._saved_at = -math.inf
@@ -35,7 +36,7 @@ class PersistedPeers(Component):
     def rows(self) -> list[StoredPeer]:
         """What the store was given."""
         known = ((self._peers.get(address), until) for address, until in self._rows.items())
-        return [StoredPeer(peer.address, peer.node_id, until) for peer, until in known if peer is not None]
+        return [_row(peer, until) for peer, until in known if peer is not None]
 
     def deadline(self) -> float:
         """When :meth:`run` has something to do that does not wait for other work; infinity if never."""
@@ -44,11 +45,31 @@ class PersistedPeers(Component):
     def restore(self, row: StoredPeer, now: float) -> None:
         """The store has this row. Its node may be at work beyond a link that parted while this one was down: until it
         is heard, or for a promise from now."""
-        if row.known_until <= now or len(self._rows) >= MAX_ROWS:
+        if (row.known_until <= now and not row.partner_address) or len(self._rows) >= MAX_ROWS:
             self._context.effects.append(ForgetPeer(row.address))
             return
         self._rows[row.address] = row.known_until
         self._peers.await_word(row.address, row.node_id, min(row.known_until, now + self._promise_s))
+        peer = self._peers.get(row.address)
+        if peer is None:
+            return
+        self._states[row.address] = (row.partner_address, row.is_down)
+        self._peers.call(peer, row.name)
+        self._peers.set_partner(peer, row.partner_address)
+        if row.is_down:
+            peer.gone_at, peer.is_unreachable = row.known_until, bool(row.partner_address)
+        elif row.partner_address:
+            peer.awaited_until = now + self._promise_s
+
+    def changed(self, peer: Peer) -> None:
+        """Persist at once that a peer is a partner, is down, or is neither any longer."""
+        state = (peer.partner_address, peer.is_down)
+        if self._states.get(peer.address, (0, False)) == state:
+            return
+        self._states[peer.address] = state
+        until = peer.gone_at if peer.is_down else max(peer.heard_at, self._context.started_at) + self._promise_s
+        self._rows[peer.address] = until
+        self._context.effects.append(SavePeer(_row(peer, until)))
 
     def heard(self, peer: Peer, now: float) -> None:
         """A node of ours said who it is. One that stops is remembered as well: it may come back beyond a cut."""
@@ -69,7 +90,8 @@ class PersistedPeers(Component):
         elif now >= self._save_all_at:
             self._save_all_at = now + WRITTEN_EVERY * self._promise_s
             for address, until in list(self._rows.items()):
-                if until <= now:
+                if until <= now and address not in self._peers.partners:
+                    self._states.pop(address, None)
                     del self._rows[address]
                     self._context.effects.append(ForgetPeer(address))
                 else:
@@ -77,13 +99,17 @@ class PersistedPeers(Component):
 
     @property
     def _promise_s(self) -> int:
-        return self._context.promise_s
+        return self._context.silence_s
 
     def _save(self, address: bytes) -> None:
         peer = self._peers.get(address)
-        if peer is None or not peer.is_ours:
+        if peer is None or not peer.is_ours or peer.is_down:
             return
         until = peer.heard_at + peer.expected_s + (1 + WRITTEN_EVERY) * self._promise_s
         if until > self._rows.get(address, -math.inf):
             self._rows[address] = until
-            self._context.effects.append(SavePeer(StoredPeer(address, peer.node_id, until)))
+            self._context.effects.append(SavePeer(_row(peer, until)))
+
+
+def _row(peer: Peer, until: float) -> StoredPeer:
+    return StoredPeer(peer.address, peer.node_id, until, peer.name, peer.partner_address, peer.is_down)

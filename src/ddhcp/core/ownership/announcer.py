@@ -85,25 +85,36 @@ class Announcer(Component):
         self._retry_s = 0.0  # and after how many seconds that is tried again
         self._raised: dict[int, list[_Raise]] = {}  # by block, in order: what may not have left yet
         self._last_sent_at = -math.inf
+        self._leasing: Block | None = None  # the block that is about to get a lease
         self._waits_until = -math.inf  # what is announced before this leaves after something that waits for the disk
 
     # --- promises -------------------------------------------------------------------------------
 
     def timeout_s(self, block: Block) -> int:
         """For how long a block of ours is to be announced."""
-        if self._leases.is_unused(block.index) or not self._context.has(PROMISE):
+        if self._is_empty(block) or not self._context.has(PROMISE):
             return empty_timeout_s(self._context, len(self._table.free))
         return full_timeout_s(self._context)
 
+    def _is_empty(self, block: Block) -> bool:
+        """Return whether no node can have a lease in a block."""
+        return (
+            block is not self._leasing
+            and self._leases.is_unused(block.index)
+            and not self._replica_sets.is_shared(block.index)
+        )
+
     def promise(self, block: Block, lease_s: int, now: float) -> int:
-        """How long a lease in ``block`` (ours, and with the lease already entered) may run, in seconds, at most
+        """How long a lease in ``block`` (ours) may run, in seconds, at most
         ``lease_s``. Announces the block first if what is promised so far does not cover it."""
         if not self._context.has(PROMISE):
             return lease_s
         # By the registry it may not be possible to promise more.
         last_at = now + min(lease_s + PROMISE_MARGIN_S, self._registry.left_s(block.index, now) - 1)
         if block.expires_at < last_at and self._may_be_heard(now):
+            self._leasing = block
             self.announce([block], now)
+            self._leasing = None
         elif not tells_of_leases(block.timeout_s, self._context.config.block_timeout_s):
             self.refresh_at = min(self.refresh_at, now + SOON_S)
         return max(0, min(lease_s, int(block.expires_at - self.margin_s(block, now) - now)))
@@ -176,7 +187,7 @@ class Announcer(Component):
             self._waits_until = now + SLOW_DISK_S
         number = self._context.durable_multicasts + 1 if waits else _AT_ONCE
         for block, timeout_s in announced:
-            until, is_unused = now + timeout_s, self._leases.is_unused(block.index)
+            until, is_unused = now + timeout_s, self._is_empty(block)
             # Of a block with leases what earlier announcements promised: this one may yet fail to leave.
             stored_until = until if is_unused or not block.is_saved else block.expires_at
             if not is_unused or not block.is_saved or block.expires_at > until:
@@ -212,7 +223,7 @@ class Announcer(Component):
             return longest_silence_s(context) * jitter
         empty_s = context.config.block_timeout_s
         shortest_s = beyond_leases_s(context, full_timeout_s(context)) if context.has(PROMISE) else empty_s
-        if any(self._leases.is_unused(block.index) for block in blocks):
+        if any(self._is_empty(block) for block in blocks):
             shortest_s = min(shortest_s, empty_timeout_s(context, len(self._table.free)))
         margin_s = min(PROMISE_MARGIN_S, empty_s / 10)
         period_s = (shortest_s - margin_s) / (LOST_REFRESHES_TOLERATED + 1)
@@ -302,7 +313,7 @@ class Announcer(Component):
         claims = []
         for block in self._table.ours.values():
             longest = max((lease.expires_at for lease in self._leases.in_block(block.index)), default=now)
-            may_be_prolonged = self._context.has_stand_ins or block.unsure_until > now
+            may_be_prolonged = self._replica_sets.is_shared(block.index)
             least_s = math.ceil(block.expires_at - now) if may_be_prolonged else 1
             timeout_s = min(MAX_TIMEOUT_S, max(1, least_s, math.ceil(longest - now + PROMISE_MARGIN_S)))
             promised_until = min(block.expires_at, now + timeout_s) if self._context.link_up else block.expires_at

@@ -16,9 +16,10 @@ from ..membership.learning import Learning
 from ..membership.persisted_claims import PersistedClaims
 from ..records import StoredClaim
 from ..remedies import Remedy
-from ..state.blocks import MAX_TIMEOUT_S, UNKNOWN_ADDRESS, ZERO_ID, Block, BlockEvent, BlockState
+from ..state.blocks import MAX_TIMEOUT_S, TRANSIT_S, UNKNOWN_ADDRESS, ZERO_ID, Block, BlockEvent, BlockState
 from ..state.component import Component, State
 from ..state.peers import Peer
+from ..state.replica_sets import ReplicaSet
 from .announcer import CLAIMS_PER_MESSAGE, Announcer
 from .claim_lifetime import PROMISE_MARGIN_S, longest_period_s, longest_silence_s
 from .holds import Holds
@@ -68,7 +69,9 @@ class ForeignClaims(Component):
         will say what holds now. If the block is this node's it was adopted, and may be another's too."""
         self._persisted_claims.restored(claim)
         is_closed = claim.index < self._context.pool.index_limit and claim.closed_until > now
-        if is_closed and claim.index in self._table.ours:
+        replicas = self._replica_sets.get(claim.index)
+        is_members = replicas is not None and claim.owner in replicas.members
+        if is_closed and claim.index in self._table.ours and not is_members:
             self._peers.note_missing(claim.owner, claim.owner_id, claim.closed_until, now)
             self._holds.hold_adopted(claim.index, now)
             self._table.ours[claim.index].former_owner = claim.owner
@@ -153,34 +156,26 @@ class ForeignClaims(Component):
         self._announcer.tell_one([block for block in contested if self._announcer.may_answer(block, now)], peer, now)
         self._inquirer.ensure_supply(now)
 
-    def object_directly(self, index: int, peer: Peer, now: float) -> None:
-        """A ddhcp node speaks as the owner of block ``index``, which is owned here: it has not heard of that."""
-        block = self._table.ours.get(index)
-        if block is not None and self._announcer.may_answer(block, now):
-            self._announcer.tell_one([block], peer, now)
-
-    def prolong(self, index: int, peer: Peer, remaining_s: int, now: float) -> None:
-        """A lease of ``remaining_s`` runs in a block of ``peer``: so its promise, which covers its leases, does not end
-        sooner, even if the announcement that says so was lost. With a registry that is not so: a node which was
-        restarted takes leases to run longer than they may."""
-        if self._context.config.has_registry:
-            return
-        block = self._table.get(index)
-        remaining_s = min(MAX_TIMEOUT_S, remaining_s)
-        if block is None or not block.is_claimed_by(peer.address) or now + remaining_s <= block.promised_until:
-            return
-        block.announced_at, block.promised_until = now, now + remaining_s
-        block.timeout_s = max(block.timeout_s, remaining_s)
-        self._table.set_lapse(block, block.promised_until)
-        self._peers.note_claim(peer, now + remaining_s)
-        self._persisted_claims.heard(block, now)
+    def on_member_claim(self, replicas: ReplicaSet, peer: Peer, claim_s: int, now: float) -> None:
+        """Take a member's claim from a SYNC section, in case its announcement was lost."""
+        block = self._table.get(replicas.index)
+        if block is None or block.state not in (BlockState.CLAIMED, BlockState.OURS):
+            is_news = True
+        elif block.is_claimed_by(peer.address):
+            is_news = now + claim_s > block.promised_until + 2 * TRANSIT_S
+        else:  # a late section must not displace a newer announcement
+            is_news = block.state is BlockState.CLAIMED and (
+                block.is_overdue or (block.is_hearsay and now > block.announced_at + TRANSIT_S)
+            )
+        if is_news:
+            self._peers.note_claim(peer, now + claim_s)
+            self._take(peer, [Claim(replicas.index, claim_s)], now, is_hearsay=True)
 
     def _take(self, peer: Peer, claims: Sequence[Claim], now: float, *, is_hearsay: bool = False) -> list[Block]:
         """Enter a node's claims; returns the own blocks among them that stay this node's. ``is_hearsay``: each is for
         what is left of its promise, and does not tell whether there are leases."""
         context = self._context
         stronger = context.outranks_us(peer.node_id, peer.address, is_claim=True)
-        event = BlockEvent.CLAIMED_BY_STRONGER if stronger else BlockEvent.CLAIMED_BY_WEAKER
         contested: list[Block] = []
         for claim in claims:
             if not self._is_tracked(claim.index, peer):
@@ -189,10 +184,18 @@ class ForeignClaims(Component):
                 self._keepers.note_disclaimed(claim.index, peer, now)
                 self._on_given_up(claim.index, peer, now)
             else:
+                replicas = self._replica_sets.get(claim.index)
+                is_member = replicas is not None and peer.address in replicas.members
+                wins = (
+                    self._replica_sets.precedes(replicas, peer.address)
+                    if replicas is not None and is_member
+                    else stronger
+                )
+                event = BlockEvent.CLAIMED_BY_STRONGER if wins else BlockEvent.CLAIMED_BY_WEAKER
                 block = self._claimed(claim, event, peer, now, is_hearsay=is_hearsay)
                 if block.state is BlockState.OURS and not context.stopping:
                     if not context.authenticator.is_outsider(peer.address):  # whose word keeps nobody from leasing
-                        self._hold_contested(block, now)
+                        self._hold_contested(block, peer.address, now)
                     contested.append(block)
         return contested
 
@@ -211,10 +214,12 @@ class ForeignClaims(Component):
             return block
         if before is BlockState.CLAIMING:
             self._context.count("swarm.claims_yielded")
-        if self._leases.has_block(block.index):
+        if self._leases.is_own(block.index):
             self._own_blocks.lose(block, peer, now, was_owned=before is BlockState.OURS)
         is_rival = before is BlockState.CLAIMED and block.owner_address != peer.address
-        if is_rival and not self._unreachable.is_missing(block, now):  # else this is an adoption, as it should be
+        if (
+            is_rival and not self._replica_sets.is_shared(block.index) and not self._unreachable.is_missing(block, now)
+        ):  # else this is an adoption, as it should be
             self._sync.ask(now)
             self._relayed.on_rival(block, peer, now)
         self._table.enter_claim(block, peer.node_id, peer.address, claim.timeout_s, now, is_hearsay=is_hearsay)
@@ -223,10 +228,11 @@ class ForeignClaims(Component):
         self._persisted_claims.heard(block, now)
         return block
 
-    def _hold_contested(self, block: Block, now: float) -> None:
-        """Another node thought that an own block was its own, and gave leases in it: renew those, but give no new ones
-        before they have ended. Whose address was leased here too is refused at its next renewal."""
-        if self._context.has(Remedy.DISPUTES):
+    def _hold_contested(self, block: Block, rival: bytes, now: float) -> None:
+        """Stop allocating in a block that a non-member claims too, until its leases are merged or have ended."""
+        replicas = self._replica_sets.get(block.index)
+        if replicas is not None and not replicas.has_live(rival) and self._context.has(Remedy.DISPUTES):
+            self._replica_sets.note_contender(replicas, rival)
             self._holds.hold(block.index, now + self._context.longest_lease_s + PROMISE_MARGIN_S)
 
     def _free(self, index: int, now: float) -> None:
@@ -273,7 +279,7 @@ class ForeignClaims(Component):
             pass  # whoever tells is asked for its consent before anything new is leased from the block
         elif block is not None and block.state is BlockState.OURS:
             if block.is_resumed and claim.owner not in (own_address, UNKNOWN_ADDRESS):
-                self._hold_contested(block, now)
+                self._hold_contested(block, claim.owner, now)
         elif block is None or block.state in (BlockState.TENTATIVE, BlockState.CLAIMING):
             if claim.owner != own_address:
                 self._enter(claim, now)

@@ -78,6 +78,11 @@ class Holds(Component):
         self._leases.suspend_block(index)
         self._look_at.set(index, max(until, self._look_at.at(index, until)))
 
+    def lift(self, index: int, now: float) -> None:
+        """End a hold early: the other claimant's leases have been merged."""
+        if index in self._look_at:
+            self._look_at.set(index, now)
+
     def forget(self, index: int) -> None:
         """A block is no longer this node's, or no longer to be held."""
         self._look_at.cancel(index)
@@ -88,7 +93,7 @@ class Holds(Component):
         """End the holds that are over."""
         asked: dict[bytes, tuple[Peer, list[Block]]] = {}
         while (index := self._look_at.pop(now)) is not None:
-            if index in self._believing:
+            if index in self._believing and self._leases.has_block(index):
                 self._believing.remove(index)
                 self._leases.taint_block(index)  # clients that nobody here knows of may still be about
             block = self._table.ours.get(index) or self._table.claiming.get(index)  # anew, as its promise ran out

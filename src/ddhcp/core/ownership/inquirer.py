@@ -62,6 +62,11 @@ class Inquirer(Component):
         if self._may_claim() and self._table.state(index) is BlockState.FREE:
             self._claim_free([index], now)
 
+    def want_if_available(self, index: int, now: float) -> None:
+        """Begin claiming a free block if its keepers are likely to consent."""
+        if len(self._table.claiming) < MAX_CLAIMING and self._keepers.may_choose(index, now):
+            self.want(index, now)
+
     def ensure_supply(self, now: float) -> None:
         """Begin claiming when the free leases do not cover the spares and the waiting clients."""
         waiting = self._demand.at_home
@@ -111,7 +116,7 @@ class Inquirer(Component):
 
     def _claim_free(self, indices: list[int], now: float) -> None:
         has_listened = now - self._context.link_up_at >= LISTENED_S
-        is_wanted_soon = has_listened and (self._demand.total > 0 or not self._table.ours)
+        is_wanted_soon = has_listened and (self._demand.total > 0 or not self._table.ours or bool(self._peers.partners))
         blocks = [self._table.apply(index, BlockEvent.WE_INQUIRE) for index in indices]
         self.begin(blocks, now, SOON_GAP_S if is_wanted_soon else math.inf, were_free=True)
 

@@ -63,16 +63,20 @@ class Keepers(Component):
     def _may_be_at_work(self, peer: Peer, now: float) -> bool:
         """Whether a peer may be a ddhcp node that owns blocks, perhaps beyond a parted link. One that stopped in good
         order has no say, whatever it announced last."""
-        is_running = not peer.has_left and Peers.may_be_ours(peer, now)
-        return is_running and Peers.at_work_until(peer, self._context.promise_s) > now
+        is_running = (not peer.has_left or bool(peer.partner_address)) and Peers.may_be_ours(peer, now)
+        return is_running and Peers.at_work_until(peer, self._context.silence_s) > now
 
-    def _counts(self, address: bytes, now: float) -> bool:
+    def _counts(self, address: bytes, index: int, now: float) -> bool:
+        """Return whether a node may be a keeper of a block. One that fails probes drops out by that subnet's timer."""
         peer = self._peers.get(address)
-        return address == self._context.address or (peer is not None and self._may_be_at_work(peer, now))
+        if peer is None or not self._may_be_at_work(peer, now):
+            return address == self._context.address
+        alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
+        return not peer.is_unreachable or now < alive_at + self._context.keep_off_s(self._times.longest_s(index))
 
     def _of(self, index: int, now: float) -> tuple[bytes, ...]:
         """The addresses of the keepers of a block, this node among them if it is one."""
-        return self._placement.keepers(index, KEEPERS, lambda address: self._counts(address, now), now)
+        return self._placement.keepers(index, KEEPERS, lambda address: self._counts(address, index, now), now)
 
     def speaks_for(self, index: int, asking: Peer, now: float) -> bool:
         """Whether this node is one of the two that tell others of a block if its owner does not: the first that are
@@ -82,7 +86,7 @@ class Keepers(Component):
             peer = self._peers.get(address)
             # Those of earlier versions may say nothing of it, or that its owner is gone.
             is_heard = peer is not None and peer is not asking and peer.can(CAN_KEEP) and Peers.is_there(peer, now)
-            return address == self._context.address or (is_heard and self._counts(address, now))
+            return address == self._context.address or (is_heard and self._counts(address, index, now))
 
         return self._context.address in self._placement.keepers(index, KEEPERS, is_there, now)
 
@@ -101,6 +105,7 @@ class Keepers(Component):
         if not self._are_asked:
             return True
         if self._refused_until.get(index, -math.inf) > now or self.has_granted(index, now):
+            self._doubt_if_unused(index, now)
             return False
         return self._is_own_share(index, now) or not any(self._is_silent(x, now) for x in self._others(index, now))
 
@@ -121,7 +126,7 @@ class Keepers(Component):
         return unheard
 
     def _is_silent(self, peer: Peer, now: float) -> bool:
-        is_silent = peer.heard_at == -math.inf or Peers.is_missing(peer, now)
+        is_silent = peer.heard_at == -math.inf or peer.is_unreachable or Peers.is_missing(peer, now)
         return is_silent or self._silent_until.get(peer.address, -math.inf) > now
 
     def have_consented(self, block: Block, now: float) -> bool:
@@ -177,7 +182,8 @@ class Keepers(Component):
         granted = self._granted.get(index)
         if granted is None:
             return False
-        if now < granted[1] + self._context.promise_s:
+        peer = self._peers.get(granted[0])
+        if now < granted[1] + self._context.silence_s and (peer is None or now < peer.gone_at):
             return True
         self._take_back(index, now)
         return False
@@ -200,19 +206,25 @@ class Keepers(Component):
         granted_at = self._granted.get(index, (b"", -math.inf))[1]
         if now - granted_at > self._context.config.tentative_timeout_s:  # else it only asks again
             self._granted[index] = (peer.address, now)
-            until = now + self._context.promise_s
+            until = now + self._context.silence_s
             self._persisted_claims.may_be_anothers(StoredClaim(index, ZERO_ID, peer.address, until))
         return True
 
     def restore(self, claim: StoredClaim) -> None:
         """Before this node was restarted it had consented to a claim."""
-        self._granted[claim.index] = (claim.owner, claim.closed_until - self._context.promise_s)
+        self._granted[claim.index] = (claim.owner, claim.closed_until - self._context.silence_s)
 
     def _doubt(self, index: int, now: float) -> None:
         """Ask the node that has this one's consent whether it owns the block."""
         if self.has_granted(index, now) and now - self._doubted_at.get(index, -math.inf) >= ASK_AGAIN_S / 2:
             self._doubted_at[index] = now
             self._discovery.doubt(self._granted[index][0], (index,))
+
+    def _doubt_if_unused(self, index: int, now: float) -> None:
+        """Ask about a consent that has not led to a claim: with long leases it would close the block for days."""
+        granted = self._granted.get(index)
+        if granted is not None and now > max(granted[1], self._doubted_at.get(index, 0.0)) + SILENT_S:
+            self._doubt(index, now)
 
     def note_disclaimed(self, index: int, peer: Peer, now: float) -> None:
         """A node said that it does not own a block: others may have it."""

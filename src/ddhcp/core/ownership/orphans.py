@@ -26,7 +26,6 @@ from ..state.timers import Timers
 from .claim_lifetime import tells_of_leases
 from .holds import Holds
 from .inquirer import URGENT_GAP_S, Inquirer
-from .lease_merge import LeaseMerger
 from .unreachable_owners import UnreachableOwners
 
 MAX_RANK = 16  # survivors beyond this begin together, in the hope that one before them has
@@ -49,14 +48,12 @@ class Orphans(Component):
         unreachable: UnreachableOwners,
         inquirer: Inquirer,
         holds: Holds,
-        merger: LeaseMerger,
     ) -> None:
         super().__init__(state)
         self._placement = placement
         self._unreachable = unreachable
         self._inquirer = inquirer
         self._holds = holds
-        self._merger = merger
         self._turns: Timers[int] = Timers()  # blocks that this node adopts when their time has come
         self._awaited: Timers[int] = Timers()  # blocks that clients wait for; up to when, at the latest
         self._in_vain: dict[int, float] = {}  # blocks that were waited for in vain; up to when nobody waits again
@@ -74,13 +71,14 @@ class Orphans(Component):
     def on_lapsed(self, block: Block, now: float) -> None:
         """The time of a block that is not this node's ran out: it is free, an orphan, or its silent owner's still."""
         if block.state is BlockState.CLAIMED:
-            known_until = self._copies.kept_until(block.index) if self._context.has(Remedy.GUARDIAN) else 0.0
+            known_until = self._known_until(block.index) if self._context.has(Remedy.GUARDIAN) else 0.0
             block.orphan_until = max(self._unreachable.leases_end_at(block), known_until)
             had_leases = tells_of_leases(block.timeout_s, self._context.config.block_timeout_s)
             has_leases = block.orphan_until > now and (had_leases or self._knows_leases(block.index, now))
             at_work_until = self._unreachable.at_work_until(block, now)
-            if at_work_until > now and not has_leases:
-                if block.index not in self._awaited:
+            outlasts_claim = at_work_until > block.promised_until + self._context.promise_s / 2 and had_leases
+            if at_work_until > now and (outlasts_claim or not has_leases):
+                if outlasts_claim or block.index not in self._awaited:
                     # There is nothing to guard, and who adopts it may dispute it with its owner. That may be heard to
                     # announce others soon, and not this one.
                     self._table.set_lapse(block, min(at_work_until, now + self._context.config.block_timeout_s))
@@ -88,7 +86,6 @@ class Orphans(Component):
                 block.orphan_until = at_work_until
         if block.orphan_until <= now:
             self._table.apply(block.index, BlockEvent.TIMED_OUT)
-            self._copies.drop_block(block.index)
             return
         self._table.apply(block.index, BlockEvent.LAPSED)
         self._context.count("swarm.blocks_orphaned")
@@ -98,7 +95,10 @@ class Orphans(Component):
         self._plan(block, now, is_urgent=self._has_clients(block.index, now), wait_s=wait_s)
 
     def _knows_leases(self, index: int, now: float) -> bool:
-        return self._copies.kept_until(index) > now
+        return self._known_until(index) > now
+
+    def _known_until(self, index: int) -> float:
+        return max((lease.expires_at for lease in self._leases.in_block(index) if lease.state in TAKEN), default=0.0)
 
     def _has_clients(self, index: int, now: float) -> bool:
         """Whether clients wait for a block, or may come any moment."""
@@ -137,7 +137,11 @@ class Orphans(Component):
         """Begin to adopt what it is this node's turn for; end waits that have lasted long enough."""
         begun = 0
         while (index := self._turns.pop(now)) is not None:
-            if self._table.state(index) is not BlockState.ORPHAN or not self._may_adopt():
+            if (
+                self._table.state(index) is not BlockState.ORPHAN
+                or not self._may_adopt()
+                or not self._context.pool.has_block(index)
+            ):
                 continue
             if begun >= MAX_AT_ONCE:
                 self._turns.set(index, now + TOGETHER_S)
@@ -202,7 +206,12 @@ class Orphans(Component):
         longer. Any other never heard of its owner, which is silent, and is about to use it, so the guardian owns it
         now. That is an objection which every node understands."""
         block = self._table.get(index)
-        if block is None or not self._may_adopt() or self._context.config.has_registry:
+        if (
+            block is None
+            or not self._may_adopt()
+            or self._context.config.has_registry
+            or not self._context.pool.has_block(index)
+        ):
             return False
         if peer.is_ours:
             if block.state is BlockState.ORPHAN:
@@ -222,26 +231,19 @@ class Orphans(Component):
     def on_yielded(self, block: Block) -> None:
         """This node yields its claim of a block to somebody who inquired it too. Leases it gave there before may still
         run: as long as nobody claims the block, they are an orphan's."""
-        if self._leases.has_block(block.index):
-            ends = (lease.expires_at for lease in self._leases.in_block(block.index) if lease.state in TAKEN)
-            block.orphan_until = max(block.orphan_until, max(ends, default=0.0) - block.missed_s)
+        block.orphan_until = max(block.orphan_until, self._known_until(block.index) - block.missed_s)
 
     # --- adopted --------------------------------------------------------------------------------
 
-    def on_owned(self, block: Block, now: float) -> None:
-        """A block has just become this node's: bring back what is known of its leases. If it was an orphan, hold it for
-        as long as there may be others, or another survivor."""
+    def on_owned(self, block: Block, now: float, *, is_complete: bool) -> None:
+        """Hold an adopted block while unknown leases may run in it. ``is_complete``: its owner was a fellow member."""
         self._turns.cancel(block.index)
-        is_complete, copies = self._copies.is_complete(block.index), list(self._copies.of_block(block.index))
-        self._copies.drop_block(block.index)
-        self._merger.merge_all(block.index, ((lease, None) for lease in copies), now)
         until, block.orphan_until = block.orphan_until, 0.0
         if not until:
             return
         until = max(until, now + self._context.config.tentative_timeout_s)  # time for clients that waited for this
-        block.unsure_until = until
-        self._holds.hold_adopted(block.index, now)
         if not is_complete:
+            self._holds.hold_adopted(block.index, now)
             self._holds.hold(block.index, until)
         self._context.count("swarm.blocks_adopted")
         self._context.log(

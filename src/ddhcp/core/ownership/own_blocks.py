@@ -6,21 +6,21 @@ Which blocks are claimed, and when, is decided in ``inquirer.py``; for how long 
 from __future__ import annotations
 
 import logging
+import math
 
-from ..effects import ForgetBlock, ForgetLease
+from ..effects import ForgetBlock
 from ..membership.persisted_claims import PersistedClaims
 from ..records import StoredBlock, StoredClaim
 from ..remedies import Remedy
-from ..state.blocks import Block, BlockEvent, BlockState
+from ..state.blocks import Block, BlockEvent
 from ..state.component import Component, State
-from ..state.internal_events import AddressesFree, BlockLost
-from ..state.lease import LEASED, Lease
+from ..state.internal_events import AddressesFree
+from ..state.lease import SELF
 from ..state.peers import Peer
 from .announcer import Announcer
 from .block_selection import BlockSelector
-from .claim_lifetime import full_timeout_s
 from .holds import Holds
-from .inquirer import Inquirer
+from .inquirer import SOON_GAP_S, Inquirer
 from .orphans import Orphans
 from .spare_addresses import SpareAddresses
 
@@ -61,10 +61,16 @@ class OwnBlocks(Component):
         block.missed_s = 0.0
         block.consents = frozenset()
         self._persisted_claims.forgotten(block.index, now)
+        replicas = self._replica_sets.get(block.index)
+        is_complete = replicas is not None and (
+            former in replicas.members or (bool(replicas.peers) and not any(former))
+        )
+        self._replica_sets.found(block.index)
+        self._leases.set_own(block.index, True)
         self._leases.resume_block(block.index)
         if block.index in self._holds:
             self._leases.suspend_block(block.index)
-        self._orphans.on_owned(block, now)
+        self._orphans.on_owned(block, now, is_complete=is_complete)
         if self._holds.is_adopted(block.index):
             block.former_owner = former
             until = now + self._context.promise_s
@@ -81,61 +87,45 @@ class OwnBlocks(Component):
             self._orphans.settle(block.index)
         self._context.internal_events.append(AddressesFree())
 
-    def resume(self, stored: StoredBlock, now: float, *, are_addresses_kept: bool) -> bool:
-        """Take a block from the store as this node's again; nothing is announced yet. If its promise ran out meanwhile
-        that is done only for clients whose addresses are still kept: another node may have adopted the block, so it is
-        inquired anew, as after a promise that ran out unheard. Whether it was taken."""
-        has_lapsed = stored.promised_until <= now
-        if self._table.state(stored.index) is not BlockState.FREE or (has_lapsed and not are_addresses_kept):
-            return False
+    def resume(self, stored: StoredBlock, now: float) -> None:
+        """Own a block from the store again. If its claim has expired, it is inquired again before it is served."""
         block = self._table.apply(stored.index, BlockEvent.WE_RESUME)
         self.own(block, now)
         block.is_resumed = True
         block.is_saved = True  # so its announcement waits for no commit, which a renewal that needs none would pass
-        block.unsure_until = now + full_timeout_s(self._context)
         self._table.set_lapse(block, max(now, stored.promised_until))
-        if has_lapsed:
+        if stored.promised_until <= now and not self._context.has_partner:
             self._holds.hold_adopted(stored.index, now)
-        return True
 
-    def take_over(self, index: int, now: float) -> bool:
-        """Own a block that its owner hands over; the caller adds its leases and then announces it."""
-        if self._table.state(index) is BlockState.BLOCKED:
-            return False
+    def take_over(self, index: int, now: float) -> None:
+        """Own a block that another member announced; the caller announces it."""
         block = self._table.apply(index, BlockEvent.WE_TAKE_OVER)
-        self._orphans.on_claimed(block, now)  # the giver tells all its leases
+        self._orphans.on_claimed(block, now)
         self.own(block, now)
-        block.unsure_until = now + full_timeout_s(self._context)
-        return True
 
     # --- given up -------------------------------------------------------------------------------
 
-    def forget(self, block: Block) -> list[Lease]:
-        """A block is not, or may not be, this node's any more: forget that, here and in the store, and the leases in
-        it, which are returned."""
-        leases = self._leases.drop_block(block.index)
-        for lease in leases:  # they end sooner than they say if this node's clock stood still
-            lease.expires_at -= block.missed_s
+    def _disown(self, block: Block) -> None:
+        self._leases.set_own(block.index, False)
+        self._leases.resume_block(block.index)
         self._holds.forget(block.index)
         self._choice.let_go(block.index)
         block.is_saved = False
         self._context.effects.append(ForgetBlock(block.index))
-        self._context.effects.extend(ForgetLease(lease.address) for lease in leases)
-        return leases
 
     def lose(self, block: Block, winner: Peer, now: float, *, was_owned: bool) -> None:
-        """The claim of another node stands over this one's. The clients of the block renew there."""
-        context, lost = self._context, BlockLost(block.index, winner, self.forget(block))
-        context.internal_events.append(lost)
-        # While this node stops it is the one that takes the block, whose claim outran its acknowledgement.
-        level = logging.INFO if context.stopping else logging.WARNING
+        """Stop announcing a block that another node has claimed. Its leases stay, to be merged with the winner's."""
+        context, replicas = self._context, self._replica_sets.get(block.index)
+        self._disown(block)
+        if replicas is not None and winner.address in replicas.members:
+            return
+        self._leases.allow_allocation(block.index, False)
         if was_owned:
             self._supply.note_in_vain(now)
             context.count("swarm.blocks_lost")
-            context.log(level, "block-lost", block=block.index)
-        active = sum(lease.state is LEASED for lease in lost.leases)
-        if active:
-            context.log(level, "leases-moved", block=block.index, leases=active)
+            context.log(logging.WARNING, "block-lost", block=block.index)
+        if active := self._leases.usage(block.index)[1]:
+            context.log(logging.WARNING, "leases-moved", block=block.index, leases=active)
 
     def fence(self, blocks: list[Block], now: float) -> None:
         """Stop serving from blocks whose promise ran out unheard (the link was down, or this machine slept): others may
@@ -150,7 +140,7 @@ class OwnBlocks(Component):
             self._choice.let_go(block.index)
             self._context.count("swarm.blocks_fenced")
             self._context.log(logging.WARNING, "promise-lapsed", block=block.index)
-        self._inquirer.begin(blocks, now)
+        self._inquirer.begin(blocks, now, SOON_GAP_S if self._context.has_partner else math.inf)
 
     def give_up_needless(self, now: float) -> None:
         """Give up blocks that no client needed for the needless timeout, latest claimed first, keeping the spares."""
@@ -158,12 +148,18 @@ class OwnBlocks(Component):
         keep = self._supply.needed(self._demand.at_home, now)
         given_up: list[int] = []
         for block in reversed(list(self._table.ours.values())):
-            if block.index in self._holds or not self._leases.is_unused(block.index) or self._has_hosts(block.index):
+            if block.index in self._holds or not self._may_give_up(block.index) or self._has_hosts(block.index):
                 block.empty_since = now
             elif now - block.empty_since >= config.needless_timeout_s and self._leases.free_beside(block.index) >= keep:
                 given_up.append(block.index)
                 self._drop(block)
         self._tell_given_up(given_up)
+
+    def _may_give_up(self, index: int) -> bool:
+        """Return whether all addresses of an own block are certainly free, and this node's to allocate."""
+        leases, replicas = self._leases, self._replica_sets.get(index)
+        is_all_ours = leases.is_unused(index) and leases.allocators(index) == [SELF] and leases.is_allowed(index)
+        return is_all_ours and replicas is not None and replicas.is_connected()
 
     def _has_hosts(self, index: int) -> bool:
         """Whether hosts had their reserved addresses in an own block. They come back, and are not to wait until it is
@@ -180,21 +176,14 @@ class OwnBlocks(Component):
     def _drop(self, block: Block) -> None:
         """An own block is free again, its history forgotten."""
         self._table.apply(block.index, BlockEvent.WE_GIVE_UP)
-        self.forget(block)
-
-    def hand_to(self, block: Block, node_id: bytes, address: bytes, now: float) -> None:
-        """An own block now belongs to the node at ``address``, to which it was handed over."""
-        timeout_s = self._announcer.timeout_s(block)
-        self._drop(block)
-        theirs = self._table.apply(block.index, BlockEvent.CLAIMED_BY_STRONGER)
-        self._table.enter_claim(theirs, node_id, address, timeout_s, now)
-        self._persisted_claims.heard(theirs, now)
+        self._disown(block)
+        self._replica_sets.drop(block.index)
 
     def abandon(self) -> None:
         """Stop inquiring and give up the blocks that have no leases (the node stops)."""
         for block in list(self._table.claiming.values()):
             self._table.apply(block.index, BlockEvent.WE_GIVE_UP)
-        unused = [block for block in self._table.ours.values() if self._leases.is_unused(block.index)]
+        unused = [block for block in self._table.ours.values() if self._may_give_up(block.index)]
         for block in unused:
             self._drop(block)
         self._tell_given_up([block.index for block in unused])

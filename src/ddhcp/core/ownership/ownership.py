@@ -6,8 +6,7 @@ from __future__ import annotations
 from ..membership.claim_sync import ClaimSync
 from ..membership.learning import Learning
 from ..membership.persisted_claims import PersistedClaims
-from ..remedies import Remedy
-from ..state.blocks import UNKNOWN_ADDRESS, BlockState
+from ..state.blocks import BlockState
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
 from .announcer import Announcer
@@ -18,6 +17,8 @@ from .keepers import Keepers
 from .orphans import Orphans
 from .own_blocks import OwnBlocks
 from .registry import Registry
+
+MAX_REGISTERED_S = 366 * 86400  # the longest TTL in a registry, which also bounds infinite leases there
 
 
 class Ownership(Component):
@@ -50,49 +51,6 @@ class Ownership(Component):
         self._registry = registry
 
     # --- questions ------------------------------------------------------------------------------
-
-    def is_serving(self, index: int, now: float) -> bool:
-        """Whether this node may grant leases in block ``index`` now: it owns it and its promise still runs."""
-        block = self._table.ours.get(index)
-        return block is not None and (block.expires_at > now or not self._context.has(Remedy.FENCING))
-
-    def may_promise(self, index: int, lease_s: int, now: float) -> bool:
-        """Whether :meth:`promise` could grant a lease of ``lease_s`` seconds in block ``index``: while the link is away
-        nothing can be announced, so only what was promised before counts."""
-        if not self.is_serving(index, now):
-            return False
-        if self._context.link_up:
-            return True
-        block = self._table.ours[index]
-        return block.expires_at >= now + lease_s + self._announcer.margin_s(block, now)
-
-    def promise(self, index: int, lease_s: int, now: float) -> int:
-        """How long a lease in block ``index`` (owned here, and with the lease already entered) may run, in seconds, at
-        most ``lease_s``. Announces the block first if what is promised so far does not cover it."""
-        return self._announcer.promise(self._table.ours[index], lease_s, now)
-
-    def counts_on(self, index: int, lease_s: int, now: float) -> int:
-        """The number of the durable multicast that has to leave before others hear of a lease of ``lease_s`` seconds in
-        block ``index``; 0 if there is none."""
-        return self._announcer.counts_on(index, lease_s, now)
-
-    def is_sure(self, index: int, now: float) -> bool:
-        """Whether what peers know of an own block is only what this node told them since it started."""
-        block = self._table.ours.get(index)
-        return block is None or block.unsure_until <= now
-
-    def is_renewable(self, address: int) -> bool:
-        """Whether ``address`` is nobody's as far as is known, but lies in an own block that is held: whoever says that
-        it holds the address is believed, because another node may have leased it."""
-        index = self._context.pool.index_of(address)
-        return self._holds.is_believing(index) and index in self._table.ours and self._leases.is_unbound(address)
-
-    def owner_address(self, index: int) -> bytes | None:
-        """The server-link address of the other node that owns block ``index``, or None."""
-        block = self._table.get(index)
-        if block is None or block.state is not BlockState.CLAIMED or block.owner_address == UNKNOWN_ADDRESS:
-            return None
-        return block.owner_address
 
     def is_nobodys(self, index: int, now: float) -> bool:
         """Whether block ``index`` certainly has no owner: all that may own it said what is theirs."""
@@ -146,7 +104,9 @@ class Ownership(Component):
         if self._context.link_up:
             self._orphans.run(now)
             self._claim(now)
-            self._registry.run(now, full_timeout_s(self._context))
+            self._registry.run(
+                now, max(full_timeout_s(self._context), min(MAX_REGISTERED_S, 2 * self._context.longest_term_s))
+            )
             self._sync.run(now)
             if now >= self._announcer.refresh_at:
                 self._own_blocks.give_up_needless(now)
@@ -207,10 +167,6 @@ class Ownership(Component):
     def longest_promise_s(self) -> int:
         """For how long a block with leases is announced."""
         return full_timeout_s(self._context)
-
-    def announce_twice(self, now: float) -> None:
-        """Announce every own block now and again in a moment, because it matters that everybody hears it."""
-        self._announcer.announce_twice(now)
 
     def announce_last(self, now: float) -> None:
         """The node stops: promise each block that nobody took for as long as its longest lease runs."""

@@ -62,6 +62,10 @@ class Registry(Component):
             return math.inf
         return self._until - now if index in self._standing else 0.0
 
+    def registered_s(self, now: float) -> float:
+        """Return for how much longer this node is certainly registered."""
+        return self._until - now if self.is_used else math.inf
+
     def view(self, now: float) -> RegistryView:
         """Return the state for status displays."""
         away_s = now - self.failing_since if self.failing_since is not None else 0.0
@@ -133,7 +137,7 @@ class Registry(Component):
 
     def _is_known_own(self, block: Block) -> bool:
         """Whether a block was this node's before, and its leases are known."""
-        return block.owner_address == self._context.address and self._leases.has_block(block.index)
+        return block.owner_address == self._context.address and self._leases.is_own(block.index)
 
     # --- results --------------------------------------------------------------------------------
 
@@ -151,6 +155,7 @@ class Registry(Component):
         self._until = self._asked_at + event.ttl_s * (1 - DRIFT)
         self._standing = frozenset(event.standing)
         self._context.nodes = frozenset(event.nodes) - {self._context.address}
+        self._context.has_node_list = True
         self._listed_at = {address: self._listed_at.get(address, now) for address in self._context.nodes}
         if event.warning and not self._warning:
             self._context.log(logging.WARNING, "registry-degraded", because=event.warning)
@@ -161,6 +166,7 @@ class Registry(Component):
 
     def _failed(self, problem: str, now: float) -> None:
         self.problem, self._ask_at = problem, now + RETRY_S
+        self._context.has_node_list = False
         if self.failing_since is None:
             self.failing_since = now
             left_s = max(0, int(self._until - now))

@@ -39,7 +39,7 @@ class SpareAddresses(Component):
 
     def needed(self, waiting: int, now: float) -> int:
         """How many free addresses this node should have. ``waiting``: clients that wait for one."""
-        taken = self._leases.offered_count + self._leases.leased_count + waiting
+        taken = self._leases.allocated_count + waiting
         period_s = float(self._context.config.tentative_timeout_s)
         if now > self._at:
             self._recent *= math.exp((self._at - now) / period_s)

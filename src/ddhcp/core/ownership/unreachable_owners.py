@@ -56,7 +56,7 @@ class UnreachableOwners(Component):
             return 0.0
         if not self.may_still_own(block):
             return 0.0
-        promise_s = self._context.promise_s
+        promise_s = self._context.keep_off_s(max(self._context.longest_lease_s, self._times.longest_s(block.index)))
         until = Peers.at_work_until(owner, promise_s)
         # What is closed for longer are other blocks, whose leases others know.
         return until if owner.heard_at == -math.inf else min(until, owner.heard_at + promise_s)

@@ -41,6 +41,10 @@ class ClientDirectory(Component):
         self._informed: OrderedDict[bytes, bytes] = OrderedDict()
         self._restarts = 0  # of other nodes
 
+    def is_needed(self) -> bool:
+        """Return whether a peer may have leases that this node does not store."""
+        return self._context.has_carrier and not self._peers.are_all_partners(self._context.config.replicas)
+
     def of(self, chaddr: bytes, now: float) -> tuple[bytes, ...]:
         """The registrars of a client, perhaps with this node among them."""
 
@@ -94,12 +98,12 @@ class ClientDirectory(Component):
 
     def note(self, effects: Sequence[Effect], now: float) -> None:
         """Learn from what an event has this node store which leases began or were renewed."""
-        if not self._context.link_up or not self._context.has(Remedy.REGISTRARS):
+        if not self.is_needed() or not self._context.has(Remedy.REGISTRARS):
             return
-        for effect in effects:
+        for effect in list(effects):
             if isinstance(effect, (SaveLease, ProlongLease)):
                 lease = self._leases.at(effect.lease.address if isinstance(effect, SaveLease) else effect.address)
-                if lease is not None and lease.state is LEASED:
+                if lease is not None and lease.state is LEASED and lease.granted_at == now:
                     self._tell(lease, now)
 
     def on_started_anew(self) -> None:

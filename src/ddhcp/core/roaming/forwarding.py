@@ -6,9 +6,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from ...dhcp import Message, identity
+from ...dhcp import Message
 from ...swarm import (
+    CAN_REPLICATE,
     CAN_SUBNETS,
+    CAN_SYNC,
     LEASEACK,
     LEASENAK,
     RELEASE,
@@ -19,10 +21,9 @@ from ...swarm import (
     read_address,
     write_address,
 )
-from ..copies.replicas import Replicas
 from ..membership.learning import Learning
 from ..membership.placement import MAX_STAND_INS, Placement
-from ..ownership.ownership import Ownership
+from ..ownership.authority import Authority
 from ..remedies import Remedy
 from ..state.component import Component, State
 from ..state.internal_events import RenewalAnswered
@@ -63,14 +64,12 @@ class Forwarding(Component):
         state: State,
         placement: Placement,
         learning: Learning,
-        ownership: Ownership,
-        replicas: Replicas,
+        authority: Authority,
     ) -> None:
         super().__init__(state)
         self._placement = placement
         self._learning = learning
-        self._ownership = ownership
-        self._replicas = replicas
+        self._authority = authority
         self.questions: PendingRequests[tuple[int, bytes], Forward] = PendingRequests(
             RETRY_DELAYS_S, MAX_FORWARDS, ask=self._send, give_up=self._on_silence
         )
@@ -93,7 +92,7 @@ class Forwarding(Component):
         latest announcements were not heard. False if there are none to ask."""
         if not self._context.is_replicated or not self._context.has(Remedy.GUARDIAN) or self._learning.is_under_way:
             return False
-        if not any(peer.is_candidate for peer in self._peers):
+        if not any(peer.can(CAN_SYNC | CAN_REPLICATE) and not peer.has_left for peer in self._peers):
             return False
         self.ask(request, link, address, lease_s, b"", now)
         return True
@@ -119,14 +118,9 @@ class Forwarding(Component):
 
     def _send(self, forward: Forward, attempt: int, now: float) -> None:
         request, address, is_silent = forward.request, forward.address, attempt >= OWN_WORD_AT_ATTEMPT
-        if is_silent:
-            lease_s = self._replicas.prolong(address, identity(request), request.chaddr, forward.lease_s, now)
-            if lease_s:
-                self._answered(forward, lease_s)
-                return
         index = self._context.pool.index_of(address)
         if not forward.redirects:  # the block may have changed hands since, or its owner have become known
-            forward.owner = self._ownership.owner_address(index) or forward.owner
+            forward.owner = self._authority.node_for(address, now) or forward.owner
         if forward.owner:
             self._tell(RENEWLEASE, forward.owner, request, address, forward.lease_s, attempt)
         owner = self._peers.get(forward.owner)

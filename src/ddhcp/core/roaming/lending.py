@@ -9,7 +9,7 @@ from typing import Final
 from ...dhcp import Message
 from ...swarm import CAN_KEEP, Found, Locate, WantedClient
 from ..bindings.granting import Granting
-from ..ownership.ownership import Ownership
+from ..ownership.authority import Authority
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated
 from ..state.lease import OFFERED
@@ -38,9 +38,9 @@ class _Loan:
 class Lending(Component):
     """Borrows and lends. An address that was found is told as ``ClientLocated``."""
 
-    def __init__(self, state: State, ownership: Ownership, granting: Granting) -> None:
+    def __init__(self, state: State, authority: Authority, granting: Granting) -> None:
         super().__init__(state)
-        self._ownership = ownership
+        self._authority = authority
         self._granting = granting
         self.questions: PendingRequests[tuple[int, bytes], _Loan] = PendingRequests(
             DELAYS_S, MAX_LOANS, ask=self._send, give_up=lambda loan, now: None
@@ -50,17 +50,24 @@ class Lending(Component):
     def borrow(self, request: Message, link: str, identity: bytes, zone: int, now: float) -> None:
         """There is no free address here for the client of a DISCOVER: ask other owners for one of theirs."""
         key = (request.xid, request.chaddr)
-        if key in self.questions or self.questions.is_full or not self._context.link_up:
+        if (
+            key in self.questions
+            or self.questions.is_full
+            or not self._context.has_carrier
+            or not self._context.can_commit
+        ):
             return
         self._has_none_until = {address: until for address, until in self._has_none_until.items() if until > now}
-        owners = [address for address in self._table.claims_of if self._may_lend(address, now)]
+        owners = [
+            address for address in {**self._table.claims_of, **self._peers.partners} if self._may_lend(address, now)
+        ]
         lenders = self._context.rng.sample(owners, min(LENDERS, len(owners)))
         if lenders:
             self.questions.put(key, _Loan(request, link, identity, zone, lenders), now)
 
     def _may_lend(self, address: bytes, now: float) -> bool:
         peer = self._peers.get(address)
-        is_there = peer is not None and peer.can(CAN_KEEP) and not Peers.is_missing(peer, now)
+        is_there = peer is not None and peer.can(CAN_KEEP) and not (peer.is_unreachable or Peers.is_missing(peer, now))
         return is_there and address not in self._has_none_until
 
     def locate(self, request: Message, identity: bytes, zone: int, *, wants_any: bool = False) -> Locate:
@@ -100,9 +107,14 @@ class Lending(Component):
             address = None
         else:
             address = self._leases.pick_free(client.identity, zone)
-        if address is None or self._leases.is_tainted(address) or self._context.stopping:
+        if (
+            address is None
+            or self._leases.is_tainted(address)
+            or self._context.stopping
+            or not self._context.can_commit
+        ):
             return None
-        if not self._ownership.may_promise(self._context.pool.index_of(address), SHORTEST_GRANT_S, now):
+        if not self._authority.may_grant(address, SHORTEST_GRANT_S, now):
             return None
         self._leases.bind(address, client.identity, client.chaddr, OFFERED, now + LENT_S)
         self._context.count("dhcp.addresses_lent")

@@ -13,11 +13,11 @@ from typing import Final
 from ...dhcp import Message
 from ...swarm import CAN_LOOKUP, Found, Locate, LookupMessage, Redirect, WantedClient
 from ..membership.placement import Placement
-from ..ownership.ownership import Ownership
+from ..ownership.authority import Authority
 from ..ownership.relayed_claims import RelayedClaims
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated
-from ..state.lease import HELD, Lease
+from ..state.lease import DECLINED, HELD, MAX_UINT32, SELF, Lease
 from ..state.limits import RateLimiter
 from ..state.peers import Peer
 from .client_directory import ClientDirectory
@@ -25,8 +25,6 @@ from .lending import LENT_S, Lending
 from .pending_requests import PendingRequests
 
 DELAYS_S = (0.08, 0.08, 0.08)  # after each asking; then the client gets another address: it soon asks again
-# What a client is told of is to hold while it asks for it, and for a shortest lease after that.
-LEAST_KNOWN_S: Final = 16
 MAX_LOOKUPS: Final = 1024  # under way at once; each is a client that is waiting for its OFFER
 ASKED_ALL_PER_S: Final = 2.0  # questions to everybody, which only nodes of earlier versions need
 
@@ -54,14 +52,14 @@ class Lookup(Component):
         self,
         state: State,
         placement: Placement,
-        ownership: Ownership,
+        authority: Authority,
         relayed: RelayedClaims,
         directory: ClientDirectory,
         lending: Lending,
     ) -> None:
         super().__init__(state)
         self._placement = placement
-        self._ownership = ownership
+        self._authority = authority
         self._relayed = relayed
         self._directory = directory
         self._lending = lending
@@ -74,8 +72,8 @@ class Lookup(Component):
 
     def known_addresses(self, request: Message, identity: bytes, zone: int, now: float) -> list[int]:
         """Addresses of its subnet that the client of a DISCOVER may have had from another node."""
-        lease, wanted = self._copies.in_zone(zone, identity, request.chaddr), request.requested_address
-        found = [lease.address] if lease is not None and lease.expires_at + lease.kept_s > now else []
+        lease, wanted = self._leases.in_zone(zone, identity, request.chaddr), request.requested_address
+        found = [lease.address] if lease is not None and lease.state is not DECLINED else []
         return [*found, wanted] if wanted is not None and self._leases.plan.zone_at(wanted) == zone else found
 
     def ask(self, request: Message, link: str, identity: bytes, zone: int, now: float) -> bool:
@@ -94,9 +92,14 @@ class Lookup(Component):
         return (request.xid, request.chaddr) in self.questions or self._ask_owner(question, address, now)
 
     def _ask_owner(self, question: _Question, address: int, now: float) -> bool:
-        owner = self._ownership.owner_address(self._context.pool.index_of(address))
+        owner = self._authority.node_for(address, now)
         peer = self._peers.get(owner) if owner is not None else None
-        if peer is None or not peer.can(CAN_LOOKUP) or self.questions.is_full:
+        if (
+            peer is None
+            or not peer.can(CAN_LOOKUP)
+            or (peer.is_unreachable and peer.partner_address)
+            or self.questions.is_full
+        ):
             return False
         question.address, question.asked = address, (peer.address,)
         self.questions.put((question.request.xid, question.request.chaddr), question, now)
@@ -104,7 +107,7 @@ class Lookup(Component):
 
     def _ask_registrars(self, question: _Question, now: float) -> bool:
         """Ask the client's registrars, unless this node is one and knows."""
-        if self.questions.is_full or not self._context.link_up:
+        if self.questions.is_full or not self._directory.is_needed():
             return False
         chaddr, own_address = question.request.chaddr, self._context.address
         directory = self._directory.of(chaddr, now)
@@ -145,7 +148,7 @@ class Lookup(Component):
     def _stand_ins(self, address: int, owner: bytes, now: float, *, is_first: bool) -> tuple[bytes, ...]:
         """Who may speak for an owner that is silent, if this node cannot."""
         peer = self._peers.get(owner)
-        if peer is None or not self._context.is_replicated or self._copies.at(address) is not None:
+        if peer is None or not self._context.is_replicated or self._leases.at(address) is not None:
             return ()
         if is_first and not self._peers.is_missing(peer, now):
             return ()
@@ -160,10 +163,7 @@ class Lookup(Component):
         )
 
     def _on_silence(self, question: _Question, now: float) -> None:
-        """Nobody answers. A copy of the lease may speak for its owner, if it has time left."""
-        address = question.address
-        is_known = address is not None and self._known_s(address, question.identity, question.request.chaddr, now) > 0
-        self._resolve(question, address if is_known else None)
+        self._resolve(question, None)
 
     def on_found(self, message: Found, peer: Peer, now: float) -> None:
         """Somebody who was asked says whether the client has an address."""
@@ -220,20 +220,11 @@ class Lookup(Component):
             lease = self._leases.at(address)
             holds_it = self._holds(lease, message)
             left_s = lease.expires_at - now if lease is not None and holds_it else 0.0
-            self._context.tell(peer.address, Found(holds_it, address, xid, chaddr, max(0, math.ceil(left_s))))
-        elif known_s := self._known_s(address, message.identity, chaddr, now):
-            self._context.tell(peer.address, Found(True, address, xid, chaddr, known_s))
+            self._context.tell(
+                peer.address, Found(holds_it, address, xid, chaddr, max(0, min(MAX_UINT32, math.ceil(left_s))))
+            )
         else:  # the asker is wrong about who owns the address, or did not hear the owner
             self._relayed.answer_for(address, xid, chaddr, peer, now)
-
-    def _known_s(self, address: int, identity: bytes, chaddr: bytes, now: float) -> int:
-        """For how many seconds the silent owner of ``address`` certainly holds it for this client, as far as is known
-        here; 0 if that is not long enough for the client to have it granted."""
-        lease = self._copies.at(address)
-        if lease is None or not self._leases.belongs(lease, identity, chaddr):
-            return 0
-        known_s = self._copies.grantable_s(lease, now)
-        return known_s if known_s >= LEAST_KNOWN_S else 0
 
     def _holds(self, lease: Lease | None, message: LookupMessage) -> bool:
         """Whether the address is leased to the client, or free and reserved for it or last used by it."""
@@ -261,13 +252,13 @@ class Lookup(Component):
                 self._tell_found(peer, client, None, 0.0)
 
     def _is_serving(self, address: int, now: float) -> bool:
-        return self._ownership.is_serving(self._context.pool.index_of(address), now)
+        return self._authority.node_for(address, now) == SELF
 
     def _tell_found(self, peer: Peer, client: WantedClient, address: int | None, left_s: float) -> None:
         """Answer which address a client has here, and for how long. None: it has none."""
         found = Found(False, self._context.pool.prefix, client.xid, client.chaddr, 0)
         if address is not None:
-            found = Found(True, address, client.xid, client.chaddr, max(0, math.ceil(left_s)))
+            found = Found(True, address, client.xid, client.chaddr, max(0, min(MAX_UINT32, math.ceil(left_s))))
         self._context.tell(peer.address, found)
 
     def _tell_where(self, client: WantedClient, zone: int, peer: Peer) -> bool:

@@ -3,20 +3,32 @@ RELEASE), which classic nodes pass on as well."""
 
 from __future__ import annotations
 
+from functools import partial
+
 from ...dhcp import hardware_identity
 from ...dhcp.constants import HTYPE_ETHERNET
-from ...swarm import CAN_SUBNETS, LEASEACK, LEASENAK, RENEWLEASE, AddressOrder, LeaseMessage, read_address
-from ..bindings.endings import Endings
+from ...swarm import (
+    CAN_REDIRECT,
+    CAN_SUBNETS,
+    LEASEACK,
+    LEASENAK,
+    RENEWLEASE,
+    AddressOrder,
+    LeaseMessage,
+    Redirect,
+    read_address,
+)
 from ..bindings.granting import Granting
-from ..copies.replicas import Replicas
+from ..bindings.termination import Termination
+from ..ownership.authority import Authority
 from ..ownership.ownership import Ownership
 from ..ownership.relayed_claims import RelayedClaims
 from ..remedies import Remedy
 from ..state.blocks import BlockState
 from ..state.component import Component, State
-from ..state.lease import DECLINED, LEASED, TAKEN
+from ..state.lease import DECLINED, LEASED, SELF, TAKEN
 from ..state.peers import GREETINGS, Peer
-from .forwarding import ASKING_S, NAMES, Forwarding
+from .forwarding import NAMES, Forwarding
 
 _ETHERNET_ADDRESS_SIZE = 6
 
@@ -29,17 +41,17 @@ class RemoteRenewals(Component):
         state: State,
         ownership: Ownership,
         relayed: RelayedClaims,
-        replicas: Replicas,
+        authority: Authority,
         granting: Granting,
-        endings: Endings,
+        termination: Termination,
         forwarding: Forwarding,
     ) -> None:
         super().__init__(state)
         self._ownership = ownership
         self._relayed = relayed
-        self._replicas = replicas
+        self._authority = authority
         self._granting = granting
-        self._endings = endings
+        self._termination = termination
         self._forwarding = forwarding
 
     def on_message(self, message: LeaseMessage, peer: Peer, now: float) -> None:
@@ -69,8 +81,17 @@ class RemoteRenewals(Component):
         """May this client keep the address? Unlike a classic owner this one acknowledges it to its holder alone, and
         then it is bound."""
         index = self._context.pool.index_of(address)
-        if self._ownership.is_serving(index, now):
+        node = self._authority.node_for(address, now)
+        if node == SELF:
             self._renew_own(message, address, peer, now)
+            return
+        if (
+            node is not None
+            and node != peer.address
+            and self._authority.is_serving(index, now)
+            and peer.can(CAN_REDIRECT)
+        ):
+            self._context.tell(peer.address, Redirect(address, message.xid, message.chaddr, node))
             return
         # A node that was restarted may have forgotten a block, and does not know yet who is of its kind.
         may_be_ours = peer.is_ours or (now < self._context.past_until and peer.hello_count < GREETINGS)
@@ -78,15 +99,9 @@ class RemoteRenewals(Component):
         if has_no_owner and not may_be_ours and not self._ownership.is_asking:
             self._refuse(message, address, "no-owner", peer, now)  # as classic nodes do
             return
-        lease_s = 0
-        if peer.is_ours and message.lease_time_s:
-            wanted_s = message.lease_time_s
-            lease_s = self._replicas.prolong(address, b"", message.chaddr, wanted_s, now, under_way_s=ASKING_S)
-        if lease_s:
-            self._answer(LEASEACK, message, lease_s, peer)
-        else:  # whoever owns it can say; a NAK from us would cost the client a lease that may be good
-            self._context.count("swarm.drop.not-owner")
-            self._relayed.answer_for(address, message.xid, message.chaddr, peer, now)
+        # A NAK from a node that does not decide would cost the client a lease that may be valid.
+        self._context.count("swarm.drop.not-owner")
+        self._relayed.answer_for(address, message.xid, message.chaddr, peer, now)
 
     def _renew_own(self, message: LeaseMessage, address: int, peer: Peer, now: float) -> None:
         key, reason = self._may_have(address, message.chaddr, peer)
@@ -95,14 +110,20 @@ class RemoteRenewals(Component):
             return
         default_s = self._context.lease_time_s
         # A peer of ours has the same policy, and may have a longer lease for this client than most get.
-        limit_s = max(default_s, self._context.longest_lease_s) if peer.is_ours else default_s
+        limit_s = max(default_s, self._context.longest_term_s) if peer.is_ours else default_s
         wanted_s = min(message.lease_time_s, limit_s) if message.lease_time_s else default_s
         granted_s = self._granting.bind(address, key, message.chaddr, wanted_s, now, at=peer.address)
         if granted_s > 0:
             self._decisions.note(message.chaddr, now, "RENEWLEASE", "granted", "", address)
-            self._answer(LEASEACK, message, granted_s if message.lease_time_s else 0, peer, binding=address)
+            if self._granting.must_wait(address):
+                self._granting.wait(address, granted_s, partial(self._acknowledge, message, address, peer), now)
+            else:
+                self._acknowledge(message, address, peer, granted_s, now)
         else:
             self._decisions.note(message.chaddr, now, "RENEWLEASE", "ignored", "not-promised", address)
+
+    def _acknowledge(self, message: LeaseMessage, address: int, peer: Peer, lease_s: int, now: float) -> None:
+        self._answer(LEASEACK, message, lease_s if message.lease_time_s else 0, peer, binding=address)
 
     def _may_have(self, address: int, chaddr: bytes, peer: Peer) -> tuple[bytes, str]:
         """The key of a client that may have an own address, or why it may not."""
@@ -111,7 +132,7 @@ class RemoteRenewals(Component):
         if lease is not None and lease.state in TAKEN:
             is_holder = lease.chaddr == chaddr or not self._context.has(Remedy.CORRECT_OWNER)
             # Who declined an address and asks for it again got it from a peer that had not heard of that.
-            is_declined = lease.state is DECLINED and not (peer.is_ours and self._context.has_stand_ins)
+            is_declined = lease.state is DECLINED and not (peer.is_ours and self._replica_sets.at(address).peers)
             is_its_hosts = peer.is_ours and self._leases.is_its_hosts(lease, chaddr)
             if is_declined or not (is_holder or is_its_hosts):
                 return key, "in-use"
@@ -119,7 +140,7 @@ class RemoteRenewals(Component):
         is_open = self._leases.is_open_to(address, key, chaddr, is_vouched_for=peer.is_ours)
         is_free = is_open and not self._leases.holds_another(address, key, chaddr)
         is_refused = self._context.authenticator.is_outsider(peer.address)
-        return key, "" if (is_free or self._ownership.is_renewable(address)) and not is_refused else "not-available"
+        return key, "" if (is_free or self._authority.is_renewable(address)) and not is_refused else "not-available"
 
     def _on_release(self, message: LeaseMessage, address: int, now: float) -> None:
         """A classic node tells that its client gave the address back."""
@@ -127,7 +148,7 @@ class RemoteRenewals(Component):
         if lease is None or lease.state is not LEASED or lease.chaddr != message.chaddr:
             self._context.count("swarm.drop.release-of-no-lease")
             return
-        self._endings.release(address, now, is_hearsay=True)
+        self._termination.release(address, now, is_hearsay=True)
 
     def _refuse(self, message: LeaseMessage, address: int, reason: str, peer: Peer, now: float) -> None:
         self._decisions.note(message.chaddr, now, "RENEWLEASE", "refused", reason, address)

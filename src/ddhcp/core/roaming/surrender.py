@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ...swarm import CAN_SURRENDER, Redirect, Surrender, SurrenderAck
-from ..bindings.endings import Endings
+from ..bindings.termination import Termination
 from ..ownership.relayed_claims import RelayedClaims
 from ..state.component import Component, State
 from ..state.lease import LEASED, is_named_by
@@ -26,10 +26,10 @@ class _Question:
 class Surrenders(Component):
     """Tells owners what their clients gave back here until they confirm it, and hears the same from others."""
 
-    def __init__(self, state: State, relayed: RelayedClaims, endings: Endings) -> None:
+    def __init__(self, state: State, relayed: RelayedClaims, termination: Termination) -> None:
         super().__init__(state)
         self._relayed = relayed
-        self._endings = endings
+        self._termination = termination
         self.questions: PendingRequests[tuple[int, int, bytes], _Question] = PendingRequests(
             DELAYS_S, MAX_SURRENDERS, ask=self._send, give_up=self._on_silence
         )
@@ -83,9 +83,9 @@ class Surrenders(Component):
             return
         lease = self._leases.at(message.address)
         if message.is_declined:
-            if self._endings.may_decline(message.address, message.identity, message.chaddr, now):
-                self._endings.decline(message.address, now, is_hearsay=True)
+            if self._termination.may_decline(message.address, message.identity, message.chaddr, now):
+                self._termination.decline(message.address, now, is_hearsay=True)
         elif lease is not None and lease.state is LEASED and is_named_by(lease, message.identity, message.chaddr):
-            self._endings.release(message.address, now, is_hearsay=True)
+            self._termination.release(message.address, now, is_hearsay=True)
         answer = SurrenderAck(message.address, message.xid, message.chaddr)
         self._context.tell(peer.address, answer, durable=True)

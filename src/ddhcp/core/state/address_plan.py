@@ -174,10 +174,6 @@ class AddressPlan:
         near = self._segments[start : bisect_right(self._firsts, first + self.pool.block_size - 1)]
         return tuple({zone: None for _, last, zone in near if last >= first})
 
-    def zone_of(self, index: int) -> int:
-        """The highest zone in block ``index``."""
-        return max(self.zones_in(index), default=0)
-
     def dynamic_spans(self, zone: int) -> list[Span]:
         """The spans from which a zone's dynamic addresses come, ascending."""
         return self._dynamic_spans[zone]

@@ -59,7 +59,7 @@ class BlockEvent(enum.Enum):
     WE_ADOPT = "this node adopts it at once, because somebody else wants it"
     UNCONTESTED = "three inquiries, t passed, nobody objected"
     WE_RESUME = "restored from the store, promise still running"
-    WE_TAKE_OVER = "handed over by its owner"
+    WE_TAKE_OVER = "taken over from another member of its replica set"
     WE_GIVE_UP = "this node gives it up or abandons the claim"
 
 
@@ -153,8 +153,7 @@ class Block:
 
     An own block: ``is_saved``: whether the store says so. ``is_resumed``: whether it is owned because the store said
     so: another may have won it while the disk failed. ``former_owner``: of an adopted one. ``empty_since``: since when
-    it has had no lease. ``unsure_until``: up to when peers may prolong leases in it by what its former owner, or this
-    node before it started anew, had told them. ``objected_at``, ``objection_wait_s``: when a weaker claim was last
+    it has had no lease. ``objected_at``, ``objection_wait_s``: when a weaker claim was last
     answered, and how long none is after that.
     """
 
@@ -183,7 +182,6 @@ class Block:
     is_resumed: bool = False
     former_owner: bytes = UNKNOWN_ADDRESS
     empty_since: float = 0.0
-    unsure_until: float = 0.0
     objected_at: float = -math.inf
     objection_wait_s: float = 0.0
 
@@ -201,7 +199,12 @@ class Block:
         """Up to when another node's claim holds for certain: what it announced was under way, and is counted by a
         clock that may be slower than its own."""
         transits = 2 if self.is_hearsay else 1
-        return self.promised_until - self.missed_s - transits * TRANSIT_S - DRIFT * self.timeout_s
+        return (
+            self.promised_until
+            - self.missed_s
+            - transits * TRANSIT_S
+            - DRIFT * (self.promised_until - self.announced_at)
+        )
 
 
 class FreeBlocks:
@@ -259,6 +262,7 @@ class BlockTable:
         self.free = FreeBlocks(pool)
         self.ours: dict[int, Block] = {}
         self.claiming: dict[int, Block] = {}
+        self.changed: list[int] = []  # blocks with another state or owner
         self.counts = [0] * len(BlockState)
         self.freed: OrderedDict[int, None] = (
             OrderedDict()
@@ -302,13 +306,21 @@ class BlockTable:
                 remember(self.freed, index, None, MAX_FREED)
             self._leave(block)
             self._enter(block, state)
+            self.changed.append(index)
         return block
+
+    def take_changed(self) -> list[int]:
+        """Return the blocks whose state or owner changed since the last call."""
+        changed, self.changed = self.changed, []
+        return changed
 
     def set_owner(self, block: Block, node_id: bytes, address: bytes) -> None:
         """A block is claimed by this node."""
         if block.state is BlockState.CLAIMED:
             self._count_claim(block.owner_address, -1)
             self._count_claim(address, 1)
+        if block.owner_address != address:
+            self.changed.append(block.index)
         block.owner_id, block.owner_address = node_id, address
 
     def enter_claim(

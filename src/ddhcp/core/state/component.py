@@ -10,21 +10,23 @@ from .blocks import BlockTable
 from .context import Context
 from .decisions import Decisions
 from .demand import Demand
-from .lease_copies import LeaseCopies
+from .failover_times import FailoverTimes
 from .leases import LeaseTable
 from .peers import Peers
+from .replica_sets import ReplicaSets
 
 
 class State:
-    """``table``: whose the blocks are. ``leases``: in this node's own blocks; ``copies``: in others'. ``peers``: the
+    """``table``: whose the blocks are. ``leases``: in the blocks of its ``replica_sets``. ``peers``: the
     other nodes. ``decisions``: what clients were told lately. ``demand``: how many clients wait for an address."""
 
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
         context = self.context = Context(config, rng)
         self.table = BlockTable(context.pool)
-        self.leases = LeaseTable(context.pool, AddressPlan(context.pool, config.policy))
-        self.copies = LeaseCopies(context, self.table, self.leases)
-        self.peers = Peers(lambda: context.promise_s)
+        self.leases = LeaseTable(AddressPlan(context.pool, config.policy))
+        self.peers = Peers(lambda: context.silence_s)
+        self.replica_sets = ReplicaSets(context, self.leases, self.peers)
+        self.times = FailoverTimes(context, self.leases)
         self.decisions = Decisions()
         self.demand = Demand()
 
@@ -36,7 +38,8 @@ class Component:
         self._context = state.context
         self._table = state.table
         self._leases = state.leases
-        self._copies = state.copies
+        self._replica_sets = state.replica_sets
+        self._times = state.times
         self._peers = state.peers
         self._decisions = state.decisions
         self._demand = state.demand

@@ -14,7 +14,7 @@ from ...swarm import (
     ServedLink,
     SwarmCodec,
 )
-from ..config import NodeConfig
+from ..config import NEVER, NodeConfig
 from ..effects import Effect, Log, SendMulticast, SendUnicast
 from ..policy import LONGEST_GRANT_S
 from ..remedies import Remedy
@@ -71,8 +71,11 @@ class Context:
     ``served``: the client links, as others are told of them. ``nodes``: the other nodes, if no multicast reaches them.
 
     ``lease_time_s``: what clients get now. ``longest_lease_s``: the longest that any running lease may have been given,
-    which what we promise for a block must cover even after the lease time was lowered. ``has_stand_ins``: whether a
-    peer was ever told of our leases, and so may have prolonged one. ``past_until``: up to when what this node promised
+    which what we promise for a block must cover even after the lease time was lowered. ``longest_term_s``: the same
+    without the limit of a claim. ``has_carrier``: the server link really works; with ``has_partner`` it counts as up
+    regardless, since a dead partner takes the carrier of a direct cable with it. ``has_node_list``: ``nodes`` is the
+    registry's current list.
+    ``past_until``: up to when what this node promised
     before it was restarted may hold. ``stood_still_at``: when this machine went on after its clock had stood still;
     ``counted_out_until``: up to when others may reckon without this node, as that lasted long.
     ``incarnation``: 8 random bytes that tell one run of this node from the next. ``counters``: by name, those of
@@ -94,7 +97,10 @@ class Context:
         self.stopping = False
         self.lease_time_s = min(config.lease_time_s, LONGEST_GRANT_S)
         self.longest_lease_s = self.lease_time_s
-        self.has_stand_ins = False
+        self.longest_term_s = self.lease_time_s
+        self.has_carrier = self.has_partner = self.has_node_list = False
+        self.can_commit = True
+        self.started_at = 0.0
         self.past_until = -math.inf
         self.stood_still_at = self.counted_out_until = -math.inf
         self.codec = self._make_codec()
@@ -164,16 +170,33 @@ class Context:
         """How many claims fit into one packet, a seal included."""
         return SEALED_CLAIMS_PER_PACKET if self.authenticator.has_key else MAX_CLAIMS_PER_PACKET
 
+    def down_after_s(self, lease_s: int) -> int:
+        """Return after how many seconds a silent peer is declared down in a subnet with that lease time."""
+        configured_s = self.config.peer_down_after_s
+        return 2 * lease_s + PROMISE_SLACK_S if configured_s is None else configured_s
+
+    def keep_off_s(self, lease_s: int) -> int:
+        """Return for how long a node that does not store a silent peer's leases stays out of its blocks."""
+        return min(NEVER, max(2 * lease_s + PROMISE_SLACK_S, (self.config.peer_down_after_s or 0) + lease_s))
+
     @property
-    def keep_s(self) -> int:
-        """How long an address is kept for its client after its lease ended, in seconds, so that a peer may prolong the
-        lease when this node cannot be reached: so long that a client which renews as it should (at half of its lease
-        at the latest) keeps it up to the end of what this node last promised, when a guardian adopts the block."""
-        return math.ceil(1.5 * self.longest_lease_s) + PROMISE_SLACK_S
+    def silence_s(self) -> int:
+        """For how long a silent peer may have leases in any subnet."""
+        return self.keep_off_s(self.longest_term_s)
+
+    @property
+    def down_remembered_s(self) -> int:
+        """For how long a replica set lists a member that is down: well beyond all waits that count from then."""
+        return 4 * self.longest_term_s + 3600
+
+    def serves(self, address: int) -> bool:
+        """Return whether this node has clients in the network of an address."""
+        return any(not (address ^ link.address) >> (32 - link.prefix_len) for link in self.served)
 
     def cover_lease(self, lease_s: float) -> None:
         """A lease of this length exists or may be given from now on."""
-        if lease_s > self.longest_lease_s:
+        if lease_s > self.longest_term_s:
+            self.longest_term_s = min(math.ceil(lease_s), NEVER)
             self.longest_lease_s = min(math.ceil(lease_s), LONGEST_GRANT_S)
 
     def count(self, name: str, amount: int = 1) -> None:
@@ -196,6 +219,8 @@ class Context:
     def multicast(self, data: bytes, kind: str, durable: bool = False, *, for_ddhcp: bool = False) -> None:
         """Send to the swarm; ``kind`` names the message in the statistics. ``for_ddhcp``: classic nodes, and earlier
         versions of ddhcp, need not hear it."""
+        if self.link_up and not self.has_carrier:
+            return
         counters = self.counters
         self.count(f"mcast.send_{kind}")
         for datagram in self.authenticator.for_all(data):
@@ -208,6 +233,8 @@ class Context:
         self, data: bytes, destination: bytes, kind: str, durable: bool = False, binding: int | None = None
     ) -> None:
         """Send to one peer; ``kind`` names the message in the statistics."""
+        if self.link_up and not self.has_carrier:
+            return
         self.count(f"direct.send_{kind}")
         if self.authenticator.has_key:
             data = self.authenticator.for_one(data, destination)

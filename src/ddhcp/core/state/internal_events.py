@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ...dhcp import Message
-from .lease import Lease
+from ...swarm.sync import BlockSection
 from .peers import Peer
 
 
@@ -24,30 +24,19 @@ class BlockSettled:
     index: int
 
 
-@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
-class BlockLost:
-    """``winner`` owns a block now in which this node had ``leases``."""
+@dataclass(slots=True)
+class RecordsStored:
+    """The node at ``member`` has stored the records of these sections."""
 
-    index: int
-    winner: Peer
-    leases: list[Lease]
-
-
-@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
-class LeasesInherited:
-    """The node at ``heir`` owns a block that was this node's, and has its leases."""
-
-    index: int
-    heir: bytes
+    member: bytes
+    sections: list[BlockSection]
 
 
-@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
-class LeasesAcknowledged:
-    """A replica knows how these addresses stand. ``are_prolonged``: it, or one before it, had prolonged leases that
-    this node takes to have ended."""
+@dataclass(slots=True)
+class PeerChanged:
+    """A peer became a partner, unreachable or reachable, restarted, or was declared down."""
 
-    addresses: tuple[int, ...]
-    are_prolonged: bool
+    peer: Peer
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path

@@ -8,11 +8,17 @@ from typing import Final
 
 from ..records import StoredLease
 
+SELF: Final = b""  # this node, wherever a node's address is expected
+MAX_UINT32: Final = 0xFFFFFFFF
+FREE_ROW: Final = "free"  # the stored state of an address without a client
+
 
 class LeaseState(enum.Enum):
-    """The state of an address's latest binding. RELEASED and EXPIRED addresses are free, but remember their last
-    client, who gets the same one again while nobody else needed it (rule B2). The lease of a KEPT one has ended
-    as far as this node knows; a peer that stood in for it may have prolonged it, or may yet, so nobody else gets it."""
+    """The state of an address's latest binding.
+
+    KEPT: over at this node, but the other members have yet to agree. RELEASED and EXPIRED addresses are free, and
+    remember their last client (RFC 2131 4.3.1).
+    """
 
     OFFERED = "offered"
     LEASED = "leased"
@@ -31,7 +37,6 @@ DECLINED: Final = LeaseState.DECLINED
 
 ACTIVE: Final = (OFFERED, LEASED)
 HELD: Final = (LEASED, KEPT)  # by a client that was acknowledged it
-LASTING: Final = (*HELD, DECLINED)  # what peers, and this node after a restart, are to know
 ITS_CLIENTS: Final = (OFFERED, LEASED, KEPT)
 TAKEN: Final = (OFFERED, LEASED, KEPT, DECLINED)
 
@@ -48,17 +53,18 @@ class Lease:
     ``granted_s``, ``held_until``: what the store says about prolonging this lease (see :class:`StoredLease`); 0 if
     it says nothing, or says it of another binding. Of an offer ``granted_s`` is the longest time that it is for, 0 if
     there is none. ``since``: when the client got the address,
-    None if that is not known; ``renewed_at``: when this node granted it last. ``registered_at``,
+    None if that is not known; ``renewed_at``: when any member granted it last. ``registered_at``,
     ``registrations``: by which ring of nodes its registrars were told of it, and how often.
 
     ``place``: the node in whose realm the client renewed last, b"" for this one; ``moved_at``: when it came there.
-    ``ending``: of a KEPT address of which others are asked whether they prolonged the lease: what it is if they did
-    not, RELEASED or EXPIRED. Else None.
+    ``granted_at``: when this process granted it last. ``released_at``: grants before this instant are void.
+    ``agreed_by``: the members that accepted this node's proposal to end the binding, None if there is none.
     """
 
     __slots__ = (
-        "address", "chaddr", "ending", "expires_at", "granted_s", "held_until", "hostname", "identity", "moved_at",
-        "place", "registered_at", "registrations", "renewed_at", "scheduled_at", "since", "state",
+        "address", "agreed_by", "chaddr", "expires_at", "fqdn_flags", "granted_at", "granted_s", "has_agreed",
+        "held_until", "hostname", "identity", "is_pending", "moved_at", "place", "registered_at", "registrations",
+        "relay_info", "released_at", "renewed_at", "scheduled_at", "since", "state", "term_s",
     )  # fmt: skip
 
     def __init__(self, address: int, identity: bytes, chaddr: bytes, state: LeaseState, expires_at: float) -> None:
@@ -70,11 +76,15 @@ class Lease:
         self.hostname = b""
         self.granted_s = 0
         self.held_until = 0.0
-        self.ending: LeaseState | None = None
+        self.relay_info = b""
+        self.fqdn_flags = -1
+        self.term_s = 0
+        self.is_pending = self.has_agreed = False
+        self.agreed_by: tuple[bytes, ...] | None = None
+        self.released_at: float | None = None
         self.since: float | None = None
-        self.renewed_at = -math.inf
+        self.renewed_at = self.granted_at = self.moved_at = -math.inf
         self.place = b""
-        self.moved_at = -math.inf
         self.registered_at = self.registrations = 0
         self.scheduled_at = 0.0  # instant of this lease's entry in the expiry heap, 0 if it has none
 
@@ -82,21 +92,33 @@ class Lease:
         """Whether the client renewed this lease, as it does if it is there; or had it before this node started."""
         return self.state is not OFFERED and (self.since is None or self.renewed_at > self.since)
 
-    def stored(self) -> StoredLease:
-        """This lease as the store keeps it."""
+    def describe(self, hostname: bytes, relay_info: bytes, fqdn_flags: int, term_s: int) -> None:
+        """Update what is known about the client; empty values change nothing. A change must be stored again."""
+        if hostname and hostname != self.hostname:
+            self.hostname, self.held_until = hostname, 0.0
+        if relay_info and relay_info != self.relay_info:
+            self.relay_info, self.held_until = relay_info, 0.0
+        if 0 <= fqdn_flags != self.fqdn_flags:
+            self.fqdn_flags, self.held_until = fqdn_flags, 0.0
+        if term_s > self.term_s:
+            self.term_s, self.held_until = term_s, 0.0
+
+    def stored(self, generation: int = 0, allocator: bytes = SELF) -> StoredLease:
+        """Return this binding as a row of the store."""
+        is_leased = self.state is LEASED
         return StoredLease(
             self.address, self.identity, self.chaddr, self.state._value_, self.expires_at, self.hostname,
-            self.granted_s, self.held_until,
+            self.granted_s if is_leased else 0, self.held_until if is_leased else 0.0, 0, generation, allocator,
+            self.term_s, self.is_pending, self.has_agreed, self.relay_info, self.fqdn_flags,
         )  # fmt: skip
 
     def is_covered(self, granted_s: int) -> bool:
         """Whether the store already says that this lease, just prolonged by ``granted_s`` seconds, may run so long."""
         return self.state is LEASED and granted_s <= self.granted_s and self.expires_at <= self.held_until
 
-    def cover(self, granted_s: int, slack_s: int) -> StoredLease:
-        """The row that covers this lease of ``granted_s`` seconds, and its renewals of the next ``slack_s`` seconds."""
+    def cover(self, granted_s: int, slack_s: int) -> None:
+        """Let the next row cover renewals of up to ``granted_s`` seconds during the next ``slack_s`` seconds."""
         self.granted_s, self.held_until = granted_s, self.expires_at + slack_s
-        return self.stored()
 
 
 # Identities that no client sends; see ddhcp.dhcp.identity for the others.

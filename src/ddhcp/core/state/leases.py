@@ -1,23 +1,26 @@
-"""The bindings of the addresses in this node's own blocks, and the search for a free one."""
+"""The lease table: one record per address of each block that this node stores, its own or a replica."""
 
 from __future__ import annotations
 
-import zlib
+import math
 from collections import OrderedDict
-from collections.abc import Collection, Iterable, Iterator, Sequence, Set
+from collections.abc import Iterator
 from operator import attrgetter
 from typing import Final
 
-from ..pool import Pool
 from ..records import StoredLease
 from .address_plan import AddressPlan
+from .block_leases import BlockLeases
 from .expiry_queue import ExpiryQueue
+from .free_addresses import FreeAddresses
 from .lease import (
     DECLINED,
+    FREE_ROW,
     HELD,
     ITS_CLIENTS,
     KEPT,
     LEASED,
+    MAX_UINT32,
     OFFERED,
     TAKEN,
     Lease,
@@ -32,266 +35,175 @@ MAX_FORMER: Final = 16384  # clients remembered that had an address which is ano
 FEW_FREE: Final = 4  # fewer than one in so many
 SHORTEST_GRANT_S: Final = 10  # less is not worth acknowledging: the client would do nothing but renew
 
-_crc32: Final = zlib.crc32  # by a name of its own: in compiled code looking it up takes as long as it does
 
+class LeaseTable(FreeAddresses):
+    """Bindings by address, and by zone and client. Operations take constant time, but for the expiry heap.
 
-class _BlockLeases:
-    """The addresses of one own block. ``bindings``: the latest of each, by its place in the block. ``free``: in order
-    of use (never used first, then the longest unused), of those that anyone may have."""
-
-    __slots__ = ("bindings", "declined", "free", "kept", "leased", "offered", "serving", "subnet")
-
-    def __init__(self, size: int, free: dict[int, None], subnet: SubnetLeases) -> None:
-        self.bindings: list[Lease | None] = [None] * size
-        self.free = free
-        self.subnet = subnet
-        self.serving = True
-        self.offered = 0
-        self.leased = 0
-        self.kept = 0
-        self.declined = 0
-
-
-class LeaseTable:
-    """Bindings by address, and by subnet and client; free addresses by block and zone (see :class:`AddressPlan`). The
-    zones are the subnets.
-
-    Some addresses are blocked: never handed out (network, broadcast, server, router). Some are reserved for one client
-    by ``plan``: they are not among the free ones, and may still be bound. ``free_count``: free addresses of zone 0;
-    ``offered_count``, ``leased_count``, ``kept_count``, ``declined_count``: of all. All operations are constant time
-    but for the expiry heap (logarithmic).
+    ``leased_count``: leases in the blocks that this node announces; ``replica_count``: in the others.
+    ``allocated_count``: how many free addresses this node has ever offered or bound.
     """
 
-    def __init__(self, pool: Pool, plan: AddressPlan) -> None:
-        self._pool = pool
-        self.plan = plan
-        self._blocked: set[int] = set()
+    def __init__(self, plan: AddressPlan) -> None:
+        super().__init__(plan)
         self._size = 0
-        self._subnets = [SubnetLeases() for _ in range(plan.zone_count)]  # by zone
-        self._blocks: dict[int, _BlockLeases] = {}
-        self._tainted: set[int] = set()
         self._former: OrderedDict[bytes, None] = OrderedDict()  # clients that stayed, whose address somebody else got
         self._expiries = ExpiryQueue(self.at)
-        self._unfilled: list[int] | None = None  # blocks whose free addresses are not known before all bindings are
-        self.offered_count = 0
-        self.leased_count = 0
-        self.kept_count = 0
-        self.declined_count = 0
+        self._is_restoring = False
+        self.own_indices: set[int] = set()
+        self.replica_indices: set[int] = set()
+        self.offered_count = self.leased_count = self.replica_count = self.declined_count = self.allocated_count = 0
 
     def __len__(self) -> int:
         return self._size
 
     def __iter__(self) -> Iterator[Lease]:
         for block in self._blocks.values():
-            for lease in block.bindings:
-                if lease is not None:
-                    yield lease
+            yield from block.leases()
 
     def replan(self, plan: AddressPlan) -> bool:
-        """Take a changed plan; whether zones may have changed. No binding ends. If they have it is found anew what is
-        free to whom, which takes time for all of it."""
-        before_plan, self.plan, self._pool = self.plan, plan, plan.pool
-        reserved_otherwise = plan.reserved_otherwise(before_plan)
+        """Apply a changed plan without ending a binding. Returns whether zones changed, which rebuilds all indices."""
+        reserved_otherwise = plan.reserved_otherwise(self.plan)
         if reserved_otherwise is not None:
+            self.plan, self._pool = plan, plan.pool
             for address in reserved_otherwise:
-                self._free_or_take(address)
+                self._refile(address)
             return False
-        self._subnets = [SubnetLeases() for _ in range(plan.zone_count)]
-        for index, block in self._blocks.items():
-            before, block.subnet = block.subnet, self._subnets[plan.zone_of(index)]
-            block.subnet.size += self._pool.block_size
-            block.free = {address: None for address in self._addresses(index) if self._is_for_anyone(address)}
-            if block.serving:
-                self._open(index, block)
-            for lease in block.bindings:
-                if lease is not None and lease.state is DECLINED:
-                    block.subnet.put_out_of_service(lease.address, before.put_back(lease.address))
+        probation = {x.address: self._subnet_at(x.address).put_back(x.address) for x in self if x.state is DECLINED}
+        self.plan, self._pool = plan, plan.pool
+        self._subnets = [SubnetLeases(zone) for zone in range(plan.zone_count)]
+        self.offered_count = self.leased_count = self.replica_count = self.declined_count = 0
+        for block in self._blocks.values():
+            block.free, block.free_elsewhere = {}, {}
+            self._assign_subnet(block)
+            self._file_block(block)
+            block.offered = block.leased = block.taken = 0
+            self._tally_block(block, 1)
         for lease in sorted(self, key=attrgetter("expires_at")):
             subnet = self._subnet_at(lease.address)
             subnet.clients.restored(lease)
             if lease.state is OFFERED:
                 subnet.offers[lease.address] = None
+            elif lease.state is DECLINED:
+                subnet.put_out_of_service(lease.address, probation[lease.address])
         return True
-
-    def _free_or_take(self, address: int) -> None:
-        """Other clients than before may get ``address``."""
-        index = self._pool.index_of(address) if address in self._pool else -1
-        block = self._blocks.get(index)
-        if block is None:
-            return
-        is_free = self._is_for_anyone(address)
-        if is_free and address not in block.free:
-            self._give_back(index, block, address)
-        elif address in block.free and not is_free:
-            self._take(index, block, address)
-
-    def _is_for_anyone(self, address: int) -> bool:
-        lease = self.at(address)
-        is_bound = lease is not None and lease.state in TAKEN
-        return not is_bound and address not in self._blocked and self.plan.is_for_anyone(address)
 
     # --- blocks ---------------------------------------------------------------------------------
 
-    def add_block(self, index: int) -> None:
-        """The addresses of block ``index`` may be leased from now on. Nothing happens if they may already."""
-        if index in self._blocks:
-            return
-        block = self._blocks[index] = _BlockLeases(self._pool.block_size, {}, self._subnets[self.plan.zone_of(index)])
-        block.subnet.size += self._pool.block_size
-        if self._unfilled is not None:
-            self._unfilled.append(index)
-            return
-        block.free = self._for_anyone(index)
-        self._open(index, block)
+    def add_block(self, index: int, founder: bytes) -> None:
+        """Begin to store a block, with all addresses free at ``founder``."""
+        block = self._blocks[index] = BlockLeases(
+            index, self._pool.first_address(index), self._pool.block_size, founder
+        )
+        self.replica_indices.add(index)
+        self._assign_subnet(block)
+        if not self._is_restoring:
+            self._file_block(block)
 
-    def _for_anyone(self, index: int) -> dict[int, None]:
-        """The addresses of a block that are free when it has no bindings."""
-        zone = self.plan.zone_of(index)
-        free = {address: None for address in self.plan.for_anyone(index) if self.plan.zone_at(address) == zone}
-        for address in self._blocked.intersection(free):
-            del free[address]
-        return free
-
-    def drop_block(self, index: int) -> list[Lease]:
-        """Forget block ``index`` and its bindings; returns the bindings it had, of any state."""
-        block = self._blocks.pop(index, None)
-        if block is None:
-            return []
-        if block.serving:
-            self._close(index, block)
-        self.offered_count -= block.offered
-        self.leased_count -= block.leased
-        self.kept_count -= block.kept
-        self.declined_count -= block.declined
-        dropped = [lease for lease in block.bindings if lease is not None]
-        self._size -= len(dropped)
-        subnet = block.subnet
-        subnet.size -= self._pool.block_size
-        for lease in dropped:
-            subnet.offers.pop(lease.address, None)
-            subnet.put_back(lease.address)
-            subnet.clients.forget(lease)
-        self._tainted.difference_update(self._addresses(index))
-        return dropped
-
-    def suspend_block(self, index: int) -> None:
-        """Keep the bindings of block ``index``, but hand out nothing from it until :meth:`resume_block`."""
+    def drop_block(self, index: int) -> list[int]:
+        """Forget a block. Returns the addresses that had a record."""
         block = self._blocks[index]
-        if block.serving:
-            block.serving = False
-            self._close(index, block)
+        for lease in block.leases():
+            self.forget(lease)
+        self._unfile_block(block)
+        self._tainted.difference_update(block.addresses())
+        (self.own_indices if block.is_own else self.replica_indices).remove(index)
+        del self._blocks[index]
+        return block.recorded()
 
-    def resume_block(self, index: int) -> None:
-        """Block ``index`` may be leased from again; it is added if it is new."""
-        block = self._blocks.get(index)
-        if block is None:
-            self.add_block(index)
-        elif not block.serving:
-            block.serving = True
-            self._open(index, block)
+    def set_own(self, index: int, is_own: bool) -> None:
+        """Record whether this node announces a block."""
+        block = self._blocks[index]
+        (self.own_indices if block.is_own else self.replica_indices).remove(index)
+        (self.own_indices if is_own else self.replica_indices).add(index)
+        self._tally_block(block, -1)
+        block.is_own = is_own
+        self._tally_block(block, 1)
 
-    def _open(self, index: int, block: _BlockLeases) -> None:
-        block.subnet.free_count += len(block.free)
-        if block.free:
-            block.subnet.with_free[index] = None
-
-    def _close(self, index: int, block: _BlockLeases) -> None:
-        block.subnet.free_count -= len(block.free)
-        block.subnet.with_free.pop(index, None)
-
-    def _addresses(self, index: int) -> range:
-        first = self._pool.first_address(index)
-        return range(first, first + self._pool.block_size)
-
-    @property
-    def block_indices(self) -> Collection[int]:
-        """The indices of the blocks whose bindings are kept here."""
-        return self._blocks.keys()
+    def set_founder(self, index: int, founder: bytes) -> None:
+        """Make ``founder`` the allocator of the addresses without a record."""
+        for address in self._blocks[index].addresses():
+            if not self.generation(address):
+                self.set_version(address, 0, founder)
 
     def has_block(self, index: int) -> bool:
-        """Whether the bindings of block ``index`` are kept here."""
+        """Return whether this node stores a block."""
         return index in self._blocks
 
-    def in_block(self, index: int) -> Iterator[Lease]:
-        """The latest bindings of the addresses of block ``index``, of any state."""
+    def is_own(self, index: int) -> bool:
+        """Return whether this node announces a block, or is reclaiming it."""
+        return index in self.own_indices
+
+    def in_block(self, index: int) -> list[Lease]:
+        """Return the latest bindings of a block, of any state."""
         block = self._blocks.get(index)
-        for lease in block.bindings if block is not None else ():
-            if lease is not None:
-                yield lease
+        return block.leases() if block is not None else []
 
-    def reserve(self, address: int) -> None:
-        """``address`` is never handed out from now on; an unexpired lease on it runs out by itself."""
-        self._blocked.add(address)
-        index = self._pool.index_of(address)
-        block = self._blocks.get(index)
-        if block is not None and address in block.free:
-            self._take(index, block, address)
+    def recorded(self, index: int) -> list[int]:
+        """Return the addresses of a stored block that have a record."""
+        return self._blocks[index].recorded()
 
-    def unreserve(self, address: int) -> None:
-        """The opposite of :meth:`reserve`."""
-        self._blocked.discard(address)
-        index = self._pool.index_of(address)
-        block = self._blocks.get(index)
-        lease = self.at(address)
-        is_bound = lease is not None and lease.state in TAKEN
-        if block is None or is_bound or address in block.free or not self._is_for_anyone(address):
-            return
-        self._give_back(index, block, address)
+    def used_in_zone(self, zone: int) -> int:
+        """Return how many addresses of a zone are bound in the stored blocks."""
+        return self._subnets[zone].used
 
-    def reserved_blocks(self) -> set[int]:
-        """The indices of the blocks, whoever owns them, in which addresses are never handed out."""
-        return {self._pool.index_of(address) for address in self._blocked if address in self._pool}
-
-    def is_reserved(self, address: int) -> bool:
-        """Whether ``address`` is never handed out."""
-        return address in self._blocked
-
-    @property
-    def free_count(self) -> int:
-        """How many addresses outside the subnets are free."""
-        return self._subnets[0].free_count
-
-    def free_in_zone(self, zone: int) -> int:
-        """How many addresses of a zone are free."""
-        return self._subnets[zone].free_count
+    def own_in_zone(self, zone: int) -> int:
+        """Return how many addresses of a zone are bound in the blocks that this node announces."""
+        return self._subnets[zone].own
 
     def is_nearly_full(self, zone: int) -> bool:
-        """Whether few of the addresses are free that this node has in a zone."""
+        """Return whether few of a zone's addresses in the stored blocks are free."""
         subnet = self._subnets[zone]
-        return subnet.free_count * FEW_FREE < subnet.size
-
-    def free_beside(self, index: int) -> int:
-        """How many addresses are free in the zone of own block ``index``, that block not counted."""
-        block = self._blocks[index]
-        return block.subnet.free_count - (len(block.free) if block.serving else 0)
+        free = subnet.free_count + sum(subnet.free_elsewhere.values())
+        return free * FEW_FREE < free + subnet.used + len(subnet.offers)
 
     def usage(self, index: int) -> tuple[int, int]:
-        """(offered, leased) of own block ``index``."""
+        """Return the numbers of offered and leased addresses in a stored block."""
         block = self._blocks[index]
         return block.offered, block.leased
 
     def is_unused(self, index: int) -> bool:
-        """Whether own block ``index`` has no offer, no lease, and no kept or declined address."""
+        """Return whether a stored block has neither offers nor bindings."""
+        return not self._blocks[index].taken
+
+    def has_bindings(self, index: int) -> bool:
+        """Return whether a stored block has leased, kept or declined addresses."""
         block = self._blocks[index]
-        return not (block.offered or block.leased or block.kept or block.declined)
+        return block.taken > block.offered
+
+    def is_vacant(self, index: int) -> bool:
+        """Return whether all addresses of a stored block are free at one node."""
+        return self.is_unused(index) and len(self.allocators(index)) == 1
 
     # --- lookup ---------------------------------------------------------------------------------
 
     def at(self, address: int) -> Lease | None:
-        """The latest binding of ``address``, of any state."""
-        pool = self._pool
-        if address not in pool:
-            return None
-        index = pool.index_of(address)
-        block = self._blocks.get(index)
-        return None if block is None else block.bindings[address - pool.first_address(index)]
+        """Return the latest binding of an address, of any state."""
+        block = self._blocks.get(self._pool.index_of(address))
+        return None if block is None else block.bindings[address - block.first]
+
+    def binding(self, address: int) -> Lease | None:
+        """Return the binding of an address if it is leased, kept or declined. To other nodes an offered one is free."""
+        lease = self.at(address)
+        return lease if lease is not None and lease.state is not OFFERED and is_taken(lease.state) else None
+
+    def generation(self, address: int) -> int:
+        """Return the generation of an address in a stored block, 0 if it has no record."""
+        block = self._block_at(address)
+        return block.generations[address - block.first]
+
+    def row(self, address: int) -> StoredLease:
+        """Return the record of an address as the store keeps it."""
+        block = self._block_at(address)
+        offset = address - block.first
+        lease, generation, allocator = block.bindings[offset], block.generations[offset], block.allocators[offset]
+        if lease is None or lease.state is OFFERED:
+            return StoredLease(address, b"\0", bytes(16), FREE_ROW, 0.0, generation=generation, allocator=allocator)
+        return lease.stored(generation, allocator)
 
     def _put(self, address: int, lease: Lease | None) -> None:
-        """Make ``lease`` the latest binding of ``address``, in a block of ours; None: it has none."""
-        index = self._pool.index_of(address)
-        bindings, place = self._blocks[index].bindings, address - self._pool.first_address(index)
-        self._size += (lease is not None) - (bindings[place] is not None)
-        bindings[place] = lease
+        block = self._block_at(address)
+        self._size += (lease is not None) - (block.bindings[address - block.first] is not None)
+        block.bindings[address - block.first] = lease
 
     def of(self, identity: bytes, chaddr: bytes) -> Lease | None:
         """This client's binding, in whichever subnet it has one; before all others one that it holds."""
@@ -321,10 +233,6 @@ class LeaseTable:
         ours: what it holds comes before what it is offered."""
         return self._subnet_at(address).clients.beside(address, identity)
 
-    def _subnet_at(self, address: int) -> SubnetLeases:
-        """The subnet of an address in a block of ours."""
-        return self._blocks[self._pool.index_of(address)].subnet
-
     @staticmethod
     def belongs(lease: Lease | StoredLease, identity: bytes, chaddr: bytes) -> bool:
         """Whether ``lease`` is this client's (see :func:`~ddhcp.core.state.lease.belongs`)."""
@@ -343,11 +251,6 @@ class LeaseTable:
         """Whether this client has an unexpired lease of ours on another address of the subnet of ``address``."""
         other = self._subnet_at(address).clients.of(identity, chaddr)
         return other is not None and other.state is LEASED and other.address != address
-
-    def is_free(self, address: int) -> bool:
-        """Whether ``address`` lies in a block of ours and may be bound to anyone now."""
-        block = self._blocks.get(self._pool.index_of(address)) if address in self._pool else None
-        return block is not None and block.serving and address in block.free
 
     def is_unbound(self, address: int) -> bool:
         """Whether ``address`` lies in a block of ours, handed out from or not, and is nobody's."""
@@ -369,37 +272,11 @@ class LeaseTable:
         lease = self.at(address)
         return (
             block is not None
-            and block.serving
+            and not block.is_suspended
             and address not in self._blocked
             and (lease is None or lease.state not in TAKEN or self.is_its_hosts(lease, chaddr))
             and (is_vouched_for or reservation.recognises(identity, chaddr))
         )
-
-    def pick_free(self, identity: bytes, zone: int = 0) -> int | None:
-        """A free address: from the earliest claimed block of the zone that has one.
-
-        There the one that a hash of the client's key names, if nobody had it before, so that a client gets the same
-        address from a server that forgot everything; else the one unused for longest (rule B6).
-        """
-        for index in self._subnets[zone].with_free:
-            free = self._blocks[index].free
-            first = self._pool.first_address(index)
-            wanted = first + _crc32(identity) % self._pool.block_size
-            if wanted in free and self.at(wanted) is None and wanted not in self._tainted:
-                return wanted
-            return next(iter(free))
-        return None
-
-    def some_free(self, zone: int, count: int, known: Set[int]) -> list[int]:
-        """Up to ``count`` free addresses beside those that are ``known``, in the order in which they are handed out."""
-        found: list[int] = []
-        for index in self._subnets[zone].with_free:
-            for address in self._blocks[index].free:
-                if len(found) >= count:
-                    return found
-                if address not in known:
-                    found.append(address)
-        return found
 
     def oldest_offer(self, zone: int) -> Lease | None:
         """The offer in a subnet that has waited longest for its REQUEST."""
@@ -435,10 +312,6 @@ class LeaseTable:
         """A DECLINED address is not to be tried again before that, nor before all others."""
         self._subnet_at(address).put_out_of_service(address, until)
 
-    def is_tainted(self, address: int) -> bool:
-        """Whether somebody unknown may use ``address``: it was declined, or came to us in a dispute."""
-        return address in self._tainted
-
     # --- change ---------------------------------------------------------------------------------
 
     def bind(
@@ -464,11 +337,16 @@ class LeaseTable:
                     remember(self._former, lease.chaddr, None, MAX_FORMER)
                 lease.identity, lease.chaddr, lease.hostname = identity, chaddr, b""
                 lease.granted_s, lease.held_until = 0, 0.0
+                lease.relay_info, lease.fqdn_flags = b"", -1
+                lease.renewed_at = -math.inf
+            if not is_taken(lease.state):
+                lease.granted_at, lease.term_s = -math.inf, 0
             if lease.state is not LEASED:
                 lease.held_until = 0.0  # what is in the store covers renewals, no lease that begins after it has ended
             self._count(lease, lease.state, state)
             lease.state, lease.expires_at = state, expires_at
-            lease.ending = None
+            lease.agreed_by = lease.released_at = None
+            lease.has_agreed = False
         if hostname and hostname != lease.hostname:
             lease.held_until = 0.0
             lease.hostname = hostname
@@ -476,97 +354,85 @@ class LeaseTable:
         self._expiries.add(lease)
         return lease
 
+    def set_version(self, address: int, generation: int, allocator: bytes) -> None:
+        """Set the generation and the allocator of an address."""
+        block = self._block_at(address)
+        offset = address - block.first
+        block.generations[offset] = min(generation, MAX_UINT32)
+        if block.allocators[offset] != allocator:
+            block.allocators[offset] = allocator
+            if not self._is_restoring:
+                self._refile(address)
+
     def begin_restoring(self) -> None:
-        """Leave it to :meth:`end_restoring` to find what is free in the blocks that are added from now on: in most of
-        them nothing is."""
-        self._unfilled = []
+        """Postpone indexing free addresses until :meth:`end_restoring`: most stored blocks have none."""
+        self._is_restoring = True
 
-    def restore(self, blocks: Iterable[tuple[int, Sequence[Lease]]]) -> list[Lease]:
-        """Enter bindings in TAKEN states from the store, of addresses that have none, by the own block that they are
-        in: what :meth:`bind` does, at a fraction of the cost, because a start waits for a hundred thousand of them.
+    def restore(self, index: int, rows: list[StoredLease], leases: list[Lease]) -> None:
+        """Load the stored rows of a block and their bindings, at a fraction of the cost of :meth:`bind`."""
+        block = self._blocks[index]
+        for row in rows:
+            block.generations[row.address - block.first] = row.generation or 1  # older stores have none
+            if block.allocators[row.address - block.first] != row.allocator:
+                block.allocators[row.address - block.first] = row.allocator
+        for lease in leases:
+            subnet = self._subnet_of(block, lease.address)
+            block.bindings[lease.address - block.first] = lease
+            self._tally(block, subnet, lease.state, 1)
+            if not subnet.clients.restored(lease):
+                self._prefer_latest(subnet, lease)
+            if lease.state is DECLINED:
+                subnet.put_out_of_service(lease.address, lease.expires_at)
+        self._expiries.restore(leases)
+        self._size += len(leases)
 
-        Returns those whose client had another one in the subnet; which of them is its own :meth:`prefer` says, and
-        until then it is the last.
-        """
-        contested: list[Lease] = []
-        for index, leases in blocks:
-            block, first = self._blocks[index], self._pool.first_address(index)
-            bindings, clients = block.bindings, block.subnet.clients
-            for lease in leases:
-                bindings[lease.address - first] = lease
-                self._tally(block, lease.state, 1)
-                if not clients.restored(lease):
-                    contested.append(lease)
-                if lease.state is DECLINED:
-                    block.subnet.put_out_of_service(lease.address, lease.expires_at)
-            self._expiries.restore(leases)
-            self._size += len(leases)
-        return contested
+    def _prefer_latest(self, subnet: SubnetLeases, lease: Lease) -> None:
+        """Of a client's stored leases, let it find the one that was written last."""
+        running = [x for x in subnet.clients.all_of(lease.identity, lease.chaddr).values() if x.state is LEASED]
+        for each in sorted(running, key=attrgetter("held_until", "expires_at")):
+            subnet.clients.bound(each)
 
     def end_restoring(self) -> None:
-        """All bindings from the store are there."""
-        unfilled, self._unfilled = self._unfilled, None
-        for index in unfilled or ():
-            block, first = self._blocks[index], self._pool.first_address(index)
-            bound = [at for at, lease in enumerate(block.bindings) if lease is not None and lease.state in TAKEN]
-            if len(bound) < len(block.bindings):
-                block.free = self._for_anyone(index)
-                for at in bound:
-                    block.free.pop(first + at, None)
-            if block.serving:
-                self._open(index, block)
+        """Index the free addresses of all restored blocks."""
+        self._is_restoring = False
+        for block in self._blocks.values():
+            self._unfile_block(block)
+            self._file_block(block)
         self._expiries.end_restoring()
 
-    def prefer(self, lease: Lease) -> None:
-        """Of several bindings of one client this one is its own: the one that is found."""
-        self._subnet_at(lease.address).clients.bound(lease)
+    def remember(self, former: Lease) -> None:
+        """Enter the last client of a free address."""
+        self._put(former.address, former)
+        self._subnet_at(former.address).clients.restored(former)
 
-    def remember(
-        self,
-        address: int,
-        identity: bytes,
-        chaddr: bytes,
-        state: LeaseState,
-        expires_at: float,
-        hostname: bytes,
-    ) -> None:
-        """Note the last client of a free address, from the store; ``state`` is RELEASED or EXPIRED."""
-        lease = Lease(address, identity, chaddr, state, expires_at)
-        lease.hostname = hostname
-        self._put(address, lease)
-        self._subnet_at(address).clients.restored(lease)
-
-    def end(self, lease: Lease, state: LeaseState) -> None:
-        """An offer or lease is over: ``state`` is RELEASED or EXPIRED; the address is free, its client remembered."""
+    def end(self, lease: Lease, state: LeaseState, now: float) -> None:
+        """Free an address and remember its client; ``state`` is RELEASED or EXPIRED."""
         self._count(lease, lease.state, state)
-        lease.state = state
+        lease.state, lease.expires_at, lease.agreed_by = state, now, None
+        lease.has_agreed = lease.is_pending = False
 
     def keep(self, lease: Lease, until: float) -> None:
-        """A lease is over, and its address stays closed to everybody else until then."""
+        """End a lease at this node; a grant of it can run until then."""
         self._count(lease, lease.state, KEPT)
-        lease.state, lease.expires_at, lease.ending = KEPT, until, None
+        lease.state, lease.expires_at = KEPT, until
         self._expiries.add(lease)
+
+    def extend(self, lease: Lease, until: float) -> None:
+        """Let a binding last at least until then."""
+        if until > lease.expires_at:
+            lease.expires_at = until
+            self._expiries.add(lease)
+
+    def close_proposals(self, index: int) -> None:
+        """Discard the agreements collected in a block."""
+        for lease in self.in_block(index):
+            lease.agreed_by = None
 
     def forget(self, lease: Lease) -> None:
         """The address is free and nobody is remembered (a withdrawn offer)."""
         self._count(lease, lease.state, None)
         self._put(lease.address, None)
         self._subnet_at(lease.address).clients.forget(lease)
-
-    def taint(self, address: int) -> None:
-        """Somebody unknown may use ``address``, in a block of ours: it is to be probed before it is offered again."""
-        self._tainted.add(address)
-
-    def taint_block(self, index: int) -> None:
-        """The same for every address of own block ``index`` that is not leased."""
-        for address in self._addresses(index):
-            lease = self.at(address)
-            if lease is None or lease.state is not LEASED:
-                self._tainted.add(address)
-
-    def untaint(self, address: int) -> None:
-        """Nobody answered for ``address``."""
-        self._tainted.discard(address)
 
     def pop_expired(self, now: float) -> Lease | None:
         """The next binding in a TAKEN state whose time has run out, or None. The caller ends it."""
@@ -577,60 +443,51 @@ class LeaseTable:
         return self._expiries.next_at()
 
     def _count(self, lease: Lease, old: LeaseState | None, new: LeaseState | None) -> None:
-        """Keep the counters and the free set in step with a change of state."""
+        """Update the counters and indices for a change of state."""
         if old is new:
             return
         address = lease.address
-        index = self._pool.index_of(address)
-        block = self._blocks[index]
-        self._tally(block, old, -1)
-        self._tally(block, new, 1)
+        block = self._block_at(address)
+        subnet = self._subnet_of(block, address)
+        self._tally(block, subnet, old, -1)
+        self._tally(block, subnet, new, 1)
         if old is OFFERED:
-            del block.subnet.offers[address]
+            del subnet.offers[address]
         elif new is OFFERED:
-            block.subnet.offers[address] = None
+            subnet.offers[address] = None
         if old is DECLINED:
-            block.subnet.put_back(address)
+            subnet.put_back(address)
         elif new is DECLINED:
-            block.subnet.put_out_of_service(address)
+            subnet.put_out_of_service(address)
         was_taken, is_bound = is_taken(old), is_taken(new)
         if was_taken and (new is DECLINED or not is_bound):
-            block.subnet.clients.ended(lease)
-        if was_taken == is_bound:
-            return
-        if is_bound:
-            if address in block.free:
-                self._take(index, block, address)
-        elif address not in self._blocked and self.plan.is_for_anyone(address):
-            self._give_back(index, block, address)
+            subnet.clients.ended(lease)
+        if is_bound and not was_taken:
+            self.allocated_count += new is not DECLINED and block.is_open and address in block.free
+            self._unfile(block, address)
+        elif was_taken and not is_bound and address not in self._blocked and self.plan.is_for_anyone(address):
+            self._file(block, address)
 
-    def _tally(self, block: _BlockLeases, state: LeaseState | None, change: int) -> None:
-        if state is LEASED:
-            block.leased += change
-            self.leased_count += change
-        elif state is OFFERED:
+    def _tally_block(self, block: BlockLeases, change: int) -> None:
+        for lease in block.leases():
+            self._tally(block, self._subnet_of(block, lease.address), lease.state, change)
+
+    def _tally(self, block: BlockLeases, subnet: SubnetLeases, state: LeaseState | None, change: int) -> None:
+        if not is_taken(state):
+            return
+        block.taken += change
+        if state is OFFERED:
             block.offered += change
             self.offered_count += change
-        elif state is KEPT:
-            block.kept += change
-            self.kept_count += change
-        elif state is DECLINED:
-            block.declined += change
+            return
+        subnet.used += change
+        if block.is_own:
+            subnet.own += change
+        if state is DECLINED:
             self.declined_count += change
-
-    def _give_back(self, index: int, block: _BlockLeases, address: int) -> None:
-        """An address of a block is free."""
-        block.free[address] = None
-        if block.serving:
-            block.subnet.free_count += 1
-            block.subnet.with_free[index] = None
-
-    def _take(self, index: int, block: _BlockLeases, address: int) -> None:
-        """A free address of a block is free no more."""
-        del block.free[address]
-        if block.serving:
-            block.subnet.free_count -= 1
-            if not block.free:
-                del block.subnet.with_free[index]
-        if not block.free:
-            block.free = {}  # a dictionary keeps the memory of what was in it
+        elif state is LEASED:
+            block.leased += change
+            if block.is_own:
+                self.leased_count += change
+            else:
+                self.replica_count += change

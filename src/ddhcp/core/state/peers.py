@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv6Address
 
-from ...swarm import CAN_KEEP, AddressOrder
+from ...swarm import CAN_KEEP, CAN_SYNC, AddressOrder
 from ..address_set import AddressSet
 from ..pool import Pool
 
@@ -50,8 +50,11 @@ class Peer:
     node itself came up.
     ``plans``: digests of our address plan and of its own when they were last compared.
     ``has_share``: it is one of those that the pool is shared with.
-    ``is_up``: it was told that the peer is there (``peer_log.py``). ``is_candidate``: it may keep replicas
-    (``replication.py``). ``queued_at``: when it last went to the end of the queue of those to be forgotten.
+    ``is_up``: it was told that the peer is there (``peer_log.py``).
+    ``is_pinned``: replication refers to it, so it is not forgotten. ``is_unreachable``: it does not acknowledge.
+    ``partner_address``: its IPv4 address if it is a failover partner, else 0. ``beacon_at``: when it was last heard on
+    a client link. ``gone_at``: when its last unknown lease ends after it was declared down, else infinity.
+    ``queued_at``: when it last went to the end of the queue of those to be forgotten.
     ``home``: its home prefix, if that differs from this node's. ``pool``: the blocks of its subnets, None while
     unknown. ``served``: the subnets in which it has clients.
     """
@@ -81,7 +84,11 @@ class Peer:
     plans: tuple[bytes, bytes] = (b"", b"")
     has_share: bool = False
     is_up: bool = False
-    is_candidate: bool = False
+    is_pinned: bool = False
+    is_unreachable: bool = False
+    partner_address: int = 0
+    beacon_at: float = -math.inf
+    gone_at: float = math.inf
     queued_at: float = -math.inf
     home: Pool | None = None
     pool: AddressSet | None = None
@@ -120,6 +127,11 @@ class Peer:
         ours, its_own = self.plans
         return bool(its_own) and its_own != ours
 
+    @property
+    def is_down(self) -> bool:
+        """Whether it was declared down, and has not been heard since."""
+        return self.gone_at < math.inf
+
     def can(self, capability: int) -> bool:
         """Whether it told that it has this capability (one of ``CAN_…``)."""
         return self.is_ours and bool(self.capabilities & capability)
@@ -143,6 +155,8 @@ class Peers:
         self._classic_at = -math.inf
         self._earlier: tuple[float, list[Peer]] = (-math.inf, [])  # until when that holds, and who they are
         self._none_missing = (-math.inf, math.inf)  # from when to when certainly no peer is missing
+        self._older: tuple[float, bool] = (-math.inf, False)  # until when the answer holds, and the answer
+        self.partners: dict[bytes, Peer] = {}
         self._names: dict[str, int] = {}  # how many peers are called so
         self.other_homes: dict[bytes, Peer] = {}  # the peers whose home prefix differs
 
@@ -156,7 +170,7 @@ class Peers:
             if len(self._peers) >= MAX_PEERS:
                 self._forget_one()
             peer = self._peers[address] = Peer(address, node_id, now, queued_at=now)
-        peer.node_id, peer.has_left = node_id, False
+        peer.node_id, peer.has_left, peer.gone_at = node_id, False, math.inf
         peer.heard_at = max(peer.heard_at, now)
         if not peer.is_ours:
             self._unknown.pop(address, None)
@@ -167,13 +181,35 @@ class Peers:
         self._share_with(peer)
         return peer
 
+    def pin(self, address: bytes) -> Peer:
+        """Return the peer at ``address``, heard or not, and keep it in the table."""
+        peer = self._peers.get(address)
+        if peer is None:
+            if len(self._peers) >= MAX_PEERS:
+                self._forget_one()
+            peer = self._peers[address] = Peer(address, bytes(8), -math.inf)
+        peer.is_pinned = True
+        return peer
+
+    def set_partner(self, peer: Peer, address: int) -> None:
+        """Make a peer a failover partner with that IPv4 address, or no partner (0)."""
+        peer.partner_address = address
+        if address:
+            self.partners[peer.address] = self.pin(peer.address)
+        else:
+            self.partners.pop(peer.address, None)
+
+    def are_all_partners(self, most: int) -> bool:
+        """Return whether all peers are failover partners, and at most ``most``."""
+        return len(self._peers) == len(self.partners) <= most
+
     def _forget_one(self) -> None:
         """Forget a peer that was not heard for long: the first in the queue that was not heard since it joined it. To
         have each go to its end whenever it is heard would take longer than the rest of most messages."""
         while True:
             address, peer = next(iter(self._peers.items()))
             del self._peers[address]
-            if peer.heard_at <= peer.queued_at:
+            if peer.heard_at <= peer.queued_at and not peer.is_pinned:
                 break
             peer.queued_at = peer.heard_at
             self._peers[address] = peer
@@ -257,10 +293,17 @@ class Peers:
             self._earlier = (now + LOOK_AGAIN_S, found)
         return self._earlier[1]
 
+    def has_older(self, now: float) -> bool:
+        """Return whether a ddhcp node without replica sets may be running."""
+        if not 0.0 <= self._older[0] - now <= LOOK_AGAIN_S:
+            older = (peer for peer in self._peers.values() if peer.is_ours and not peer.can(CAN_SYNC))
+            self._older = (now + LOOK_AGAIN_S, any(self.at_work_until(x, self._promise_s()) > now for x in older))
+        return self._older[1]
+
     def turned_out_ours(self, peer: Peer) -> None:
         """The kind of a peer is known: it is no classic one. If its HELLOs were lost and it was taken for one, none was
         heard unless another one is."""
-        self._earlier = (-math.inf, [])
+        self._earlier, self._older = (-math.inf, []), (-math.inf, False)
         self._turned_out_ours[peer.address] = peer
         self._unknown.pop(peer.address, None)
         if self._classic_at == -math.inf:
@@ -369,9 +412,10 @@ class Peers:
         counts; of one known before this node started anew, and not heard since, for how long it may be beyond a parted
         link."""
         if peer.heard_at == -math.inf and peer.awaited_until > -math.inf:
-            return peer.awaited_until
-        unheard_until = -math.inf if peer.has_left else max(peer.awaited_until, peer.heard_at + promise_s)
-        return max(peer.claimed_until, unheard_until)
+            return min(peer.awaited_until, peer.gone_at)
+        has_left = peer.has_left and not peer.partner_address  # a partner may return beyond a partition
+        unheard_until = -math.inf if has_left else max(peer.awaited_until, peer.heard_at + promise_s)
+        return min(max(peer.claimed_until, unheard_until), peer.gone_at)
 
     @staticmethod
     def may_be_ours(peer: Peer, now: float) -> bool:

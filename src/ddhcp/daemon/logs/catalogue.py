@@ -182,6 +182,24 @@ EVENTS: tuple[LogEvent, ...] = (
         "Use a larger pool, shorter leases or smaller blocks.", pool="", waiting="how many clients", advice="",
     ),
     _event(
+        "peer-unreachable", _W, "A failover partner or replica no longer acknowledges messages.",
+        "Check the node and the server link. If it is off for good, run ddhcpctl peer-down.",
+        address=PEER, node_id="", name=NAME,
+    ),
+    _event("peer-reachable", _I, "An unreachable peer acknowledges again.", address=PEER, node_id="", name=NAME),
+    _event(
+        "peer-declared-down", _W, "A peer counts as down; its free addresses are taken over after the lead time.",
+        address=PEER, node_id="", name=NAME, by="operator, timer or registry",
+    ),
+    _event(
+        "addresses-taken-over", _I, "This node now allocates the free addresses of a peer that is down.",
+        block=BLOCK, addresses="how many",
+    ),
+    _event(
+        "store-outdated", _W, "The store was lost or rolled back. The node recovers its leases from its peers.",
+        "None; it allocates its former free addresses again after the lead time.",
+    ),
+    _event(
         "peer-up", _I, "Another node was heard for the first time, or again after a long silence.",
         address=PEER, node_id="", name=NAME,
     ),

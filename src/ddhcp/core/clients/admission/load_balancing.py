@@ -134,7 +134,11 @@ class LoadBalancer(Component):
         """Who answers this client first, None if it is this node: the highest by a hash that all of them compute."""
         best, highest = None, _rank(self._context.node_id, x)
         for companion in self._known.values():
-            if x.link in companion.links and not companion.peer.has_left and self._is_there(companion):
+            if (
+                x.link in companion.links
+                and not (companion.peer.has_left or companion.peer.is_unreachable)
+                and self._is_there(companion)
+            ):
                 rank = _rank(companion.peer.node_id, x)
                 if rank > highest:
                     best, highest = companion, rank

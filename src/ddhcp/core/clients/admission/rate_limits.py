@@ -31,13 +31,13 @@ class RateLimits(Component):
 
     def is_known(self, chaddr: bytes, zone: int) -> bool:
         """Whether a client with this hardware address has an address in a subnet, or had one."""
-        return self._leases.has_served(chaddr, zone) or self._copies.has_client(chaddr, zone)
+        return self._leases.has_served(chaddr, zone)
 
     def has_address(self, chaddr: bytes, address: int) -> bool:
         """Whether a client with this hardware address has ``address``, as far as is known here."""
         if address not in self._context.pool:
             return False
-        lease = self._leases.at(address) or self._copies.at(address)
+        lease = self._leases.at(address)
         return lease is not None and lease.chaddr == chaddr
 
     def may_ask(self, x: Exchange, now: float) -> bool:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from ...bindings.endings import Endings
 from ...bindings.granting import Granting
+from ...bindings.termination import Termination
 from ...state.component import Component, State
 from ...state.lease import OFFERED, Lease
 from ...state.subnet_leases import MAX_TRIED
@@ -29,7 +29,7 @@ class Allocator(Component):
         self,
         state: State,
         granting: Granting,
-        endings: Endings,
+        termination: Termination,
         arp_probes: ArpProbes,
         probed_addresses: ProbedAddresses,
     ) -> None:
@@ -37,7 +37,7 @@ class Allocator(Component):
         self._granting = granting
         self._arp_probes = arp_probes
         self._probed_addresses = probed_addresses
-        self._endings = endings
+        self._termination = termination
 
     def find(self, x: Exchange, now: float, then: Then) -> int | None:
         """An address of ours for a client; None if there is none. ``LATER``: ``then`` is called when to look again."""
@@ -74,8 +74,8 @@ class Allocator(Component):
         self._leases.forget(offer)
         return offer.address if self._leases.is_free(offer.address) else None
 
-    def _abandon(self, lease: Lease) -> int | None:
-        self._endings.abandon(lease)
+    def _abandon(self, lease: Lease, now: float) -> int | None:
+        self._termination.abandon(lease, now)
         return lease.address if self._leases.is_free(lease.address) else None
 
     def _make_room(self, x: Exchange, chaddr: bytes, now: float, then: Then) -> int | None:
@@ -92,10 +92,10 @@ class Allocator(Component):
             if user is None and self._can_ask(x):
                 return self._ask(x, lease.address, now, then)
             if user == NOBODY or (user is None and self._has_missed_renewal(lease, now)):
-                if lease.chaddr == x.chaddr:  # it is the same machine, here: no other node may have prolonged it
-                    return self._abandon(lease)
+                if lease.chaddr == x.chaddr:  # it is the same machine, here
+                    return self._abandon(lease, now)
                 if not lease.place:  # else it was last heard at another node
-                    self._endings.release(lease.address, now)
+                    self._termination.release(lease.address, now)
                     return lease.address if self._leases.is_free(lease.address) else None
             elif user is None:
                 return None
@@ -120,7 +120,7 @@ class Allocator(Component):
             if user is None:
                 return self._ask(x, lease.address, now, then) if self._can_ask(x) else None
             if user in (NOBODY, x.mac):
-                return self._abandon(lease)
+                return self._abandon(lease, now)
             self._leases.keep_out_of_service(lease.address, now + TRIED_AGAIN_S)
         return None
 

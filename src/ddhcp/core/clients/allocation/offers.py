@@ -6,16 +6,16 @@ import math
 from functools import partial
 from typing import Final
 
-from ...bindings.endings import Endings
 from ...bindings.granting import Granting
+from ...bindings.termination import Termination
 from ...events import AddressProbed
+from ...ownership.authority import Authority
 from ...ownership.inquirer import Inquirer
 from ...ownership.keepers import is_late
-from ...ownership.ownership import Ownership
 from ...policy import Probe
 from ...remedies import Remedy
 from ...state.component import Component, State
-from ...state.lease import DECLINED, ITS_CLIENTS, KEPT, OFFERED, Lease, is_used_by
+from ...state.lease import DECLINED, ITS_CLIENTS, KEPT, OFFERED, SELF, Lease, is_used_by
 from ...state.leases import SHORTEST_GRANT_S
 from ..conflicts.arp_probe import NOBODY, ArpProbes
 from ..conflicts.duplicate_client_id import DuplicateClientIds
@@ -34,10 +34,10 @@ class Offers(Component):
     def __init__(
         self,
         state: State,
-        ownership: Ownership,
+        authority: Authority,
         inquirer: Inquirer,
         granting: Granting,
-        endings: Endings,
+        termination: Termination,
         exchanges: Exchanges,
         replies: ReplySender,
         arp_probes: ArpProbes,
@@ -47,10 +47,10 @@ class Offers(Component):
         wait_queue: WaitQueue,
     ) -> None:
         super().__init__(state)
-        self._ownership = ownership
+        self._authority = authority
         self._inquirer = inquirer
         self._granting = granting
-        self._endings = endings
+        self._termination = termination
         self._exchanges = exchanges
         self._replies = replies
         self._arp_probes = arp_probes
@@ -102,6 +102,10 @@ class Offers(Component):
         if self._duplicate_ids.is_another(x, lease, now):
             self._duplicate_ids.tell_apart(x, lease)
             return None
+        if lease.has_agreed or (lease.state is OFFERED and self._authority.node_for(lease.address, now) != SELF):
+            return None
+        if self._authority.is_lost(self._context.pool.index_of(lease.address)):
+            return None
         claimed = self._table.claiming.get(self._context.pool.index_of(lease.address))
         if claimed is not None and is_late(claimed, now):
             return None
@@ -136,13 +140,15 @@ class Offers(Component):
 
     def is_grantable(self, x: Exchange, address: int, now: float) -> bool:
         """Whether the client would be offered ``address``, in an own block, and have it granted."""
+        if address == x.terms.reserved:
+            self._authority.open_reserved(address, now)
         return self.may_have(x, address) and self._can_lease(x, address, now)
 
     def _can_lease(self, x: Exchange, address: int, now: float) -> bool:
         """Whether a REQUEST for ``address``, in an own block, would be granted: what could not is not offered
         either."""
         shortest_s = min(x.terms.lease_s, SHORTEST_GRANT_S)
-        return self._ownership.may_promise(self._context.pool.index_of(address), shortest_s, now)
+        return self._context.can_commit and self._authority.may_grant(address, shortest_s, now)
 
     def is_for(self, address: int, x: Exchange) -> bool:
         """Whether ``address`` is one for the client's subnet, and its own if it is reserved."""
@@ -156,6 +162,9 @@ class Offers(Component):
     def offer(self, x: Exchange, address: int, now: float) -> None:
         """Offer ``address``, of an own block, once it is certain that nobody uses it."""
         lease = self._leases.at(address)
+        if lease is not None and lease.state is DECLINED:  # the client was found using it
+            self._send(x, address, now)
+            return
         is_checked = self._is_to_be_checked(x, address, lease) and self._arp_probes.user(address, now) != NOBODY
         name = x.request.name  # many clients do not say it again in their REQUEST
         if lease is None or lease.state not in ITS_CLIENTS:
@@ -187,11 +196,11 @@ class Offers(Component):
     def _on_checked(self, x: Exchange, address: int, now: float) -> None:
         """It is known who uses the address that a client is to be offered."""
         current = self._exchanges.taken_up_again(x)
-        if current is None or not self._is_bound_to(x, address):
+        if current is None or not self._is_bound_to(x, address) or not self._can_lease(x, address, now):
             return
         user = self._arp_probes.user(address, now)
         if user and not (user == x.mac and self._leases.taken_by(x.chaddr, x.terms.zone) <= 1):
-            self._endings.take_out(address, user, now)
+            self._termination.take_out(address, user, now)
             self.offer_own(current, now)
             return
         self._leases.untaint(address)
@@ -204,10 +213,14 @@ class Offers(Component):
     def _commit(self, x: Exchange, address: int, now: float) -> bool:
         """Lease at once what would be offered (RFC 4039)."""
         lease_s = x.terms.lease_time_s(x.request.lease_time_s)
-        granted_s = self._granting.bind(address, x.key, x.chaddr, lease_s, now, x.request.name)
+        granted_s = self._granting.bind(address, x.key, x.chaddr, lease_s, now, x.request)
         if granted_s > 0:
             self._arp_probes.forget(address)  # its client uses it from now on
-            self._replies.ack(x, address, granted_s, now, is_rapid=True)
+            reply = partial(self._replies.ack, x, address, is_rapid=True)
+            if self._granting.must_wait(address):
+                self._granting.wait(address, granted_s, reply, now)
+            else:
+                reply(granted_s, now)
         return granted_s > 0
 
     def _send(self, x: Exchange, address: int, now: float) -> None:

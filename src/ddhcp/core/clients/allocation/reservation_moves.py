@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ...bindings.endings import Endings
+from ...bindings.termination import Termination
 from ...ownership.inquirer import Inquirer
 from ...roaming.lookup import Lookup
 from ...state.blocks import BlockState
@@ -31,7 +31,7 @@ class ReservationMoves(Component):
         self,
         state: State,
         inquirer: Inquirer,
-        endings: Endings,
+        termination: Termination,
         lookup: Lookup,
         replies: ReplySender,
         arp_probes: ArpProbes,
@@ -39,7 +39,7 @@ class ReservationMoves(Component):
     ) -> None:
         super().__init__(state)
         self._inquirer = inquirer
-        self._endings = endings
+        self._termination = termination
         self._lookup = lookup
         self._replies = replies
         self._arp_probes = arp_probes
@@ -73,7 +73,7 @@ class ReservationMoves(Component):
         if user is None and not x.request.giaddr and self._arp_probes.can_ask(x.terms.zone):
             self._arp_probes.ask(reserved, x.terms.zone, now, then, x.key)
         elif user and user != x.mac:
-            self._endings.take_out(reserved, user, now)
+            self._termination.take_out(reserved, user, now)
             return False
         else:
             return self.move(x, address, now)

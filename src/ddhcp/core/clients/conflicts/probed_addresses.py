@@ -11,7 +11,7 @@ import zlib
 from functools import partial
 from typing import Final
 
-from ...bindings.endings import Endings
+from ...bindings.termination import Termination
 from ...state.component import Component, State
 from ...state.lease import DECLINED, ITS_CLIENTS
 from .arp_probe import FRESH_S, NOBODY, ArpProbes
@@ -37,10 +37,10 @@ class _Stock:
 class ProbedAddresses(Component):
     """What is found in use instead is taken out of service."""
 
-    def __init__(self, state: State, arp_probes: ArpProbes, endings: Endings) -> None:
+    def __init__(self, state: State, arp_probes: ArpProbes, termination: Termination) -> None:
         super().__init__(state)
         self._arp_probes = arp_probes
-        self._endings = endings
+        self._termination = termination
         self._stocks: dict[int, _Stock] = {}
         self._check_again_at = math.inf
 
@@ -91,7 +91,7 @@ class ProbedAddresses(Component):
             return
         user = self._arp_probes.user(address, now)
         if user:
-            self._endings.take_out(address, user, now)
+            self._termination.take_out(address, user, now)
             self.fill(zone, now)
             return
         stock.addresses[address] = now
@@ -102,7 +102,7 @@ class ProbedAddresses(Component):
         user, lease = self._arp_probes.user(address, now), self._leases.at(address)
         is_its_own = lease is not None and lease.state in ITS_CLIENTS and lease.chaddr[: len(user or b"")] == user
         if user and not is_its_own and (lease is None or lease.state is not DECLINED):
-            self._endings.take_out(address, user, now)
+            self._termination.take_out(address, user, now)
 
     def deadline(self) -> float:
         """When :meth:`run` wants to be called next; infinity if never."""

@@ -9,7 +9,7 @@ from collections import OrderedDict
 from dataclasses import dataclass, field
 from typing import Final
 
-from ...bindings.endings import Endings
+from ...bindings.termination import Termination
 from ...effects import ProbeAddress
 from ...events import AddressProbed, ClientLink
 from ...formatting import mac_text
@@ -39,9 +39,9 @@ class _Device:
 class ProxyArpDetector(Component):
     """Recognises them, and puts the addresses that they answered for back into service."""
 
-    def __init__(self, state: State, endings: Endings, policies: PolicyResolver) -> None:
+    def __init__(self, state: State, termination: Termination, policies: PolicyResolver) -> None:
         super().__init__(state)
-        self._endings = endings
+        self._termination = termination
         self._policies = policies
         self._devices: OrderedDict[bytes, _Device] = OrderedDict()
         self._known: OrderedDict[bytes, None] = OrderedDict()
@@ -60,7 +60,7 @@ class ProxyArpDetector(Component):
         if event.address in device.samples:
             device.samples.discard(event.address)
             if not device.samples:
-                self._recognise(mac, device, event.link)
+                self._recognise(mac, device, event.link, now)
             return True
         if len(device.answered) < MAX_ADDRESSES:
             device.answered[event.address] = None
@@ -74,7 +74,7 @@ class ProxyArpDetector(Component):
         device.samples = self._samples(device, link)
         device.until = now + SAMPLE_WAIT_S
         if not device.samples:  # there is no other address in this network
-            self._recognise(mac, device, link.name)
+            self._recognise(mac, device, link.name, now)
             return
         self._tested[mac] = device
         for address in sorted(device.samples):
@@ -94,13 +94,13 @@ class ProxyArpDetector(Component):
                 break
         return found
 
-    def _recognise(self, mac: bytes, device: _Device, link: str) -> None:
+    def _recognise(self, mac: bytes, device: _Device, link: str, now: float) -> None:
         self._tested.pop(mac, None)
         del self._devices[mac]
         remember(self._known, mac, None, MAX_DEVICES)
         self._context.log(logging.WARNING, "proxy-arp", mac=mac_text(mac), link=link)
         for address in device.answered:
-            self._endings.put_back(address, mac)
+            self._termination.put_back(address, mac, now)
 
     def deadline(self) -> float:
         """When :meth:`run` wants to be called next; infinity if never."""

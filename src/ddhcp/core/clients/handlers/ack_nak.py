@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from ...bindings.granting import Granting
-from ...ownership.ownership import Ownership
+from ...ownership.authority import Authority
 from ...state.component import Component, State
 from ...state.lease import DECLINED, TAKEN, Lease, is_used_by
 from ..admission.rate_limits import RateLimits
@@ -13,7 +15,6 @@ from ..conflicts.arp_probe import ArpProbes
 from ..conflicts.duplicate_client_id import DuplicateClientIds
 from ..exchange import Exchange
 from ..replies import ReplySender
-from .leasequery import LeaseQueryHandler
 
 
 class AckNakDecider(Component):
@@ -22,7 +23,7 @@ class AckNakDecider(Component):
     def __init__(
         self,
         state: State,
-        ownership: Ownership,
+        authority: Authority,
         granting: Granting,
         rate_limits: RateLimits,
         replies: ReplySender,
@@ -30,10 +31,9 @@ class AckNakDecider(Component):
         duplicate_ids: DuplicateClientIds,
         moves: ReservationMoves,
         offers: Offers,
-        queries: LeaseQueryHandler,
     ) -> None:
         super().__init__(state)
-        self._ownership = ownership
+        self._authority = authority
         self._granting = granting
         self._rate_limits = rate_limits
         self._replies = replies
@@ -41,7 +41,6 @@ class AckNakDecider(Component):
         self._duplicate_ids = duplicate_ids
         self._moves = moves
         self._offers = offers
-        self._queries = queries
 
     def give(self, x: Exchange, address: int, holder: Lease | None, now: float, *, is_selecting: bool) -> None:
         """``holder``: the latest binding of the address. ``is_selecting``: the client takes up an offer."""
@@ -56,7 +55,7 @@ class AckNakDecider(Component):
             # It starts over, and one of those that have an address makes room.
             self._replies.nak(x, b"too many identities", "too-many-identities", address, now)
             return
-        elif (is_selecting or not self._ownership.is_renewable(address)) and not self._may_take(x, address, holder):
+        elif (is_selecting or not self._authority.is_renewable(address)) and not self._may_take(x, address, holder):
             self._replies.nak(x, b"address not available", "not-available", address, now)
             return
         elif not is_selecting and not self._context.config.policy.authoritative and not self.is_known(holder, x):
@@ -64,7 +63,7 @@ class AckNakDecider(Component):
             self._context.count("dhcp.unknown_client")
             self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "unknown-client", address)
             return
-        self._grant(x, address, now)
+        self._grant(x, address, holder, now)
 
     def is_known(self, holder: Lease | None, x: Exchange) -> bool:
         """Whether the client had an address last."""
@@ -75,7 +74,7 @@ class AckNakDecider(Component):
         if holder.state is DECLINED and not is_used_by(holder, x.chaddr):
             # Who declined it and renews it uses it: somebody else declined it in its name. Who asks for it again may
             # have got it from a peer that had not heard of that.
-            may_have_it = bool(x.request.ciaddr) or self._context.has_stand_ins
+            may_have_it = bool(x.request.ciaddr) or bool(self._replica_sets.at(holder.address).peers)
             return not is_selecting and may_have_it and self.is_known(holder, x)
         if self._leases.is_its_hosts(holder, x.chaddr):
             return True
@@ -96,17 +95,23 @@ class AckNakDecider(Component):
             return False
         return x.terms.reserved != address and (holder is not None or self._leases.is_tainted(address))
 
-    def _grant(self, x: Exchange, address: int, now: float) -> None:
+    def _grant(self, x: Exchange, address: int, holder: Lease | None, now: float) -> None:
         lease_s = self._moves.lease_time_s(x, address)
-        hostname = x.request.name if x.renewal is None else x.renewal.hostname
-        granted_s = self._granting.bind(address, x.key, x.chaddr, lease_s, now, hostname)
+        is_described = (
+            x.renewal is not None
+            and x.renewal.answer is not None
+            and holder is not None
+            and holder.hostname == x.renewal.hostname
+        )
+        granted_s = self._granting.bind(address, x.key, x.chaddr, lease_s, now, None if is_described else x.request)
         if granted_s <= 0:
             self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "not-promised", address)
             return
         self._arp_probes.forget(address)  # its client uses it from now on
-        if x.request.giaddr and self._context.config.policy.leasequery_sources:
-            self._queries.note_relay(address, x.request)
-        self.acknowledge(x, address, granted_s, now)
+        if self._granting.must_wait(address):
+            self._granting.wait(address, granted_s, partial(self.acknowledge, x, address), now)
+        else:
+            self.acknowledge(x, address, granted_s, now)
 
     def acknowledge(self, x: Exchange, address: int, lease_s: int, now: float) -> None:
         """The client has the address, by this node's word or its owner's."""

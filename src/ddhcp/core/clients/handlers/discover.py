@@ -7,14 +7,14 @@ from functools import partial
 
 from ....dhcp import constants as c
 from ...formatting import mac_text
+from ...ownership.authority import Authority
 from ...ownership.inquirer import Inquirer
 from ...ownership.orphans import Orphans
-from ...ownership.ownership import Ownership
 from ...pool import dotted
 from ...roaming.lookup import Lookup
 from ...state.blocks import BlockState
 from ...state.component import Component, State
-from ...state.lease import ITS_CLIENTS
+from ...state.lease import ITS_CLIENTS, SELF
 from ..admission.rate_limits import RateLimits
 from ..allocation.offers import Offers
 from ..allocation.wait_queue import WaitQueue
@@ -30,7 +30,7 @@ class DiscoverHandler(Component):
         self,
         state: State,
         orphans: Orphans,
-        ownership: Ownership,
+        authority: Authority,
         inquirer: Inquirer,
         lookup: Lookup,
         rate_limits: RateLimits,
@@ -42,7 +42,7 @@ class DiscoverHandler(Component):
     ) -> None:
         super().__init__(state)
         self._orphans = orphans
-        self._ownership = ownership
+        self._authority = authority
         self._inquirer = inquirer
         self._lookup = lookup
         self._rate_limits = rate_limits
@@ -107,7 +107,11 @@ class DiscoverHandler(Component):
         """Offer the client its reserved address, if need be after asking its block's owner or claiming the block. False
         if it cannot be had, and another address has to do."""
         index = self._context.pool.index_of(address)
-        if self._ownership.is_serving(index, now):
+        self._authority.open_reserved(address, now)
+        if self._authority.is_settling(index, now) or not self._context.can_commit:
+            self._offers.wait(x, now)
+            return True
+        if self._authority.node_for(address, now) == SELF:
             if self._offers.is_grantable(x, address, now):
                 self._offers.offer(x, address, now)
                 return True
@@ -115,7 +119,7 @@ class DiscoverHandler(Component):
         elif self._lookup.ask_for(x.request, x.link, x.key, address, now):
             self._decisions.note(x.chaddr, now, "DISCOVER", "asking", "other-node", address)
             return True
-        elif self._ownership.owner_address(index) is not None:
+        elif self._authority.owner_address(index) is not None and not self._authority.is_serving(index, now):
             reason = "classic-owner"  # which knows no reservations and may give it to anyone
         elif self._table.state(index) is BlockState.BLOCKED:
             reason = "blocked"

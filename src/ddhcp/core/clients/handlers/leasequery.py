@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 import math
-from collections import OrderedDict
 from typing import Final
 
 from ....dhcp import MIN_REPLY, Message, hardware_identity
 from ....dhcp import constants as c
 from ...effects import SendDhcp
 from ...events import ClientLink
-from ...ownership.ownership import Ownership
+from ...ownership.authority import Authority
 from ...state.component import Component, State
 from ...state.lease import LEASED, Lease
-from ...state.limits import remember
 
 _CHADDR_SIZE: Final = 16
 _NO_CHADDR: Final = bytes(_CHADDR_SIZE)
-MAX_RELAYED: Final = 65_536  # clients of which it is known what their relay said, some 10 MB; the oldest are forgotten
 MAX_ASSOCIATED: Final = 64  # addresses of one client that are told: more do not fit a datagram beside the rest
 
 
@@ -25,15 +22,9 @@ class LeaseQueryHandler(Component):
     """Answers for the blocks of this node. What other nodes know is "unknown" here, which sends the asker on to another
     server (RFC 4388 6.4.2)."""
 
-    def __init__(self, state: State, ownership: Ownership) -> None:
+    def __init__(self, state: State, authority: Authority) -> None:
         super().__init__(state)
-        self._ownership = ownership
-        self._relayed: OrderedDict[int, tuple[bytes, bytes]] = OrderedDict()  # by address: its client, and option 82
-
-    def note_relay(self, address: int, request: Message) -> None:
-        """A client got ``address`` by way of a relay: remember what that one said of it."""
-        said = request.chaddr, request.options.get(c.OPT_RELAY_AGENT, b"")
-        remember(self._relayed, address, said, MAX_RELAYED)
+        self._authority = authority
 
     def answer(self, query: Message, link: ClientLink, now: float) -> None:
         """A query arrived. It is answered only to a configured source, at its giaddr (RFC 4388 6.4)."""
@@ -59,7 +50,7 @@ class LeaseQueryHandler(Component):
         context.effects.append(SendDhcp(link.name, payload, link.address, query.giaddr, c.SERVER_PORT, None))
 
     def _is_serving(self, address: int, now: float) -> bool:
-        return self._ownership.is_serving(self._context.pool.index_of(address), now)
+        return self._authority.is_serving(self._context.pool.index_of(address), now)
 
     def _leases_of(self, query: Message) -> list[Lease]:
         """By address, else by client identifier, else by hardware address (RFC 4388 6.2)."""
@@ -92,9 +83,8 @@ class LeaseQueryHandler(Component):
                 reply.options[code] = int(seconds).to_bytes(4, "big")
         if c.OPT_LAST_TRANSACTION in wanted and lease.renewed_at > -math.inf:
             reply.options[c.OPT_LAST_TRANSACTION] = int(now - lease.renewed_at).to_bytes(4, "big")
-        chaddr, relayed = self._relayed.get(lease.address, (b"", b""))
-        if c.OPT_RELAY_AGENT in wanted and relayed and chaddr == lease.chaddr:
-            reply.options[c.OPT_RELAY_AGENT] = relayed
+        if c.OPT_RELAY_AGENT in wanted and lease.relay_info:
+            reply.options[c.OPT_RELAY_AGENT] = lease.relay_info
         if not query.ciaddr:
             addresses = (each.address.to_bytes(4, "big") for each in leases[:MAX_ASSOCIATED])
             reply.options[c.OPT_ASSOCIATED_ADDRESS] = b"".join(addresses)

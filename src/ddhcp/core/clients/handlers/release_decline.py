@@ -6,8 +6,8 @@ from __future__ import annotations
 from typing import Final
 
 from ....swarm import Surrender
-from ...bindings.endings import Endings
-from ...ownership.ownership import Ownership
+from ...bindings.termination import Termination
+from ...ownership.authority import Authority
 from ...roaming.forwarding import Forwarding
 from ...roaming.surrender import Surrenders
 from ...state.component import Component, State
@@ -25,16 +25,16 @@ class ReleaseDeclineHandler(Component):
     def __init__(
         self,
         state: State,
-        ownership: Ownership,
-        endings: Endings,
+        authority: Authority,
+        termination: Termination,
         forwarding: Forwarding,
         surrenders: Surrenders,
         policies: PolicyResolver,
         replies: ReplySender,
     ) -> None:
         super().__init__(state)
-        self._ownership = ownership
-        self._endings = endings
+        self._authority = authority
+        self._termination = termination
         self._forwarding = forwarding
         self._surrenders = surrenders
         self._policies = policies
@@ -47,10 +47,9 @@ class ReleaseDeclineHandler(Component):
         if address not in self._context.pool or self._policies.names_another(request, x.terms):
             self._replies.ignore(request, x.link, "release-of-no-lease", now, address)
             return
-        owner = self._ownership.owner_address(self._context.pool.index_of(address))
-        if owner is not None:
+        owner = self._authority.node_for(address, now)
+        if owner:
             self._decisions.note(x.chaddr, now, "RELEASE", "asking", "other-node", address)
-            self._copies.forget(address, x.key, x.chaddr)
             if not self._surrenders.tell(Surrender(address, request.xid, x.chaddr, x.key), owner, now):
                 self._forwarding.tell_released(request, address, owner)
             return
@@ -59,7 +58,7 @@ class ReleaseDeclineHandler(Component):
             self._replies.ignore(request, x.link, "release-of-no-lease", now, address)
             return
         self._decisions.note(x.chaddr, now, "RELEASE", "ended", "", address)
-        self._endings.release(address, now, is_hearsay=waited_s > MOST_WAITED_S)
+        self._termination.release(address, now, is_hearsay=waited_s > MOST_WAITED_S)
 
     def on_decline(self, x: Exchange, now: float) -> None:
         """RFC 2131 4.3.3: the client found its address in use."""
@@ -68,14 +67,13 @@ class ReleaseDeclineHandler(Component):
         if address not in self._context.pool or self._policies.names_another(request, x.terms):
             self._replies.ignore(request, x.link, "decline-of-no-lease", now, address)
             return
-        owner = self._ownership.owner_address(self._context.pool.index_of(address))
-        if owner is not None:
+        owner = self._authority.node_for(address, now)
+        if owner:
             self._decisions.note(x.chaddr, now, "DECLINE", "asking", "other-node", address)
-            self._copies.forget(address, x.key, x.chaddr)
             self._surrenders.tell(Surrender(address, request.xid, x.chaddr, x.key, is_declined=True), owner, now)
             return
-        if not self._endings.may_decline(address, x.key, x.chaddr, now):
+        if not self._termination.may_decline(address, x.key, x.chaddr, now):
             self._replies.ignore(request, x.link, "decline-of-no-lease", now, address)
             return
         self._decisions.note(x.chaddr, now, "DECLINE", "ended", "", address)
-        self._endings.decline(address, now)
+        self._termination.decline(address, now)

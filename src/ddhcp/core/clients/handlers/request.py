@@ -6,12 +6,13 @@ from __future__ import annotations
 from functools import partial
 
 from ...membership.learning import Learning
+from ...ownership.authority import Authority
 from ...ownership.orphans import Orphans
 from ...ownership.ownership import Ownership
 from ...roaming.forwarding import Forwarding
 from ...state.component import Component, State
 from ...state.internal_events import ClientLocated, RenewalAnswered
-from ...state.lease import ACTIVE, OFFERED, TAKEN, Lease
+from ...state.lease import ACTIVE, OFFERED, SELF, TAKEN, Lease
 from ..admission.load_balancing import LoadBalancer
 from ..admission.rate_limits import RateLimits
 from ..allocation.reservation_moves import ReservationMoves
@@ -31,6 +32,7 @@ class RequestHandler(Component):
         learning: Learning,
         orphans: Orphans,
         ownership: Ownership,
+        authority: Authority,
         forwarding: Forwarding,
         policies: PolicyResolver,
         exchanges: Exchanges,
@@ -45,6 +47,7 @@ class RequestHandler(Component):
         self._learning = learning
         self._orphans = orphans
         self._ownership = ownership
+        self._authority = authority
         self._forwarding = forwarding
         self._policies = policies
         self._exchanges = exchanges
@@ -107,13 +110,17 @@ class RequestHandler(Component):
     def _ask_owner(self, x: Exchange, address: int, is_selecting: bool, now: float) -> None:
         """Whoever owns the block of the address, perhaps this node, has the last word."""
         index = self._context.pool.index_of(address)
-        if self._ownership.is_serving(index, now):
+        if address == x.terms.reserved:
+            self._authority.open_reserved(address, now)
+        owner = self._authority.node_for(address, now)
+        if owner == SELF:
             holder = self._leases.at(address)
             if holder is None or not self._is_found_out(x, holder, is_selecting, now):
                 self._ack_nak.give(x, address, holder, now, is_selecting=is_selecting)
             return
-        owner = self._ownership.owner_address(index)
-        if owner is not None:
+        if self._authority.is_settling(index, now):
+            self._exchanges.await_owner(index, x)
+        elif owner is not None:
             self._forward(x, address, owner, now)
         elif self._orphans.await_owner(index, now):
             self._exchanges.await_owner(index, x)

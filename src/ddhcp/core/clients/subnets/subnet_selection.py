@@ -126,8 +126,6 @@ class SubnetSelector(Component):
             lease = self._leases.in_zone(zone, key, request.chaddr)
             if lease is not None and lease.state in ITS_CLIENTS:
                 return zone
-            if self._copies.in_zone(zone, key, request.chaddr) is not None:
-                return zone
         if zone_asked in zones:
             zones.insert(0, zone_asked)
         ready = (zone for zone in zones if self._leases.free_in_zone(zone) or self._is_worth_waiting(zone))

@@ -1,0 +1,162 @@
+"""End bindings: released, declined, expired, or found in use by another device.
+
+The address becomes free once the members of its replica set agree (``replication/agreement.py``).
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import OrderedDict
+from typing import Final
+
+from ..formatting import mac_text
+from ..ownership.authority import Authority
+from ..pool import dotted
+from ..replication.agreement import Agreement
+from ..replication.publisher import REASSIGN, Publisher
+from ..state.blocks import TRANSIT_S
+from ..state.component import Component, State
+from ..state.internal_events import AddressesFree
+from ..state.lease import (
+    ACTIVE,
+    DECLINED,
+    HELD,
+    LEASED,
+    OFFERED,
+    SELF,
+    Lease,
+    is_named_by,
+    is_used_by,
+    user_identity,
+)
+from ..state.limits import RateLimiter, remember
+
+MAX_TOLD: Final = 4096  # addresses found in use that the log is told of only once
+_NO_CHADDR: Final = bytes(16)
+# RFC 5227 2.1.1: probing takes 7 s at most, and the ACK may have waited for the disk.
+DECLINED_WITHIN_S: Final = 30.0
+
+
+class Termination(Component):
+    """Ends bindings."""
+
+    def __init__(self, state: State, authority: Authority, publisher: Publisher, agreement: Agreement) -> None:
+        super().__init__(state)
+        self._authority = authority
+        self._publisher = publisher
+        self._agreement = agreement
+        self._told_in_use: OrderedDict[int, bytes] = OrderedDict()  # addresses of which the log was told, and by whom
+        self.configure()
+
+    def configure(self) -> None:
+        """Take a changed policy."""
+        self._conflicts = self._context.config.policy.conflicts
+        declines = self._conflicts.declines_per_client
+        self._decline_rate = RateLimiter(declines / self._conflicts.probation_s, declines)
+
+    def release(self, address: int, now: float, *, is_hearsay: bool = False, how: str = "released") -> None:
+        """End the lease of an address. ``is_hearsay``: the report is delayed, so the client may have it again."""
+        lease = self._leases.at(address)
+        if lease is not None and lease.state in HELD:
+            self._agreement.suspend(lease, how)
+            is_delayed = is_hearsay and bool(self._replica_sets.at(address).peers)
+            self._end_early(lease, now - 2 * TRANSIT_S if is_delayed else now, now)
+
+    def _end_early(self, lease: Lease, released_at: float, now: float) -> None:
+        lease.released_at, lease.agreed_by = released_at, None
+        self._agreement.advance(lease, now)
+        if self._leases.binding(lease.address) is not None:
+            self._publisher.save(lease.address)
+
+    # --- in use by somebody else ------------------------------------------------------------------
+
+    def may_decline(self, address: int, identity: bytes, chaddr: bytes, now: float) -> bool:
+        """Whether a client may say that ``address`` is in use: it found that out when it got the address, not later."""
+        lease = self._leases.at(address)
+        if lease is None or lease.state not in ACTIVE or not is_named_by(lease, identity, chaddr):
+            return False
+        return lease.state is OFFERED or now - lease.renewed_at <= DECLINED_WITHIN_S
+
+    def decline(self, address: int, now: float, *, is_hearsay: bool = False) -> None:
+        """Its client found ``address``, offered or leased here, in use: nobody gets it for a while. Past the caps it is
+        given back instead, and probed before it is offered to anybody else. ``is_hearsay``: as for a release."""
+        lease = self._leases.at(address)
+        if lease is None or lease.state not in ACTIVE:
+            return
+        if not self._decline_rate.allows(lease.chaddr, now) or self._has_declined_enough():
+            self._context.count("dhcp.drop.too-many-declines")
+            self._context.log(logging.WARNING, "too-many-declines", address=dotted(address), mac=mac_text(lease.chaddr))
+            self._leases.taint(address)
+            self.release(address, now, is_hearsay=is_hearsay, how="")
+            if self._leases.binding(address) is None:
+                self._leases.forget(lease)
+            return
+        if self._authority.node_for(address, now) != SELF:
+            return
+        self._publisher.report_end(lease)
+        self._put_on_probation(address, lease.identity, lease.chaddr, now, now)
+        self._context.log(
+            logging.WARNING, "address-declined", address=dotted(address), mac=mac_text(lease.chaddr),
+            seconds=self._conflicts.probation_s,
+        )  # fmt: skip
+
+    def take_out(self, address: int, user: bytes, now: float) -> None:
+        """The device with hardware address ``user`` uses ``address``, of an own block, without a lease. Nobody else
+        gets it for a while, nor before the lease ends that somebody may have of it."""
+        if self._authority.node_for(address, now) != SELF:
+            return  # it was passed on since the probe
+        lease, client, until = self._leases.at(address), _NO_CHADDR, now
+        if lease is not None:
+            client = lease.chaddr if lease.state in ACTIVE else client
+            until = max(now, lease.expires_at) if lease.state in HELD else now
+            self._publisher.report_end(lease)
+        self._put_on_probation(address, user_identity(user), user.ljust(len(_NO_CHADDR), b"\0"), until, now)
+        self._context.count("dhcp.conflicts")
+        if self._told_in_use.get(address) == user:
+            return
+        remember(self._told_in_use, address, user, MAX_TOLD)
+        self._context.log(
+            logging.WARNING, "address-in-use", address=dotted(address), mac=mac_text(client), by=mac_text(user),
+            seconds=self._conflicts.probation_s,
+        )  # fmt: skip
+
+    def _put_on_probation(self, address: int, identity: bytes, chaddr: bytes, until: float, now: float) -> None:
+        """Nobody else gets an address for a while, nor before ``until``."""
+        probation_ends = max(until, now + self._conflicts.probation_s)
+        self._leases.bind(address, identity, chaddr, DECLINED, probation_ends)
+        self._publisher.publish(address, REASSIGN, now)
+        self._leases.keep_out_of_service(address, until)
+
+    def put_back(self, address: int, user: bytes, now: float) -> None:
+        """What the device ``user`` answered for ``address`` says nothing about it."""
+        lease = self._leases.at(address)
+        if lease is not None and is_used_by(lease, user):
+            self.abandon(lease, now)
+
+    def abandon(self, lease: Lease, now: float) -> None:
+        """End a binding whose address a probe found unused."""
+        if lease.released_at is None:
+            self._agreement.suspend(lease, "released")
+            self._end_early(lease, now, now)
+
+    def _has_declined_enough(self) -> bool:
+        leases, zones = self._leases, range(self._leases.plan.zone_count)
+        stored = leases.offered_count + sum(leases.free_in_zone(zone) + leases.used_in_zone(zone) for zone in zones)
+        return leases.declined_count >= max(1, int(stored * self._conflicts.max_declined_share))
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due, infinity if never."""
+        at, expiry = self._agreement.deadline(), self._leases.next_expiry_at()
+        return at if expiry is None else min(at, expiry)
+
+    def run(self, now: float) -> None:
+        """End the offers and bindings that have expired."""
+        self._agreement.run(now)
+        while (lease := self._leases.pop_expired(now)) is not None:
+            if lease.state is LEASED:
+                self._agreement.suspend(lease, "expired")
+            elif lease.state is OFFERED:
+                self._leases.forget(lease)
+                self._context.internal_events.append(AddressesFree())
+            else:
+                self._agreement.advance(lease, now)

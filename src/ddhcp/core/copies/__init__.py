@@ -1,1 +1,0 @@
-"""Leases that other nodes know of, and that this one knows of others."""

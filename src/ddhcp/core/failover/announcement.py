@@ -1,0 +1,103 @@
+"""Keep each stored block announced by one member, so that nodes outside its replica set keep off."""
+
+from __future__ import annotations
+
+import logging
+import math
+from typing import Final
+
+from ..effects import ForgetBlock
+from ..ownership.announcer import Announcer
+from ..ownership.inquirer import URGENT_GAP_S, Inquirer
+from ..ownership.own_blocks import OwnBlocks
+from ..ownership.registry import RETRY_S, Registry
+from ..remedies import Remedy
+from ..replication.channels import Channels
+from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockEvent, BlockState
+from ..state.component import Component, State
+from ..state.lease import SELF, is_taken
+from ..state.replica_sets import ReplicaSet
+
+LOOK_AGAIN_S: Final = 15.0
+QUIET_S: Final = 5.0  # since an unreachable member's last announcement; bounds the contest over a one-way link
+
+
+class Announcement(Component):
+    """Takes a block's claim over when this node is the first reachable member, and drops abandoned blocks."""
+
+    def __init__(
+        self, state: State, announcer: Announcer, inquirer: Inquirer, own_blocks: OwnBlocks, registry: Registry,
+        channels: Channels,
+    ) -> None:  # fmt: skip
+        super().__init__(state)
+        self._announcer = announcer
+        self._inquirer = inquirer
+        self._own_blocks = own_blocks
+        self._registry = registry
+        self._channels = channels
+        self._taken: list[Block] = []
+
+    def abandoned_at(self, replicas: ReplicaSet) -> float:
+        """Return from when this node need not store a block: no member announces it, and no lease in it runs."""
+        leases, index = self._leases, replicas.index
+        block = self._table.get(index)
+        if replicas.syncing_since is not None or index in self._table.ours or index in self._table.claiming:
+            return math.inf
+        if block is not None and block.state is BlockState.CLAIMED:
+            if block.owner_address in replicas.members or (block.owner_address == UNKNOWN_ADDRESS and replicas.peers):
+                return math.inf
+            return max((x.expires_at for x in leases.in_block(index) if is_taken(x.state)), default=-math.inf)
+        is_allocator = bool(replicas.peers) and bool(leases.unbound_at(index, SELF))
+        return -math.inf if leases.is_vacant(index) and not is_allocator else math.inf
+
+    def drop(self, replicas: ReplicaSet) -> None:
+        """Stop storing an abandoned block."""
+        if self._leases.is_own(replicas.index):
+            self._context.effects.append(ForgetBlock(replicas.index))
+        self._replica_sets.drop(replicas.index)
+
+    def review(self, replicas: ReplicaSet, now: float) -> float:
+        """Announce a block if that is this node's duty. Returns when to look again."""
+        context, index = self._context, replicas.index
+        block = self._table.get(index)
+        is_able = context.link_up and not context.stopping and context.has(Remedy.GUARDIAN)
+        if not is_able or replicas.syncing_since is not None or index in self._table.ours:
+            return math.inf
+        is_leader = self._replica_sets.is_leader(replicas)
+        if block is not None and block.state is BlockState.CLAIMED:
+            is_members = block.owner_address in replicas.members
+            is_forgotten = block.owner_address == UNKNOWN_ADDRESS and bool(replicas.peers)
+            may_take = is_leader and replicas.epoch and (is_members or is_forgotten)
+            return self._take_over(block, now) if may_take else math.inf
+        if not is_leader:  # its announcements were lost; the answer repeats the claim
+            for peer in replicas.current_peers() if replicas.epoch else []:
+                self._channels.update(peer, index, now).asks = True
+        elif not replicas.epoch:
+            self._inquirer.want_if_available(index, now)
+        elif block is None or (block.state is BlockState.ORPHAN and block.owner_address in replicas.members):
+            self._inquirer.begin([self._table.apply(index, BlockEvent.WE_INQUIRE)], now, URGENT_GAP_S)
+        return now + LOOK_AGAIN_S
+
+    def _take_over(self, block: Block, now: float) -> float:
+        former = self._peers.get(block.owner_address)
+        quiet_at = block.announced_at + QUIET_S
+        is_contested = former is not None and not former.has_left and not block.is_hearsay
+        if is_contested and now < quiet_at:
+            return quiet_at
+        if not self._registry.stands(block.index, now):
+            self._registry.take_from(block.index, block.owner_address, now)
+            return now + RETRY_S / 4
+        self._context.log(
+            logging.INFO, "block-taken-over", block=block.index, leases=self._leases.usage(block.index)[1],
+            promised_seconds=max(0, int(block.expires_at - now)),
+        )  # fmt: skip
+        self._own_blocks.take_over(block.index, now)
+        self._taken.append(block)
+        return math.inf
+
+    def flush(self, now: float) -> None:
+        """Announce the blocks that were taken over, in as few packets as possible."""
+        if self._taken:
+            taken, self._taken = self._taken, []
+            self._announcer.announce(taken, now)
+            self._announcer.refresh_soon(now)

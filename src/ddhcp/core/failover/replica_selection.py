@@ -1,0 +1,126 @@
+"""Choose the members of replica sets, and remove those that are down or no longer needed."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from ...swarm import CAN_SYNC
+from ...swarm.sync import MAX_MEMBERS
+from ..membership.failure_detection import FailureDetector
+from ..membership.placement import Placement
+from ..remedies import Remedy
+from ..replication.channels import Channels
+from ..state.blocks import BlockState
+from ..state.component import Component, State
+from ..state.peers import Peer, Peers
+from ..state.replica_sets import DOWN, ReplicaSet
+
+REPLACE_AFTER_S: Final = 30.0  # a member that stopped is not replaced sooner, as it may only be restarting
+SMALLEST_SUBNET: Final = 4
+
+
+class ReplicaSelector(Component):
+    """Keeps each block on ``replicas`` other nodes, preferring those that serve its subnet."""
+
+    def __init__(self, state: State, placement: Placement, detector: FailureDetector, channels: Channels) -> None:
+        super().__init__(state)
+        self._placement = placement
+        self._detector = detector
+        self._channels = channels
+
+    def remove_down(self, replicas: ReplicaSet, now: float) -> float:
+        """Mark the members that count as down. Returns when the next one will."""
+        next_at = math.inf
+        for peer in replicas.peers:
+            if peer.is_unreachable or peer.is_down:
+                down_at = self._detector.down_at(peer, self._times.lease_s(replicas.index))
+                if down_at <= now:
+                    self._replica_sets.set_state(replicas, peer.address, DOWN, now)
+                else:
+                    next_at = min(next_at, down_at)
+        self._replica_sets.prune(replicas, now - self._context.down_remembered_s)
+        return next_at
+
+    def admit_rival(self, replicas: ReplicaSet) -> None:
+        """Add a non-member that announces the block, so that both sides merge their leases."""
+        block = self._table.get(replicas.index)
+        is_claimed = block is not None and block.state is BlockState.CLAIMED
+        rival = self._peers.get(block.owner_address if block is not None and is_claimed else replicas.contender)
+        if rival is not None and self._may_join(replicas, rival) and self._context.has(Remedy.DISPUTES):
+            self._add(replicas, rival)
+
+    def staff(self, replicas: ReplicaSet, now: float) -> float:
+        """Add and dismiss members. Returns when to look again."""
+        index = replicas.index
+        is_needed = replicas.peers or self._peers.partners or self._leases.plan.reserved_in(index)
+        if not is_needed and not self._leases.has_bindings(index):
+            return math.inf  # the spare block of a mesh node
+        replicas.is_staffed = True
+        wanted = self._wanted(replicas, now)
+        for peer in wanted:
+            self._add(replicas, peer)
+        chosen = [peer.address for peer in wanted]
+        if replicas.is_connected() and all(replicas.has_active(node) for node in chosen):
+            for peer in replicas.peers:
+                if peer.address not in chosen and self._leases.is_own(index) and not self._context.stopping:
+                    self._channels.update(peer, index, now).may_leave = True
+        restarting = [peer.heard_at + REPLACE_AFTER_S for peer in wanted if self._may_be_restarting(peer, now)]
+        return min(restarting, default=math.inf)
+
+    def _wanted(self, replicas: ReplicaSet, now: float) -> list[Peer]:
+        """Return who should store a block: partners, present members, then the next nodes on the ring."""
+        context, index = self._context, replicas.index
+        count = context.config.replicas if context.is_replicated else 0
+        if context.stopping and context.has(Remedy.HANDOVER):
+            count = max(count, 1)
+        present = [x for x in replicas.peers if not x.is_unreachable or self._may_be_restarting(x, now)]
+        partners = [x for x in self._peers.partners.values() if self._is_partner_for(replicas, x, now)]
+        partners.sort(key=lambda peer: not replicas.has_live(peer.address))
+        # An unreachable partner is a member too: it relies on the lead time when it declares this node down.
+        missing = [x for x in partners if x.is_unreachable and not self._may_be_restarting(x, now)]
+        chosen = {x.address: x for x in partners if x not in missing}
+        for must_serve in (True, False):
+            chosen |= {x.address: x for x in present if not must_serve or self._serves(x, index)}
+            if len(chosen) < count:
+                chosen |= self._from_ring(replicas, count, now, must_serve=must_serve)
+        return list(chosen.values())[:count] + missing[:count]
+
+    def _from_ring(self, replicas: ReplicaSet, count: int, now: float, *, must_serve: bool) -> dict[bytes, Peer]:
+        found: dict[bytes, Peer] = {}
+
+        def takes(address: bytes) -> bool:
+            peer = self._peers.get(address)
+            if peer is None or peer.is_unreachable or not Peers.is_there(peer, now):
+                return False
+            if self._may_join(replicas, peer) and (not must_serve or self._serves(peer, replicas.index)):
+                found[address] = peer
+            return address in found
+
+        self._placement.heirs(replicas.index, count, takes, now)
+        return found
+
+    def _is_partner_for(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
+        if self._detector.down_at(peer, self._times.lease_s(replicas.index)) <= now:
+            return False
+        if not peer.is_ours:  # known from the store alone
+            return peer.address not in replicas.members or replicas.has_live(peer.address)
+        return self._may_join(replicas, peer) and self._serves(peer, replicas.index)
+
+    def _may_join(self, replicas: ReplicaSet, peer: Peer) -> bool:
+        member = replicas.members.get(peer.address)
+        if member is not None and member.state == DOWN and peer.heard_at <= (member.lost_at or -math.inf):
+            return False
+        first = self._context.pool.first_address(replicas.index)
+        return peer.can(CAN_SYNC) and not peer.is_down and peer.address not in replicas.refused and peer.knows(first)
+
+    def _serves(self, peer: Peer, index: int) -> bool:
+        first = self._context.pool.first_address(index)
+        return any(peer.serves(x) for x in range(first, first + self._context.pool.block_size, SMALLEST_SUBNET))
+
+    def _may_be_restarting(self, peer: Peer, now: float) -> bool:
+        return peer.has_left and now < peer.heard_at + REPLACE_AFTER_S and not self._context.stopping
+
+    def _add(self, replicas: ReplicaSet, peer: Peer) -> None:
+        if not replicas.has_live(peer.address) and len(replicas.peers) + 1 < MAX_MEMBERS and self._channels.has_room():
+            self._replica_sets.join(replicas, peer.address)

@@ -1,0 +1,107 @@
+"""Rebuild blocks, replica sets and leases from the store when the node starts."""
+
+from __future__ import annotations
+
+import logging
+import math
+from typing import Final
+
+from ..effects import ForgetBlock, ForgetLease, ForgetReplicaSet
+from ..events import Start
+from ..ownership.claim_lifetime import PROMISE_MARGIN_S
+from ..ownership.own_blocks import OwnBlocks
+from ..policy import LONGEST_GRANT_S
+from ..records import StoredBlock, StoredLease, StoredMember, StoredReplicaSet
+from ..replication.publisher import Publisher
+from ..state.blocks import BlockState
+from ..state.component import Component, State
+from ..state.failover_times import with_margin_s
+from ..state.lease import FREE_ROW, KEPT, LEASED, SELF, Lease, LeaseState
+from ..state.replica_sets import DOWN, NOBODY
+
+_STATES: Final = {state.value: state for state in LeaseState}
+
+
+class Restorer(Component):
+    """Loads one :class:`~ddhcp.core.events.Start` event."""
+
+    def __init__(self, state: State, own_blocks: OwnBlocks, publisher: Publisher) -> None:
+        super().__init__(state)
+        self._own_blocks = own_blocks
+        self._publisher = publisher
+
+    def restore(self, event: Start, now: float) -> None:
+        """Load all blocks of the pool. Rows outside it stay in the store, in case their subnet returns."""
+        pool = self._context.pool
+        rows: dict[int, list[StoredLease]] = {}
+        for row in event.leases:
+            rows.setdefault(pool.index_of(row.address), []).append(row)
+        claims = {block.index: block for block in event.blocks}
+        sets = {x.index: x for x in event.replica_sets if any(m.node == SELF and m.state != DOWN for m in x.members)}
+        self._leases.begin_restoring()
+        for index in {**claims, **sets, **rows}:
+            if pool.has_block(index) and self._table.state(index) is BlockState.FREE:
+                self._restore_block(index, claims.get(index), sets.get(index), rows.get(index, []), now)
+        self._leases.end_restoring()
+        for replicas in self._replica_sets.all():
+            if replicas.index not in sets and event.peers and not self._leases.is_unused(replicas.index):
+                # The store of an older version, whose replicas renewed leases without being recorded.
+                self._replica_sets.update(replicas, StoredMember(NOBODY, 0, DOWN, now))
+        if self._table.ours:
+            self._context.log(logging.INFO, "resumed", blocks=len(self._table.ours), leases=len(self._leases))
+
+    def _restore_block(
+        self,
+        index: int,
+        claim: StoredBlock | None,
+        stored: StoredReplicaSet | None,
+        rows: list[StoredLease],
+        now: float,
+    ) -> None:
+        leased = [row for row in rows if row.state == LEASED.value]
+        if claim is not None:
+            # A claim covers its leases, as far as its 16 bits allow.
+            ends = [row.expires_at + PROMISE_MARGIN_S for row in leased if row.granted_s <= LONGEST_GRANT_S // 2]
+            claim = StoredBlock(index, max(claim.promised_until, max(ends, default=-math.inf)))
+        is_shared = stored is not None and len(stored.members) > 1
+        is_remembered = any(row.latest_end(now) + self._context.promise_s > now for row in leased)
+        is_claimed = claim is not None and claim.promised_until > now
+        if not (is_shared or is_claimed or (is_remembered and (claim is not None or stored is not None))):
+            self._context.effects += (ForgetBlock(index), ForgetReplicaSet(index))
+            self._context.effects += [ForgetLease(row.address) for row in rows]
+            return
+        if stored is not None:
+            self._replica_sets.open(stored)
+        if claim is not None:
+            self._own_blocks.resume(claim, now)
+        self._leases.restore(index, rows, [self._lease(row, now) for row in rows if row.state != FREE_ROW])
+        for row in leased:
+            if row.is_pending:
+                self._publisher.send(row.address, now)
+
+    def _lease(self, row: StoredLease, now: float) -> Lease:
+        lease = Lease(row.address, row.identity, row.chaddr, _STATES[row.state], row.expires_at)
+        lease.describe(row.hostname, row.relay_info, row.fqdn_flags, row.term_s or row.granted_s)
+        lease.is_pending, lease.has_agreed = row.is_pending, row.has_agreed
+        if lease.state is LEASED:
+            lease.expires_at, lease.granted_s, lease.held_until = row.latest_end(now), row.granted_s, row.held_until
+            self._context.cover_lease(min(lease.expires_at - now, lease.term_s or math.inf))
+            if lease.expires_at <= now:
+                lease.state = KEPT
+                lease.expires_at += with_margin_s(row.granted_s) - row.granted_s
+        return lease
+
+    def change_address(self, former: bytes, now: float) -> None:
+        """Rejoin the shared replica sets under a new server link address; the former one counts as down."""
+        sets, leases = self._replica_sets, self._leases
+        for replicas in sets.all():
+            if not replicas.peers:
+                continue
+            for address in leases.recorded(replicas.index):
+                if leases.allocator(address) == SELF:
+                    leases.set_version(address, leases.generation(address), former)
+                    self._publisher.save(address)
+            sets.refound(replicas, replicas.epoch, replicas.founder or former)
+            replicas.members.pop(self._context.address, None)
+            sets.update(replicas, StoredMember(former, replicas.members[SELF].rank, DOWN, now))
+            sets.join(replicas, SELF)

@@ -1,0 +1,188 @@
+"""Review a replica set whenever its members, their reachability or its claim change."""
+
+from __future__ import annotations
+
+import logging
+import math
+from itertools import islice
+from typing import Final
+
+from ..ownership.holds import Holds
+from ..replication.agreement import Agreement
+from ..replication.channels import Channels
+from ..state.blocks import BlockState
+from ..state.component import Component, State
+from ..state.internal_events import AddressesFree, BlockSettled
+from ..state.peers import Peer
+from ..state.replica_sets import SYNC_WAIT_S, ReplicaSet
+from ..state.timers import Timers
+from .announcement import Announcement
+from .balancing import AddressBalancer
+from .replica_selection import ReplicaSelector
+from .takeover import Takeover
+
+REVIEWS_AT_ONCE: Final = 256  # more would keep clients waiting
+GATHER_S: Final = 0.2  # peers that appear together cause one review
+COMPARE_EVERY_S: Final = 3600.0
+STOP_WITHIN_S: Final = 3.5  # a stopping node waits no longer for its replicas
+PAUSED_S: Final = 30.0  # a timer that is this late shows that the process did not run
+
+
+class Supervisor(Component):
+    """Runs the failover rules. Each depends on the present state alone, so a review can be repeated at any time."""
+
+    def __init__(
+        self, state: State, holds: Holds, channels: Channels, agreement: Agreement, selector: ReplicaSelector,
+        announcement: Announcement, takeover: Takeover, balancer: AddressBalancer,
+    ) -> None:  # fmt: skip
+        super().__init__(state)
+        self._holds = holds
+        self._channels = channels
+        self._agreement = agreement
+        self._selector = selector
+        self._announcement = announcement
+        self._takeover = takeover
+        self._balancer = balancer
+        self._review_at: Timers[int] = Timers()
+        self._review_all_at = self._compare_at = self._stop_by = math.inf
+        self._reviewed_at = -math.inf
+
+    def on_peer_changed(self, peer: Peer, now: float) -> None:
+        """Compare the blocks shared with a peer that failed or returned: members may have different records."""
+        if peer.partner_address:
+            self._channels.to(peer, now)
+        for replicas in self._replica_sets.shared_with(peer.address):
+            self._leases.close_proposals(replicas.index)
+            self._replica_sets.compare(replicas)
+        self.on_candidate(peer, now)
+
+    def on_candidate(self, peer: Peer, now: float) -> None:
+        """Consider a peer that is new, or whose subnets changed, for all replica sets."""
+        for replicas in self._replica_sets.all():
+            if peer.address in replicas.refused:
+                replicas.refused = tuple(node for node in replicas.refused if node != peer.address)
+        self._review_all_at = min(self._review_all_at, now + GATHER_S)
+
+    def review_all(self) -> None:
+        """Have all replica sets reviewed and all zones balanced."""
+        self._replica_sets.to_review.update((replicas.index, None) for replicas in self._replica_sets.all())
+        self._leases.changed_zones.update(dict.fromkeys(range(self._leases.plan.zone_count)))
+
+    def resynchronise(self, now: float) -> None:
+        """Compare all blocks before allocating again, as this node has been away."""
+        self._channels.reconnect(now)
+        for replicas in self._replica_sets.all():
+            self._replica_sets.resynchronise(replicas, now)
+        self.review_all()
+
+    def catch_up(self, now: float) -> None:
+        """Resynchronise after a pause, in which this node may have been declared down."""
+        if now > self._channels.deadline() + PAUSED_S:
+            self.resynchronise(now)
+            self._channels.run(now)
+
+    # --- stopping ---------------------------------------------------------------------------------
+
+    def stop(self, now: float) -> None:
+        """Bring the replicas up to date before the node stops."""
+        self._stop_by = now + STOP_WITHIN_S
+        self._channels.flush(now)
+        self.review_all()
+
+    def finish_stop(self, now: float) -> bool:
+        """Return whether the node may stop now, and if so log which blocks other members carry on."""
+        is_idle = self._channels.is_idle() and not self._replica_sets.to_review
+        if not is_idle and now < self._stop_by and self._context.has_carrier:
+            return False
+        for replicas in self._replica_sets.all():
+            if replicas.index not in self._table.ours or not replicas.peers:
+                continue
+            if is_idle and replicas.current_peers():
+                leases = self._leases.usage(replicas.index)[1]
+                self._context.log(logging.INFO, "block-handed-over", block=replicas.index, leases=leases)
+            else:
+                self._context.count("swarm.handovers_unanswered")
+        return True
+
+    # --- reviews ----------------------------------------------------------------------------------
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due, infinity if never."""
+        if self._replica_sets.to_review:
+            return self._reviewed_at
+        return min(min(self._review_at.next_at(), self._compare_at), min(self._review_all_at, self._stop_by))
+
+    def run(self, now: float) -> None:
+        """Queue the reviews and comparisons that are due."""
+        sets = self._replica_sets
+        while (index := self._review_at.pop(now)) is not None:
+            sets.to_review[index] = None
+        if now >= self._review_all_at:
+            self._review_all_at = math.inf
+            self.review_all()
+        if now >= self._compare_at:
+            self._compare_at = math.inf
+            for replicas in sets.all():
+                if replicas.is_connected():
+                    sets.compare(replicas)
+
+    def review_queued(self, now: float) -> None:
+        """Review a bounded number of the queued blocks."""
+        sets = self._replica_sets
+        sets.to_review.update((index, None) for index in self._table.take_changed() if sets.get(index) is not None)
+        self._reviewed_at = now
+        for index in list(islice(sets.to_review, REVIEWS_AT_ONCE)):
+            del sets.to_review[index]
+            replicas = sets.get(index)
+            next_at = math.inf if replicas is None else self._review(replicas, now)
+            if next_at < math.inf:
+                self._review_at.set(index, next_at)
+        self._announcement.flush(now)
+
+    def _review(self, replicas: ReplicaSet, now: float) -> float:
+        """Apply all rules to one block. Returns when to review it again."""
+        due = [self._selector.remove_down(replicas, now), self._finish_sync(replicas, now)]
+        abandoned_at = self._announcement.abandoned_at(replicas)
+        if abandoned_at <= now:
+            self._announcement.drop(replicas)
+            return math.inf
+        self._selector.admit_rival(replicas)
+        due += (abandoned_at, self._takeover.activate(replicas, now), self._announcement.review(replicas, now))
+        if self._is_announced(replicas) or not replicas.epoch:
+            if replicas.syncing_since is None and self._replica_sets.is_leader(replicas):
+                due.append(self._selector.staff(replicas, now))
+            if not replicas.is_settling(now):
+                self._context.internal_events += (BlockSettled(replicas.index), AddressesFree())
+        self._agreement.review(replicas.index, now)
+        due.append(self._review_allocation(replicas, now))
+        if replicas.peers:
+            self._compare_at = min(self._compare_at, now + COMPARE_EVERY_S)
+        return min(due)
+
+    def _finish_sync(self, replicas: ReplicaSet, now: float) -> float:
+        if replicas.has_active(replicas.contender) and replicas.contender and not replicas.uncompared:
+            replicas.contender = b""
+            self._holds.lift(replicas.index, now)
+        if replicas.syncing_since is None:
+            return math.inf
+        if all(peer.is_unreachable or peer.address not in replicas.uncompared for peer in replicas.peers):
+            replicas.syncing_since = None
+            return math.inf
+        return replicas.syncing_since + SYNC_WAIT_S if replicas.is_settling(now) else math.inf
+
+    def _is_announced(self, replicas: ReplicaSet) -> bool:
+        block = self._table.get(replicas.index)
+        if block is None or block.state is not BlockState.CLAIMED:
+            return replicas.index in self._table.ours
+        return block.owner_address in replicas.members
+
+    def _review_allocation(self, replicas: ReplicaSet, now: float) -> float:
+        allowed_at = self._takeover.allocates_from(replicas) if self._is_announced(replicas) else math.inf
+        self._leases.allow_allocation(replicas.index, allowed_at <= now)
+        if allowed_at > now:
+            return allowed_at
+        self._leases.changed_zones.update(dict.fromkeys(self._leases.plan.zones_in(replicas.index)))
+        due = [self._takeover.inherit(replicas, now)]
+        self._balancer.return_unneeded(replicas, now)
+        due += (self._takeover.allocates_from(replicas, peer.address) for peer in replicas.peers)
+        return min((at for at in due if at > now), default=math.inf)

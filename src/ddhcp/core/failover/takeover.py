@@ -1,0 +1,76 @@
+"""Decide when this node may allocate in a block, and take over the free addresses of members that are down."""
+
+from __future__ import annotations
+
+import logging
+import math
+
+from ..replication.publisher import TAKE_OVER, Publisher
+from ..state.component import Component, State
+from ..state.failover_times import with_margin_s
+from ..state.internal_events import AddressesFree
+from ..state.lease import SELF
+from ..state.replica_sets import ACTIVE, DOWN, NOBODY, ReplicaSet
+
+
+class Takeover(Component):
+    """Waits out the leases that a lost member can have granted unseen.
+
+    One that no other member stored ends within the lead time. If two members are lost, both copies of a lease may be,
+    and the wait is a full lease time.
+    """
+
+    def __init__(self, state: State, publisher: Publisher) -> None:
+        super().__init__(state)
+        self._publisher = publisher
+
+    def activate(self, replicas: ReplicaSet, now: float) -> float:
+        """Complete this node's joining once it has all records. Returns when to look again."""
+        if replicas.has_active(SELF) or replicas.uncompared:
+            return math.inf
+        has_source = any(replicas.has_active(peer.address) for peer in replicas.peers)
+        may_lack = not has_source or (replicas.members[SELF].lost_at is not None and _losses(replicas) > 1)
+        # After a long partition each side has declared the other down, but no record was lost.
+        is_whole = all(
+            x.state == ACTIVE or (x.state != DOWN and x.node in replicas.intact) for x in replicas.members.values()
+        )
+        complete_at = replicas.lost_at + self._lease_s(replicas)
+        if may_lack and not is_whole and complete_at > now:
+            return complete_at
+        self._replica_sets.set_state(replicas, SELF, ACTIVE)
+        return math.inf
+
+    def allocates_from(self, replicas: ReplicaSet, node: bytes = SELF) -> float:
+        """Return from when a member may allocate its free addresses; infinity while it lacks records."""
+        if not replicas.has_active(node) or replicas.syncing_since is not None:
+            return math.inf
+        lost_at = replicas.members[node].lost_at
+        return -math.inf if lost_at is None else lost_at + self._times.lead_s(replicas.index)
+
+    def inherit(self, replicas: ReplicaSet, now: float) -> float:
+        """Take the free addresses of former members if this node is the senior one. Returns when to look again."""
+        sets, index = self._replica_sets, replicas.index
+        former = [node for node in self._leases.allocators(index) if not replicas.has_live(node)]
+        if not former or not replicas.epoch or replicas.uncompared:
+            return math.inf
+        if any(sets.seniority(replicas, x.address) < sets.seniority(replicas, SELF) for x in replicas.peers):
+            return math.inf
+        safe_at = replicas.lost_at + (self._lease_s(replicas) if _losses(replicas) > 1 else self._times.lead_s(index))
+        if safe_at > now:
+            return safe_at
+        addresses = [address for node in former for address in self._leases.unbound_at(index, node)]
+        for address in addresses:
+            self._leases.taint(address)
+            self._publisher.publish(address, TAKE_OVER, now, SELF)
+        if addresses:
+            self._context.log(logging.INFO, "addresses-taken-over", block=index, addresses=len(addresses))
+            self._context.internal_events.append(AddressesFree())
+        return math.inf
+
+    def _lease_s(self, replicas: ReplicaSet) -> float:
+        return with_margin_s(self._times.longest_s(replicas.index))
+
+
+def _losses(replicas: ReplicaSet) -> int:
+    """Count the members that were lost and have not recovered."""
+    return sum(x.lost_at is not None and x.state != ACTIVE and x.node != NOBODY for x in replicas.members.values())

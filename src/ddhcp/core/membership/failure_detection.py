@@ -1,0 +1,154 @@
+"""Failure detection: which peers are failover partners, and when a peer counts as down.
+
+A peer is *unreachable* when it stops acknowledging (``replication/channels.py``). That never frees an address: silence
+does not prove death. It is *down* once the operator, the timer or the registry declares it so.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from typing import Final
+
+from ...dhcp.constants import SERVER_PORT
+from ...swarm import CAN_SYNC, ServedLink
+from ..effects import SendDhcp
+from ..events import ClientLink
+from ..state.component import Component, State
+from ..state.failover_times import with_margin_s
+from ..state.internal_events import PeerChanged
+from ..state.peers import Peer
+from ..views import ReplicaPeerView
+
+MAX_PARTNERS: Final = 7  # further servers of a link are treated as mesh nodes
+BEACON: Final = b"ddhcp-alive:"  # followed by the sender's server link address; no BOOTP message begins so
+MISSED_BEACONS: Final = 3
+FORGOTTEN_AFTER_S: Final = 7 * 86400.0  # a partner that has been down this long is no longer reported
+
+
+class FailureDetector(Component):
+    """Tracks the failover partners: the servers of the same client link or relayed subnets.
+
+    Partners that cannot reach each other on the server link exchange beacons on the client link, so that a broken sync
+    cable is not taken for a death. A forged beacon only postpones a takeover.
+    """
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self._links: dict[str, ClientLink] = {}
+        self._served: dict[bytes, tuple[ServedLink, ...]] = {}
+        self._listening_since = math.inf
+        self._check_at = math.inf
+
+    def set_links(self, links: dict[str, ClientLink], now: float) -> None:
+        """Take note of changed client links, or of a changed server link."""
+        self._links = links
+        context = self._context
+        can_hear = context.has_carrier or (context.link_up and bool(links))
+        self._listening_since = min(self._listening_since, now) if can_hear else math.inf
+        for address, served in list(self._served.items()):
+            peer = self._peers.get(address)
+            if peer is not None:
+                self.on_hello(peer, served, now)
+
+    def on_hello(self, peer: Peer, served: tuple[ServedLink, ...], now: float) -> None:
+        """Make a peer a partner if it serves the same clients."""
+        if not peer.can(CAN_SYNC):
+            self._set_partner(peer, 0)
+            return
+        if peer.address in self._served or len(self._served) < MAX_PARTNERS:
+            self._served[peer.address] = served  # for client links that come up later
+        # In a mesh all nodes have the same address.
+        addresses = [x.address for x in served if not any(link.has(x.address) for link in self._links.values())]
+        shared = [address for address in addresses if self._link_to(address) is not None]
+        if not shared and addresses and self._shares_relays(peer):
+            shared = addresses
+        if (
+            shared
+            and self._context.is_replicated
+            and (peer.partner_address or len(self._peers.partners) < MAX_PARTNERS)
+        ):
+            self._set_partner(peer, shared[0])
+
+    def _shares_relays(self, peer: Peer) -> bool:
+        policy = self._context.config.policy
+        return not peer.plan_differs and (bool(policy.relays) or any(subnet.relays for subnet in policy.subnets))
+
+    def _set_partner(self, peer: Peer, address: int) -> None:
+        if peer.partner_address != address:
+            self._peers.set_partner(peer, address)
+            self._context.internal_events.append(PeerChanged(peer))
+
+    def _link_to(self, address: int) -> tuple[str, int] | None:
+        """Return the client link in whose network ``address`` lies, and this node's address there."""
+        for link in self._links.values():
+            for own, prefix_len in link.addresses:
+                if not (address ^ own) >> (32 - prefix_len):
+                    return link.name, own
+        return None
+
+    # --- down -------------------------------------------------------------------------------------
+
+    def down_at(self, peer: Peer, lease_s: int) -> float:
+        """Return when a peer counts as down in a subnet with that lease time, if it stays silent."""
+        context = self._context
+        if peer.is_down:
+            return -math.inf
+        if not peer.is_unreachable:
+            return math.inf
+        if context.config.has_registry:
+            return -math.inf if context.has_node_list and peer.address not in context.nodes else math.inf
+        return max(peer.heard_at, peer.beacon_at, self._listening_since) + context.down_after_s(lease_s)
+
+    def declare_down(self, peer: Peer, now: float, by: str) -> None:
+        """Declare a peer down in all subnets, until it is heard again."""
+        if peer.is_down:
+            return
+        config, lease_s = self._context.config, self._context.longest_term_s
+        # A partner counts this node among the replicas of all its blocks, so its unknown leases are short.
+        if peer.partner_address and len(self._peers.partners) <= config.replicas:
+            lease_s = min(lease_s, config.lead_time_s)
+        peer.gone_at = now + with_margin_s(lease_s)
+        self._context.log(logging.WARNING, "peer-declared-down", by=by, **peer.named())
+        self._context.internal_events.append(PeerChanged(peer))
+
+    def on_beacon(self, data: bytes, now: float) -> None:
+        """Note that a partner is alive on a client link."""
+        peer = self._peers.partners.get(data[len(BEACON) :])
+        if peer is not None:
+            peer.beacon_at, peer.awaited_until = now, now + self._context.silence_s
+
+    def watch(self, now: float) -> None:
+        """Begin to send beacons, as a partner may have become unreachable."""
+        self._check_at = now
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due, infinity if never."""
+        return self._check_at
+
+    def run(self, now: float) -> None:
+        """Send beacons to unreachable partners, and declare those down whose timer has expired."""
+        if now < self._check_at:
+            return
+        context = self._context
+        missing = [peer for peer in self._peers.partners.values() if peer.is_unreachable]
+        self._check_at = now + context.config.heartbeat_s if missing else math.inf
+        for peer in missing:
+            route = self._link_to(peer.partner_address)
+            if route is not None:
+                beacon = BEACON + context.address
+                context.effects.append(SendDhcp(route[0], beacon, route[1], peer.partner_address, SERVER_PORT, None))
+            if now > peer.gone_at + FORGOTTEN_AFTER_S:
+                self._served.pop(peer.address, None)
+                self._set_partner(peer, 0)
+            elif now >= self.down_at(peer, context.longest_term_s):
+                self.declare_down(peer, now, "registry" if context.config.has_registry else "timer")
+
+    def view(self, peer: Peer, name: str, now: float) -> ReplicaPeerView:
+        """Describe a peer for the operator."""
+        state = "down" if peer.is_down else "unreachable" if peer.is_unreachable else "up"
+        silent_s = max(0.0, now - max(peer.heard_at, self._context.started_at))
+        has_beacon = now - peer.beacon_at < MISSED_BEACONS * self._context.config.heartbeat_s
+        return ReplicaPeerView(
+            peer.address, name, state, silent_s, bool(peer.partner_address), has_beacon and state != "up"
+        )

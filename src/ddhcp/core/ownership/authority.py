@@ -1,0 +1,173 @@
+"""Decide which node may grant an address, and for how long."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from ..membership.learning import Learning
+from ..policy import LONGEST_GRANT_S, Policy
+from ..remedies import Remedy
+from ..state.blocks import UNKNOWN_ADDRESS, BlockState
+from ..state.component import Component, State
+from ..state.lease import SELF, is_taken
+from ..state.replica_sets import ReplicaSet
+from .announcer import Announcer
+from .claim_lifetime import PROMISE_MARGIN_S
+from .holds import Holds
+from .registry import Registry
+
+# A claim has 16 bits of seconds. Nodes of this version keep off after it ends, so this much covers any lease.
+COVERS_ANY_LEASE_S: Final = LONGEST_GRANT_S // 2
+PROPAGATION_S: Final = 5.0  # within which a reachable peer learns of a new reservation
+
+
+class Authority(Component):
+    """Any member of a block's replica set renews its bindings; a free address is granted by its allocator alone."""
+
+    def __init__(
+        self, state: State, learning: Learning, announcer: Announcer, holds: Holds, registry: Registry
+    ) -> None:
+        super().__init__(state)
+        self._learning = learning
+        self._announcer = announcer
+        self._holds = holds
+        self._registry = registry
+        self._reserved_at: dict[int, float] = {}  # addresses that were reserved since the start
+
+    def is_serving(self, index: int, now: float) -> bool:
+        """Return whether this node stores block ``index``, and a member's claim protects it."""
+        replicas = self._replica_sets.get(index)
+        if replicas is None or replicas.is_settling(now):
+            return False
+        block = self._table.get(index)
+        if block is not None and block.state is BlockState.OURS:
+            return block.expires_at > now or not self._context.has(Remedy.FENCING)
+        if block is not None and block.state is BlockState.CLAIMED:
+            return block.owner_address in replicas.members
+        return not replicas.epoch
+
+    def is_settling(self, index: int, now: float) -> bool:
+        """Return whether this node will serve block ``index`` in a moment."""
+        replicas = self._replica_sets.get(index)
+        return replicas is not None and replicas.is_settling(now)
+
+    def is_lost(self, index: int) -> bool:
+        """Return whether a node outside its replica set has claimed a stored block."""
+        block, replicas = self._table.get(index), self._replica_sets.get(index)
+        if block is None or replicas is None:
+            return False
+        return block.state is BlockState.CLAIMED and block.owner_address not in replicas.members
+
+    def owner_address(self, index: int) -> bytes | None:
+        """Return the server link address of the other node that announces block ``index``, if there is one."""
+        block = self._table.get(index)
+        if block is None or block.state is not BlockState.CLAIMED or block.owner_address == UNKNOWN_ADDRESS:
+            return None
+        return block.owner_address
+
+    def node_for(self, address: int, now: float) -> bytes | None:
+        """Return the node that decides about an address of the pool: ``SELF``, another one, or None if none can."""
+        index = self._context.pool.index_of(address)
+        if not self.is_serving(index, now):
+            return self.owner_address(index)
+        lease = self._leases.at(address)
+        if lease is not None and is_taken(lease.state) and not lease.has_agreed:
+            is_void_offer = self._leases.binding(address) is None and not self._may_bind(address, index)
+            return None if is_void_offer else SELF
+        replicas = self._replica_sets.at(address)
+        if lease is not None and lease.has_agreed:
+            return self.owner_address(index) or next((peer.address for peer in replicas.current_peers()), None)
+        if self._may_bind(address, index):
+            return SELF
+        allocator = self._leases.allocator(address)
+        return allocator if allocator and replicas.has_live(allocator) else None
+
+    def _may_bind(self, address: int, index: int) -> bool:
+        """Return whether this node may give an unbound address of a served block to a client."""
+        if self._leases.allocator(address) == SELF and self._leases.is_allowed(index):
+            return True
+        return self._is_reserved_everywhere(address, self._replica_sets.at(address))
+
+    def is_renewable(self, address: int) -> bool:
+        """Return whether any client that renews an unbound address is believed, as a non-member may have leased it."""
+        index = self._context.pool.index_of(address)
+        return self._holds.is_believing(index) and index in self._table.ours and self._leases.is_unbound(address)
+
+    # --- reservations -----------------------------------------------------------------------------
+
+    def note_reservations(self, old: Policy, new: Policy, now: float) -> None:
+        """Record when addresses were reserved, as peers that are cut off may still lease them."""
+        before = {host.address for host in old.reservations}
+        after = [host.address for host in new.reservations if host.address is not None]
+        self._reserved_at = {
+            x: self._reserved_at.get(x, now) for x in after if x not in before or x in self._reserved_at
+        }
+
+    def _is_reserved_everywhere(self, address: int, replicas: ReplicaSet | None) -> bool:
+        """Return whether no other node gives ``address`` to anybody but its reserved host."""
+        plan = self._leases.plan
+        if plan.reservation(address) is None or (
+            replicas is not None and replicas.syncing_since is not None and not replicas.has_active(SELF)
+        ):
+            return False
+        known_at = self._reserved_at.get(address, -math.inf) + PROPAGATION_S
+        peers = [*self._peers.partners.values(), *(replicas.peers if replicas is not None else [])]
+        return not plan.is_in_ranges(address) or not any(x.plan_differs or x.heard_at < known_at for x in peers)
+
+    def open_reserved(self, address: int, now: float) -> None:
+        """Begin to store the unclaimed block of a reserved address, so that its host need not wait for a claim."""
+        index = self._context.pool.index_of(address)
+        if self._replica_sets.get(index) is not None or self._learning.is_under_way or self._is_capped(index, now):
+            return
+        block = self._table.get(index)
+        is_unclaimed = block is None or (
+            block.state in (BlockState.TENTATIVE, BlockState.CLAIMING) and not block.orphan_until
+        )
+        if is_unclaimed and self._is_reserved_everywhere(address, None):
+            self._replica_sets.create(index)
+
+    # --- lease time -------------------------------------------------------------------------------
+
+    def has_older_nodes(self, now: float) -> bool:
+        """Return whether classic or older nodes share the home prefix. They keep off only while a claim runs."""
+        return self._peers.has_classic(now) or self._peers.has_older(now)
+
+    def _is_capped(self, index: int, now: float) -> bool:
+        """Return whether leases in a block must end before its claim does."""
+        context = self._context
+        return (
+            not context.link_up or self._registry.is_used or (context.pool.is_home(index) and self.has_older_nodes(now))
+        )
+
+    def may_grant(self, address: int, lease_s: int, now: float) -> bool:
+        """Return whether this node could grant ``address`` for ``lease_s`` seconds."""
+        if self.node_for(address, now) != SELF:
+            return False
+        index = self._context.pool.index_of(address)
+        block = self._table.ours.get(index)
+        if block is None:
+            return self._replica_limit_s(index, lease_s, now) >= lease_s
+        return self._context.link_up or block.expires_at >= now + lease_s + self._announcer.margin_s(block, now)
+
+    def cover(self, index: int, lease_s: int, now: float) -> int:
+        """Return for how long a lease in a served block may run, renewing the claim if necessary."""
+        block = self._table.ours.get(index)
+        if block is None:
+            return self._replica_limit_s(index, lease_s, now)
+        if lease_s <= COVERS_ANY_LEASE_S or (self._context.pool.is_home(index) and self.has_older_nodes(now)):
+            return self._announcer.promise(block, min(lease_s, LONGEST_GRANT_S), now)
+        covered_s = self._announcer.promise(block, COVERS_ANY_LEASE_S, now)
+        if covered_s < COVERS_ANY_LEASE_S:
+            return covered_s
+        return int(max(covered_s, min(lease_s, self._registry.left_s(index, now) - PROMISE_MARGIN_S)))
+
+    def _replica_limit_s(self, index: int, lease_s: int, now: float) -> int:
+        block = self._table.get(index)
+        if block is None or block.state is not BlockState.CLAIMED or not self._is_capped(index, now):
+            return lease_s
+        return int(max(0, min(lease_s, block.certain_until - now, self._registry.registered_s(now))))
+
+    def counts_on(self, index: int, lease_s: int, now: float) -> int:
+        """Return the number of the durable multicast that must leave before the ACK of a lease, 0 if there is none."""
+        return self._announcer.counts_on(index, min(lease_s, LONGEST_GRANT_S), now)

@@ -1,0 +1,99 @@
+"""Delay the ACK of a new binding until a replica has stored it, so that it can carry the full lease time."""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict
+from collections.abc import Callable
+from typing import Final
+
+from ..state.component import Component, State
+from ..state.internal_events import RecordsStored
+from ..state.lease import LEASED, Lease
+from .publisher import Publisher
+
+WAIT_S: Final = 0.6  # allows two retransmissions, and is well below that of clients
+MAX_WAITING: Final = 16384  # further clients get the lead time at once
+
+Reply = Callable[[int, float], None]  # called with the lease time in seconds and the instant
+
+
+class _Waiting:
+    __slots__ = ("generation", "lease_s", "reply", "stored_at", "until")
+
+    def __init__(self, generation: int, lease_s: int, reply: Reply, until: float) -> None:
+        self.generation = generation
+        self.lease_s = lease_s
+        self.reply = reply
+        self.until = until
+        self.stored_at: tuple[bytes, ...] = ()
+
+
+class AckGate(Component):
+    """Enforces the lead time (MCLT, RFC 8156 4.4): a binding that only this node has stored gets no more."""
+
+    def __init__(self, state: State, publisher: Publisher) -> None:
+        super().__init__(state)
+        self._publisher = publisher
+        self._waiting: OrderedDict[int, _Waiting] = OrderedDict()
+
+    def can_wait(self, address: int) -> bool:
+        """Return whether a replica of ``address`` is likely to answer in time."""
+        is_open = len(self._waiting) < MAX_WAITING and not self._context.stopping and self._context.has_carrier
+        return is_open and self._reachable(address) > 0
+
+    def _reachable(self, address: int) -> int:
+        return sum(not peer.is_unreachable for peer in self._replica_sets.at(address).peers)
+
+    def wait(self, address: int, lease_s: int, reply: Reply, now: float) -> None:
+        """Reply once the pending binding of ``address`` is replicated, or after ``WAIT_S``."""
+        earlier = self._waiting.get(address)
+        until = now + WAIT_S if earlier is None else earlier.until
+        self._waiting[address] = _Waiting(self._leases.generation(address), lease_s, reply, until)
+
+    def on_stored(self, event: RecordsStored, now: float) -> None:
+        """Handle a member's acknowledgement of records."""
+        for section in event.sections:
+            replicas = self._replica_sets.get(self._context.pool.index_of(section.first))
+            if replicas is None or not replicas.has_live(event.member):
+                continue
+            for record in section.records:
+                lease = self._leases.binding(record.address)
+                if (
+                    lease is not None
+                    and lease.is_pending
+                    and self._leases.generation(lease.address) == record.generation
+                ):
+                    self._on_replicated(lease, event.member, now)
+
+    def _on_replicated(self, lease: Lease, member: bytes, now: float) -> None:
+        waiting, wanted = self._waiting.get(lease.address), self._context.config.replicas_before_ack
+        if waiting is not None and wanted > 1:
+            waiting.stored_at = tuple({*waiting.stored_at, member})
+            if len(waiting.stored_at) < min(wanted, self._reachable(lease.address)):
+                return
+        lease.is_pending = False
+        if waiting is not None:
+            self._reply(lease.address, now)
+        self._publisher.save(lease.address)  # after the reply, which need not wait for this commit
+
+    def _reply(self, address: int, now: float) -> None:
+        waiting, lease = self._waiting.pop(address), self._leases.binding(address)
+        if lease is None or lease.state is not LEASED or self._leases.generation(address) != waiting.generation:
+            return
+        lease_s = waiting.lease_s
+        if lease.is_pending:
+            self._context.count("swarm.acks_unreplicated")
+            lease.is_pending = not waiting.stored_at
+            lease_s = min(lease_s, self._context.config.lead_time_s) if lease.is_pending else lease_s
+        if now <= waiting.until + WAIT_S:  # later, the client would count its lease from too late an instant
+            waiting.reply(lease_s, now)
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due, infinity if never."""
+        return next(iter(self._waiting.values())).until if self._waiting else math.inf
+
+    def run(self, now: float) -> None:
+        """Reply to the clients that have waited long enough; to all if the node stops."""
+        while self._waiting and (self.deadline() <= now or self._context.stopping):
+            self._reply(next(iter(self._waiting)), now)

@@ -1,0 +1,125 @@
+"""Free an address once all members have agreed that its binding is over.
+
+Any member may renew a binding, so none can tell alone that it has ended. One proposes the end. Each of the others
+promises durably not to renew that generation, and reports how long its grants still run. The proposer is not bound
+until it frees the address, and proposes only while all are reachable: a partition never stops a member from renewing.
+"""
+
+from __future__ import annotations
+
+import math
+
+from ...swarm import sync as wire
+from ...swarm.sync import AddressRecord
+from ..remedies import Remedy
+from ..state.blocks import TRANSIT_S
+from ..state.component import Component, State
+from ..state.failover_times import with_margin_s
+from ..state.internal_events import AddressesFree
+from ..state.lease import DECLINED, KEPT, LEASED, Lease, LeaseState
+from ..state.replica_sets import ReplicaSet
+from ..state.timers import Timers
+from .publisher import REAFFIRM, REASSIGN, Publisher
+
+
+class Agreement(Component):
+    """Both sides of the agreement. ``Lease.agreed_by`` is not None while this node proposes."""
+
+    def __init__(self, state: State, publisher: Publisher) -> None:
+        super().__init__(state)
+        self._publisher = publisher
+        self._retry: Timers[int] = Timers()  # by block
+
+    def suspend(self, lease: Lease, how: str) -> None:
+        """End a lease at this node. The address stays its client's while a grant can run."""
+        if lease.state is LEASED:
+            self._publisher.report_end(lease, how)
+            lease_s = lease.granted_s or lease.term_s
+            self._leases.keep(lease, lease.expires_at + with_margin_s(lease_s) - lease_s)
+
+    def advance(self, lease: Lease, now: float) -> None:
+        """Take the next step towards freeing the address of a kept or declined binding."""
+        is_released = lease.released_at is not None and lease.released_at >= lease.granted_at
+        if lease.expires_at > now and not is_released:
+            return
+        replicas = self._replica_sets.at(lease.address)
+        if not self._context.has(Remedy.ENDED_LEASES):
+            self._free(lease, replicas, now)
+            return
+        not_before = self._unknown_grants_end_at(lease, replicas)
+        if not_before > now:
+            self._retry.set(replicas.index, min(not_before, self._retry.at(replicas.index)))
+        agreed_by = lease.agreed_by or ()
+        if all(peer.address in agreed_by for peer in replicas.peers):
+            if not_before <= now:
+                self._free(lease, replicas, now)
+            return
+        is_due = is_released or (not_before <= now and self._replica_sets.is_leader(replicas))
+        if lease.agreed_by is None and is_due and replicas.is_connected():
+            lease.agreed_by = ()
+            self._publisher.send(lease.address, now)
+
+    def _unknown_grants_end_at(self, lease: Lease, replicas: ReplicaSet) -> float:
+        """Return until when a grant can run that a member made before it went down or lost its disk."""
+        if replicas.lost_at == -math.inf or (
+            lease.since is not None and lease.since > replicas.lost_at + 2 * TRANSIT_S
+        ):
+            return -math.inf
+        if lease.released_at is not None and lease.released_at > replicas.lost_at:
+            return -math.inf
+        return replicas.lost_at + with_margin_s(max(lease.term_s, self._times.lease_s(replicas.index)))
+
+    def _free(self, lease: Lease, replicas: ReplicaSet, now: float) -> None:
+        if lease.state is DECLINED:
+            if lease.released_at is None:
+                self._leases.taint(lease.address)
+            self._leases.forget(lease)
+        else:
+            self._leases.end(lease, LeaseState.EXPIRED if lease.released_at is None else LeaseState.RELEASED, now)
+        if replicas.peers:
+            self._context.count("dhcp.leases_reclaimed")
+        self._publisher.publish(lease.address, REASSIGN, now)
+        self._context.internal_events.append(AddressesFree())
+        if not replicas.has_live(self._leases.allocator(lease.address)) or not self._leases.is_own(replicas.index):
+            self._replica_sets.to_review[replicas.index] = None
+
+    def on_proposal(self, lease: Lease, record: AddressRecord) -> None:
+        """Agree to end a binding, unless it runs here and its client has not released it."""
+        if lease.has_agreed or (lease.state is LEASED and not record.flags & wire.IS_RELEASED):
+            return
+        self.suspend(lease, "released")
+        lease.has_agreed = True
+        self._publisher.save(lease.address)
+
+    def on_agreed(self, lease: Lease, record: AddressRecord, member: bytes, now: float) -> None:
+        """Count a member's agreement, or void it if the client is still there."""
+        if lease.state is LEASED:
+            self.cancel(lease, now)
+            return
+        self._leases.extend(lease, now + record.remaining_s)
+        if lease.released_at is not None and now - record.granted_ago_ms / 1000 > lease.released_at:
+            self.cancel(lease, now)  # the client may have come back to that member
+        elif lease.agreed_by is not None and member not in lease.agreed_by:
+            lease.agreed_by = (*lease.agreed_by, member)
+            self.advance(lease, now)
+
+    def cancel(self, lease: Lease, now: float) -> None:
+        """Withdraw a proposal, and let the members that agreed renew again."""
+        lease.agreed_by = lease.released_at = None
+        if not lease.has_agreed:
+            self._publisher.publish(lease.address, REAFFIRM, now)
+
+    def review(self, index: int, now: float) -> None:
+        """Advance all ended bindings of a block."""
+        for lease in self._leases.in_block(index):
+            if lease.state is KEPT or lease.state is DECLINED:
+                self.advance(lease, now)
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due, infinity if never."""
+        return self._retry.next_at()
+
+    def run(self, now: float) -> None:
+        """Advance the bindings that waited for a lost member's grants to end."""
+        while (index := self._retry.pop(now)) is not None:
+            self.review(index, now)

@@ -1,0 +1,89 @@
+"""The state of the ordered, acknowledged stream between this node and one peer."""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict, deque
+from typing import Final
+
+from ...swarm.sync import BlockSection, Sync
+from ..state.peers import Peer
+
+WINDOW: Final = 32  # unacknowledged segments; a burst that a socket buffer of default size holds
+
+
+class Update:
+    """What a peer has yet to be sent about one block. Records are read when they leave, so changes coalesce.
+
+    ``asks``: request a comparison. ``answers``: the comparison that is complete once all ``addresses`` have left.
+    ``gone_epoch``: report that this node does not store the block with that epoch.
+    """
+
+    __slots__ = ("addresses", "answers", "asks", "gone_epoch", "may_leave")
+
+    def __init__(self) -> None:
+        self.addresses: dict[int, None] = {}
+        self.asks = self.may_leave = False
+        self.answers = 0
+        self.gone_epoch: int | None = None
+
+
+class Channel:
+    """Both directions of a stream.
+
+    Sending: ``updates`` by block; ``renewed`` addresses, which wait until ``renewals_at``; ``in_flight`` segments,
+    numbered from ``base``, sent ``attempts`` times, last at ``sent_at``. Receiving: all up to ``received`` have arrived
+    from the peer's ``incarnation``. ``sequence``: its latest commit sequence; ``seen``: that before its last restart.
+    """
+
+    def __init__(self, peer: Peer, base: int, now: float) -> None:
+        self.peer = peer
+        self.updates: OrderedDict[int, Update] = OrderedDict()
+        self.renewed: dict[int, None] = {}
+        self.renewals_at = math.inf
+        self.in_flight: deque[list[BlockSection]] = deque()
+        self.base = base
+        self.attempts = 0
+        self.sent_at = now
+        self.incarnation = peer.incarnation
+        self.former_incarnation = b""
+        self.restarted_at = -math.inf
+        self.received = 0
+        self.owes_ack = False
+        self.sequence = self.seen = 0
+        self._early: dict[int, list[BlockSection]] = {}
+
+    def update(self, index: int) -> Update:
+        """Return the pending update of a block, creating it if necessary."""
+        update = self.updates.get(index)
+        if update is None:
+            update = self.updates[index] = Update()
+        return update
+
+    def take_in_flight(self, up_to: int) -> list[BlockSection]:
+        """Remove the segments up to that number, and return their sections."""
+        sections: list[BlockSection] = []
+        while self.in_flight and self.base <= up_to:
+            sections += self.in_flight.popleft()
+            self.base += 1
+        return sections
+
+    def restart(self, incarnation: bytes, now: float) -> None:
+        """Expect a new stream from a peer that has restarted."""
+        self.former_incarnation, self.incarnation, self.restarted_at = self.incarnation, incarnation, now
+        self.seen, self.received = max(self.seen, self.sequence), 0
+        self._early.clear()
+
+    def accept(self, message: Sync) -> list[BlockSection]:
+        """Take a segment, and return the sections that are now in order."""
+        if message.base > self.received + 1:  # the sender has abandoned earlier segments
+            self.received = message.base - 1
+            self._early = {number: early for number, early in self._early.items() if number > self.received}
+        self.owes_ack = self.owes_ack or message.number > 0
+        if self.received < message.number <= self.received + WINDOW:
+            self._early[message.number] = message.sections
+        sections: list[BlockSection] = []
+        while self.received + 1 in self._early:
+            self.received += 1
+            sections += self._early.pop(self.received)
+        return sections

@@ -1,0 +1,268 @@
+"""Send and acknowledge SYNC segments, with retransmission and heartbeats.
+
+Every segment leaves after the commit of what preceded it. An acknowledgement therefore means "stored", and no peer
+learns of a record that this node could forget in a crash.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections.abc import Collection
+from typing import Final
+
+from ...swarm.sync import IS_GONE, BlockSection, Sync
+from ..state.blocks import TRANSIT_S
+from ..state.component import Component, State
+from ..state.internal_events import PeerChanged, RecordsStored
+from ..state.peers import Peer
+from ..state.timers import Timers
+from .channel import WINDOW, Channel, Update
+from .data_loss import DataLoss
+from .encoding import Encoder
+
+RETRY_DELAYS_S: Final = (0.25, 0.25, 0.5, 0.5, 1.0, 1.0, 1.0, 1.0, 1.0, 1.0)  # then the peer is unreachable
+RETRANSMITTED: Final = 8  # segments per attempt
+MESH_PROBE_S: Final = 30.0  # between probes of an unreachable peer that is no partner
+MAX_MESH_SILENCE_S: Final = 600.0  # such a peer is probed after a missed announcement, or after this long
+HEARD_PROBE_S: Final = 1.0  # at least, between probes of an unreachable peer that is heard
+MAX_CHANNELS: Final = 2048
+_MAX_NUMBER: Final = 1 << 62
+
+
+class Channels(Component):
+    """The streams to all partners and fellow members. Maintains ``Peer.is_unreachable``."""
+
+    def __init__(self, state: State, encoder: Encoder, data_loss: DataLoss) -> None:
+        super().__init__(state)
+        self._encoder = encoder
+        self._data_loss = data_loss
+        self._channels: dict[bytes, Channel] = {}
+        self._due: Timers[bytes] = Timers()
+        self._next_base = 1  # above all numbers of closed channels, which their peers may remember
+
+    def all(self) -> Collection[Channel]:
+        """Return all channels."""
+        return self._channels.values()
+
+    def to(self, peer: Peer, now: float) -> Channel:
+        """Return the channel to a peer, opening it if necessary."""
+        channel = self._channels.get(peer.address)
+        if channel is None:
+            channel = self._channels[peer.address] = Channel(self._peers.pin(peer.address), self._next_base, now)
+            self._schedule(channel, now)
+        return channel
+
+    def has_room(self) -> bool:
+        """Return whether more channels may be opened, after closing unused ones if necessary."""
+        if len(self._channels) >= MAX_CHANNELS:
+            for channel in [each for each in self._channels.values() if not self.is_watched(each.peer)]:
+                self._next_base = max(self._next_base, channel.base + WINDOW)
+                channel.peer.is_pinned = channel.peer.is_unreachable = False
+                del self._channels[channel.peer.address]
+                self._due.cancel(channel.peer.address)
+        return len(self._channels) < MAX_CHANNELS
+
+    def is_watched(self, peer: Peer) -> bool:
+        """Return whether a peer is a partner or shares a replica set with this node."""
+        return bool(peer.partner_address) or bool(self._replica_sets.shared_with(peer.address))
+
+    def update(self, peer: Peer, index: int, now: float) -> Update:
+        """Schedule a section about a block for the next wake-up, so that a batch of requests shares segments."""
+        channel = self.to(peer, now)
+        if not channel.updates and not peer.is_unreachable:
+            self._schedule(channel, now)
+        return channel.update(index)
+
+    def send_later(self, peer: Peer, address: int, within_s: float, now: float) -> None:
+        """Schedule the record of a renewed lease."""
+        channel = self.to(peer, now)
+        channel.renewed[address] = None
+        if now + within_s < channel.renewals_at:
+            channel.renewals_at = now + within_s
+            self._schedule(channel, channel.renewals_at)
+
+    def flush(self, now: float) -> None:
+        """Send all renewals at once."""
+        for channel in self._channels.values():
+            self._queue_renewals(channel)
+            self._schedule(channel, now)
+
+    def is_idle(self) -> bool:
+        """Return whether all reachable peers have acknowledged everything."""
+        return not any((x.updates or x.in_flight) and not x.peer.is_unreachable for x in self._channels.values())
+
+    def lag(self) -> int:
+        """Return how many records wait to be sent or acknowledged."""
+        count = 0
+        for channel in self._channels.values():
+            count += len(channel.renewed) + sum(len(update.addresses) for update in channel.updates.values())
+            count += sum(len(section.records) for segment in channel.in_flight for section in segment)
+        return count
+
+    # --- reachability -----------------------------------------------------------------------------
+
+    def on_hello(self, peer: Peer, now: float) -> None:
+        """Take note of a peer that has restarted or stops."""
+        channel = self._channels.get(peer.address)
+        if channel is not None and self._is_current(channel, peer.incarnation, now) and peer.has_left:
+            self._set_unreachable(channel, now)
+
+    def on_heard(self, peer: Peer, now: float) -> None:
+        """Probe an unreachable peer from which a message has arrived."""
+        self._schedule(self.to(peer, now), now)
+
+    def reconnect(self, now: float) -> None:
+        """Give all peers the full time to answer, as this node has been away."""
+        for channel in self._channels.values():
+            if self._replica_sets.shared_with(channel.peer.address) and not channel.peer.has_left:
+                self._requeue(channel, now)
+                channel.peer.is_unreachable = False
+
+    def _is_current(self, channel: Channel, incarnation: bytes, now: float) -> bool:
+        """Follow a peer's restart. Returns False for a late message of its former incarnation."""
+        if incarnation == channel.incarnation:
+            return True
+        if incarnation == channel.former_incarnation and now < channel.restarted_at + 2 * TRANSIT_S:
+            return False
+        channel.restart(incarnation, now)
+        self._requeue(channel, now)
+        for update in channel.updates.values():
+            update.answers = 0  # the peer numbers its comparisons from the start
+        channel.sent_at = -math.inf
+        self._context.internal_events.append(PeerChanged(channel.peer))
+        return True
+
+    def _set_unreachable(self, channel: Channel, now: float) -> None:
+        peer = channel.peer
+        self._requeue(channel, now)
+        if not peer.is_unreachable:
+            peer.is_unreachable = True
+            if not peer.has_left:
+                self._context.count("swarm.replicas_lost")
+                self._context.log(logging.WARNING, "peer-unreachable", **peer.named())
+            self._context.internal_events.append(PeerChanged(peer))
+
+    def _requeue(self, channel: Channel, now: float) -> None:
+        """Abandon the segments in flight, whose durations become stale, and queue their content again."""
+        for section in channel.take_in_flight(channel.base + WINDOW):
+            update = channel.update(self._context.pool.index_of(section.first))
+            update.addresses.update((record.address, None) for record in section.records)
+            update.asks = update.asks or bool(section.asks)
+            update.answers = update.answers or section.answers
+            if section.flags & IS_GONE:
+                update.gone_epoch = section.epoch
+        channel.attempts = 0
+        self._schedule(channel, now)
+
+    # --- receiving --------------------------------------------------------------------------------
+
+    def receive(self, message: Sync, peer: Peer, now: float) -> list[BlockSection]:
+        """Process the head of a segment, and return the sections to apply."""
+        if message.acknowledged > _MAX_NUMBER or not (peer.address in self._channels or self.has_room()):
+            self._context.count("swarm.drop.replica-refused")
+            return []
+        channel = self.to(peer, now)
+        if not self._is_current(channel, message.incarnation, now):
+            self._context.count("swarm.drop.stale")
+            return []
+        self._schedule(channel, now)
+        if message.addressee != self._context.incarnation:
+            channel.owes_ack = True  # which tells the peer the right one
+            return []
+        channel.sequence = max(channel.sequence, message.sequence)
+        self._data_loss.check(message.seen, now)
+        if message.acknowledged >= channel.base + len(channel.in_flight):
+            # It has segments that this process does not remember: the machine was restored together with its memory.
+            self._requeue(channel, now)
+            channel.base = message.acknowledged + WINDOW + 1
+            self._data_loss.recover(now)
+        elif message.acknowledged >= channel.base:
+            self._on_acknowledged(channel, message.acknowledged, now)
+        return channel.accept(message)
+
+    def _on_acknowledged(self, channel: Channel, number: int, now: float) -> None:
+        peer, sections = channel.peer, channel.take_in_flight(number)
+        channel.attempts, channel.sent_at = 0, now
+        if sections:
+            self._context.internal_events.append(RecordsStored(peer.address, sections))
+        if peer.is_unreachable:
+            peer.is_unreachable = False
+            self._context.log(logging.INFO, "peer-reachable", **peer.named())
+            self._context.internal_events.append(PeerChanged(peer))
+
+    # --- sending ----------------------------------------------------------------------------------
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due, infinity if never."""
+        return self._due.next_at()
+
+    def _schedule(self, channel: Channel, at: float) -> None:
+        if at < self._due.at(channel.peer.address):
+            self._due.set(channel.peer.address, at)
+
+    def run(self, now: float) -> None:
+        """Send what is due."""
+        while (address := self._due.pop(now)) is not None:
+            channel = self._channels[address]
+            if now >= channel.renewals_at:
+                self._queue_renewals(channel)
+            if not channel.peer.is_unreachable:
+                self._send_updates(channel, now)
+            elif not self.is_watched(channel.peer):
+                channel.updates.clear()
+            if now >= self._timeout_at(channel):
+                self._on_timeout(channel, now)
+            if channel.owes_ack:
+                self._send(channel, 0, [], now)
+            self._schedule(channel, min(self._timeout_at(channel), channel.renewals_at))
+
+    def _queue_renewals(self, channel: Channel) -> None:
+        for address in channel.renewed:
+            channel.update(self._context.pool.index_of(address)).addresses[address] = None
+        channel.renewed, channel.renewals_at = {}, math.inf
+
+    def _send_updates(self, channel: Channel, now: float) -> None:
+        while channel.updates and len(channel.in_flight) < WINDOW:
+            sections = self._encoder.next_segment(channel, now)
+            if sections:
+                if not channel.in_flight:
+                    channel.sent_at = now
+                channel.in_flight.append(sections)
+                self._send(channel, channel.base + len(channel.in_flight) - 1, sections, now)
+
+    def _timeout_at(self, channel: Channel) -> float:
+        """Return when to retransmit, or to probe an idle peer."""
+        peer, context = channel.peer, self._context
+        if not peer.is_unreachable and channel.in_flight:
+            return channel.sent_at + RETRY_DELAYS_S[channel.attempts]
+        if peer.is_unreachable and peer.heard_at > channel.sent_at and not peer.has_left:
+            return channel.sent_at + HEARD_PROBE_S
+        if peer.partner_address:
+            return channel.sent_at + context.config.heartbeat_s
+        if not self.is_watched(peer):
+            return math.inf
+        if peer.is_unreachable:
+            return channel.sent_at + MESH_PROBE_S
+        return max(peer.heard_at, channel.sent_at) + min(MAX_MESH_SILENCE_S, context.promise_s / 3 + TRANSIT_S)
+
+    def _on_timeout(self, channel: Channel, now: float) -> None:
+        channel.sent_at = now
+        if not channel.in_flight:
+            channel.in_flight.append([])
+        elif not channel.peer.is_unreachable:
+            channel.attempts += 1
+            if channel.attempts == len(RETRY_DELAYS_S):
+                self._set_unreachable(channel, now)
+        for offset in range(min(RETRANSMITTED, len(channel.in_flight))):
+            self._send(channel, channel.base + offset, channel.in_flight[offset], now)
+
+    def _send(self, channel: Channel, number: int, sections: list[BlockSection], now: float) -> None:
+        context, address = self._context, channel.peer.address
+        channel.owes_ack = False
+        if context.has_carrier and not context.authenticator.is_outsider(address):
+            message = Sync(
+                context.incarnation, channel.incarnation, number, channel.base, channel.received,
+                self._data_loss.sequence(now), channel.seen, sections,
+            )  # fmt: skip
+            context.tell(address, message, durable=True)

@@ -1,0 +1,69 @@
+"""Detect that this node's store was lost or rolled back, and rejoin the replica sets accordingly."""
+
+from __future__ import annotations
+
+import logging
+import math
+from typing import Final
+
+from ..effects import SaveNode
+from ..records import StoredNode
+from ..state.component import Component, State
+from ..state.lease import MAX_UINT32, SELF
+
+ADVANCE_EVERY_S: Final = 1.0  # at most, since each step costs a row in a commit
+RELEARNING_S: Final = 60.0  # blocks that arrive this soon after a loss may have been on the lost disk
+
+
+class DataLoss(Component):
+    """Keeps a durable commit sequence. A peer that has seen a higher one than the store held reveals the loss."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self._sequence = self._started_with = 0
+        self._advanced_at = self._detected_at = -math.inf
+        self._has_written = True
+
+    def restore(self, node: StoredNode) -> None:
+        """Resume the stored sequence."""
+        self._sequence = self._started_with = node.sequence
+
+    def row(self) -> SaveNode:
+        """Return the effect that persists this node's identity and sequence."""
+        context = self._context
+        return SaveNode(StoredNode(context.address, context.node_id, self._sequence, context.has_partner))
+
+    def note_written(self) -> None:
+        """Record that a lease was written."""
+        self._has_written = True
+
+    def sequence(self, now: float) -> int:
+        """Return the sequence for a message that leaves after the next commit."""
+        if self._has_written and now >= self._advanced_at + ADVANCE_EVERY_S:
+            self._sequence = min(MAX_UINT32, self._sequence + 1)
+            self._has_written, self._advanced_at = False, now
+            self._context.effects.append(self.row())
+        return self._sequence
+
+    def check(self, seen: int, now: float) -> None:
+        """Compare the store with the sequence that a peer saw before this node started."""
+        if seen <= self._started_with:
+            return
+        self._started_with, self._sequence = seen, max(seen, self._sequence)
+        self._context.effects.append(self.row())
+        self.recover(now)
+
+    def is_relearning(self, now: float) -> bool:
+        """Return whether a loss was detected a moment ago."""
+        return now < self._detected_at + RELEARNING_S
+
+    def recover(self, now: float) -> None:
+        """Rejoin all replica sets as a member that has forgotten what it granted."""
+        if self.is_relearning(now):
+            return
+        self._detected_at = now
+        self._context.log(logging.WARNING, "store-outdated")
+        for replicas in self._replica_sets.all():
+            self._leases.allow_allocation(replicas.index, False)
+            self._replica_sets.join(replicas, SELF, now)
+            self._replica_sets.resynchronise(replicas, now)

@@ -1,0 +1,135 @@
+"""Turn replica sets and lease records into the sections of SYNC segments."""
+
+from __future__ import annotations
+
+import math
+import zlib
+from typing import Final
+
+from ...swarm import MAX_EXTENSION_TARGET
+from ...swarm import sync as wire
+from ...swarm.sync import AddressRecord, BlockSection
+from ..state.blocks import MAX_TIMEOUT_S
+from ..state.component import Component
+from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease
+from ..state.replica_sets import NOBODY, ReplicaSet
+from .channel import Channel, Update
+
+_MAX_TEXT: Final = 255
+
+
+def _whole(seconds: float) -> int:
+    return max(0, min(MAX_UINT32, math.ceil(seconds)))
+
+
+class Encoder(Component):
+    """Reads the tables; instants become durations, and this node gets its address."""
+
+    def next_segment(self, channel: Channel, now: float) -> list[BlockSection]:
+        """Take as many pending updates from a channel as fit into one datagram."""
+        sections: list[BlockSection] = []
+        room = MAX_EXTENSION_TARGET
+        while channel.updates:
+            index = next(iter(channel.updates))
+            update, replicas = channel.updates[index], self._replica_sets.get(index)
+            if update.gone_epoch is not None:
+                section = BlockSection(
+                    self._context.pool.first_address(index), update.gone_epoch, NOBODY, [], wire.IS_GONE
+                )
+            elif replicas is not None:
+                section = self._head(replicas, now)
+            else:
+                del channel.updates[index]
+                continue
+            room -= section.head_size()
+            if room < 0:
+                break
+            sections.append(section)
+            if replicas is None or update.gone_epoch is not None:
+                update.gone_epoch = None
+                continue
+            if replicas.has_live(channel.peer.address):  # others only learn that they are no members
+                room = self._fill(section, update, channel.peer.address, room, now, is_first=len(sections) == 1)
+                if update.addresses:
+                    break
+                self._finish(section, update, replicas)
+            del channel.updates[index]
+        return sections
+
+    def _head(self, replicas: ReplicaSet, now: float) -> BlockSection:
+        own, index = self._context.address, replicas.index
+        members = [
+            (x.node or own, x.rank, x.state, wire.NOT_LOST if x.lost_at is None else _whole(now - x.lost_at - 1))
+            for x in replicas.members.values()
+        ]
+        flags = 0 if self._leases.is_vacant(index) else wire.IS_USED
+        first = self._context.pool.first_address(index)
+        section = BlockSection(first, replicas.epoch, replicas.founder or own, members, flags)
+        block = self._table.ours.get(index)
+        if block is not None:
+            section.claim_s = min(MAX_TIMEOUT_S, _whole(block.expires_at - now))
+        return section
+
+    def _fill(self, section: BlockSection, update: Update, to: bytes, room: int, now: float, *, is_first: bool) -> int:
+        """Move records into a section, and return the room left. A segment takes at least one."""
+        for address in list(update.addresses):
+            record = self._record(address, to, now)
+            room -= record.size()
+            if room < 0 and (section.records or not is_first):
+                break
+            section.records.append(record)
+            del update.addresses[address]
+        return room
+
+    def _finish(self, section: BlockSection, update: Update, replicas: ReplicaSet) -> None:
+        section.answers = update.answers
+        if update.asks:
+            section.asks, section.digest = replicas.round, self.digest(replicas.index)
+        if SELF in replicas.intact:
+            section.flags |= wire.IS_INTACT
+        if update.may_leave:
+            section.flags |= wire.MAY_LEAVE
+
+    def _record(self, address: int, to: bytes, now: float) -> AddressRecord:
+        leases = self._leases
+        record = AddressRecord(address, leases.generation(address), leases.allocator(address) or self._context.address)
+        lease = leases.at(address)
+        if lease is None or lease.state is OFFERED:
+            return record
+        record.chaddr, record.identity, record.hostname = lease.chaddr, lease.identity, lease.hostname[:_MAX_TEXT]
+        if lease.state is LEASED:
+            record.state = wire.RECORD_LEASED
+        elif lease.state is KEPT:
+            record.state = wire.RECORD_ENDED
+        elif lease.state is DECLINED:
+            record.state = wire.RECORD_DECLINED
+        record.flags = _flags(lease, to)
+        record.remaining_s, record.term_s = _whole(lease.expires_at - now), lease.term_s
+        record.age_s = 0 if lease.since is None else max(1, _whole(now - lease.since))
+        record.granted_ago_ms = _whole((now - max(lease.granted_at, self._context.started_at)) * 1000 - 1)
+        record.relay_info, record.fqdn_flags = lease.relay_info[:_MAX_TEXT], lease.fqdn_flags
+        return record
+
+    def digest(self, index: int) -> int:
+        """Return a checksum of a block's records. It leaves out expiry times, which differ from node to node."""
+        leases, parts = self._leases, []
+        for address in leases.recorded(index):
+            lease = leases.binding(address)
+            parts.append((address << 32 | leases.generation(address)).to_bytes(8, "big"))
+            parts.append(leases.allocator(address) or self._context.address)
+            if lease is not None:
+                parts += (lease.identity, b"\1" if lease.state is LEASED else b"\0")
+        return zlib.crc32(b"".join(parts))
+
+
+def _flags(lease: Lease, to: bytes) -> int:
+    flags = wire.HAS_AGREED if lease.has_agreed else 0
+    if lease.agreed_by is not None and to not in lease.agreed_by:
+        flags |= wire.PROPOSES_END
+    if lease.released_at is not None:
+        flags |= wire.IS_RELEASED
+    if lease.renewed_at > -math.inf:
+        flags |= wire.IS_CONFIRMED
+        if lease.granted_at == lease.renewed_at and not lease.place:
+            flags |= wire.IS_OWN_GRANT
+    return flags

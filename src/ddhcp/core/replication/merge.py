@@ -1,0 +1,177 @@
+"""Merge another member's record of an address into the lease table.
+
+Replication, the return of an empty or stale disk, and the end of a partition are all this one operation: the higher
+generation wins, and within one the later expiry.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from typing import Final
+
+from ...swarm import sync as wire
+from ...swarm.sync import AddressRecord
+from ..state.component import Component, State
+from ..state.internal_events import AddressesFree
+from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState, belongs
+from .agreement import Agreement
+from .publisher import REAFFIRM, Publisher
+
+ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
+
+
+class RecordMerger(Component):
+    """Applies received records."""
+
+    def __init__(self, state: State, publisher: Publisher, agreement: Agreement) -> None:
+        super().__init__(state)
+        self._publisher = publisher
+        self._agreement = agreement
+
+    def merge(self, record: AddressRecord, sender: bytes, now: float) -> bool:
+        """Merge a record. Returns whether the sender needs this node's record in return."""
+        ours = self._leases.binding(record.address)
+        order = self._compare(record, ours)
+        if order < 0:
+            if (
+                ours is not None
+                and record.state == wire.RECORD_LEASED
+                and belongs(ours, record.identity, record.chaddr)
+            ):
+                self._on_renewed(ours, record, sender, now)
+            return True
+        if order > 0:
+            if ours is not None and _is_still_in_use(ours, record):
+                self._leases.set_version(record.address, record.generation, self._allocator_of(record))
+                self._publisher.publish(record.address, REAFFIRM, now)
+                return False
+            self._adopt(record, ours, sender, now)
+            ours = self._leases.binding(record.address)
+        elif ours is not None and record.state == wire.RECORD_LEASED:
+            self._on_renewed(ours, record, sender, now)
+            return ours.has_agreed
+        if ours is None:
+            return False
+        if record.flags & wire.PROPOSES_END:
+            self._agreement.on_proposal(ours, record)
+        if record.flags & wire.HAS_AGREED:
+            self._agreement.on_agreed(ours, record, sender, now)
+        return bool(record.flags & wire.PROPOSES_END)
+
+    def _compare(self, record: AddressRecord, ours: Lease | None) -> int:
+        """Return a positive number if ``record`` is newer than this node's, a negative one if it is older."""
+        difference = record.generation - self._leases.generation(record.address)
+        if difference or not record.generation:
+            return difference
+        # Concurrent changes: any order will do that all nodes share, and in which a binding outranks a free address.
+        theirs = record.allocator
+        if record.state != wire.RECORD_FREE:
+            theirs = (b"\xff\1" if record.state == wire.RECORD_DECLINED else b"\xff\0") + theirs + record.identity
+        own = self._leases.allocator(record.address) or self._context.address
+        if ours is not None:
+            own = (b"\xff\1" if ours.state is DECLINED else b"\xff\0") + own + ours.identity
+        return (theirs > own) - (theirs < own)
+
+    def _allocator_of(self, record: AddressRecord) -> bytes:
+        if record.allocator == self._context.address:
+            return SELF
+        peer = self._peers.get(record.allocator)
+        return record.allocator if peer is None else peer.address  # one object for all its addresses
+
+    def _adopt(self, record: AddressRecord, ours: Lease | None, sender: bytes, now: float) -> None:
+        """Replace this node's record by a newer one."""
+        is_same_client = ours is not None and belongs(ours, record.identity, record.chaddr)
+        if ours is not None and (not is_same_client or record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED)):
+            self._publisher.report_end(ours)
+            if ours.state is LEASED and record.state == wire.RECORD_LEASED and ours.renewed_at > -math.inf:
+                index = self._context.pool.index_of(record.address)
+                self._context.log(logging.WARNING, "addresses-contested", block=index, addresses=1)
+        if record.state == wire.RECORD_FREE:
+            self._adopt_free(record, now)
+        else:
+            self._adopt_binding(record, ours if is_same_client else None, sender, now)
+        self._leases.set_version(record.address, record.generation, self._allocator_of(record))
+        self._publisher.save(record.address)
+
+    def _adopt_free(self, record: AddressRecord, now: float) -> None:
+        leases, is_ours = self._leases, record.allocator == self._context.address
+        lease = leases.at(record.address)
+        if lease is not None and lease.state is OFFERED and (is_ours or leases.plan.reservation(record.address)):
+            return
+        if lease is not None:
+            if lease.state is DECLINED and is_ours:
+                leases.taint(record.address)
+            leases.forget(lease)
+        if len(record.identity) > 1:
+            state = LeaseState.RELEASED if record.flags & wire.IS_RELEASED else LeaseState.EXPIRED
+            former = Lease(record.address, record.identity, record.chaddr, state, now)
+            former.hostname = record.hostname
+            leases.remember(former)
+        self._replica_sets.to_review[self._context.pool.index_of(record.address)] = None
+        if is_ours:
+            self._context.internal_events.append(AddressesFree())
+
+    def _adopt_binding(self, record: AddressRecord, same: Lease | None, sender: bytes, now: float) -> None:
+        """Enter a binding. ``same``: this node's older one for the same client."""
+        was_running = same is not None and same.state is LEASED
+        state = LEASED if record.state == wire.RECORD_LEASED or was_running else KEPT
+        if record.state == wire.RECORD_DECLINED:
+            state = DECLINED
+        replaced = self._leases.binding(record.address)
+        expires_at = now + record.remaining_s
+        if replaced is not None and (replaced.state is LEASED or state is not LEASED):
+            expires_at = max(expires_at, replaced.expires_at)
+        lease = self._leases.bind(record.address, record.identity, record.chaddr, state, expires_at)
+        # The proposer may not know this member, so it must not renew what it first learns from one that has agreed.
+        lease.has_agreed = bool(record.flags & wire.HAS_AGREED) and not was_running
+        lease.is_pending = False
+        if same is None:
+            lease.since, lease.place = now - record.age_s if record.age_s else None, sender
+        self._copy_details(lease, record, sender, now)
+        if state is LEASED:
+            lease.cover(record.remaining_s, self._context.config.renewal_slack_s)
+        elif state is DECLINED:
+            self._leases.keep_out_of_service(record.address, expires_at)
+
+    def _on_renewed(self, lease: Lease, record: AddressRecord, sender: bytes, now: float) -> None:
+        """Take the expiry of a lease that runs at the sender."""
+        expires_at, was_running = now + record.remaining_s, lease.state is LEASED
+        granted_at = now - record.granted_ago_ms / 1000
+        if lease.released_at is not None and granted_at <= lease.released_at:
+            return
+        is_later_grant = bool(record.flags & wire.IS_OWN_GRANT) and granted_at >= lease.renewed_at
+        if was_running and expires_at <= lease.expires_at + ROUNDING_S and not is_later_grant:
+            return
+        was_proposed = lease.agreed_by is not None
+        if lease.state is KEPT and not lease.has_agreed and record.remaining_s > ROUNDING_S:
+            self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, max(expires_at, lease.expires_at))
+        self._leases.extend(lease, max(expires_at, now + 1))
+        self._copy_details(lease, record, sender, now)
+        if not lease.is_covered(record.remaining_s):
+            if lease.state is LEASED:
+                lease.cover(max(record.remaining_s, lease.granted_s), self._context.config.renewal_slack_s)
+            self._publisher.save(lease.address)
+        if was_proposed:
+            self._agreement.cancel(lease, now)
+
+    def _copy_details(self, lease: Lease, record: AddressRecord, sender: bytes, now: float) -> None:
+        lease.describe(record.hostname, record.relay_info, record.fqdn_flags, record.term_s)
+        if record.flags & wire.IS_CONFIRMED:
+            lease.renewed_at = max(lease.renewed_at, now - record.granted_ago_ms / 1000)
+        if record.flags & wire.IS_OWN_GRANT and lease.place != sender:
+            self._publisher.report_place(lease, sender, now)
+
+
+def _is_still_in_use(ours: Lease, record: AddressRecord) -> bool:
+    """Return whether a running lease outranks a newer record.
+
+    An address is reused without this node's agreement only after it was declared down, or after two nodes claimed the
+    block. A lease that runs then counts for more than no lease, or than one that was merely found in a store.
+    """
+    if ours.state is not LEASED or record.state == wire.RECORD_DECLINED or record.generation == MAX_UINT32:
+        return False
+    if record.state == wire.RECORD_FREE:
+        return True
+    is_better_known = ours.renewed_at > -math.inf and not record.flags & wire.IS_CONFIRMED
+    return (record.state == wire.RECORD_ENDED or is_better_known) and not belongs(ours, record.identity, record.chaddr)

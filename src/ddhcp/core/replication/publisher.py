@@ -1,0 +1,93 @@
+"""Persist changed lease records, and queue them for the other members."""
+
+from __future__ import annotations
+
+import logging
+import math
+from typing import Final
+
+from ..effects import RunHook, SaveLease
+from ..formatting import mac_text
+from ..pool import dotted
+from ..state.component import Component, State
+from ..state.lease import LEASED, Lease
+from ..state.peers import address_text
+from .channels import Channels
+from .data_loss import DataLoss
+
+# Steps by which a generation grows. Of concurrent changes the larger step wins.
+REAFFIRM: Final = 1  # the same client; voids agreements to end the binding
+REASSIGN: Final = 2  # another client, no client, or another allocator
+TAKE_OVER: Final = 1024  # outranks what a member did unseen before it was declared down
+
+# Safety does not depend on replicated renewals, so they wait for company: this part of the lease, within bounds.
+RENEWAL_DELAY: Final = 1 / 20
+MIN_RENEWAL_DELAY_S: Final = 1.0
+MAX_RENEWAL_DELAY_S: Final = 15.0
+
+
+class Publisher(Component):
+    """Tells the store, the replicas and the hooks about changes of the lease table."""
+
+    def __init__(self, state: State, channels: Channels, data_loss: DataLoss) -> None:
+        super().__init__(state)
+        self._channels = channels
+        self._data_loss = data_loss
+
+    def save(self, address: int) -> None:
+        """Persist the record of an address."""
+        self._data_loss.note_written()
+        self._context.effects.append(SaveLease(self._leases.row(address)))
+
+    def send(self, address: int, now: float) -> None:
+        """Send the record of an address to all live members."""
+        replicas = self._replica_sets.at(address)
+        for peer in replicas.peers:
+            self._channels.update(peer, replicas.index, now).addresses[address] = None
+
+    def send_renewal(self, lease: Lease, now: float) -> None:
+        """Send a later expiry to all live members, without hurry."""
+        for peer in self._replica_sets.at(lease.address).peers:
+            delay_s = max(MIN_RENEWAL_DELAY_S, min(MAX_RENEWAL_DELAY_S, RENEWAL_DELAY * (lease.expires_at - now)))
+            self._channels.send_later(peer, lease.address, delay_s, now)
+
+    def publish(self, address: int, step: int, now: float, allocator: bytes | None = None) -> None:
+        """Make the present state of an address a new generation, optionally with another allocator."""
+        leases = self._leases
+        allocator = leases.allocator(address) if allocator is None else allocator
+        leases.set_version(address, leases.generation(address) + step, allocator)
+        self.save(address)
+        self.send(address, now)
+
+    def send_sets(self, now: float) -> None:
+        """Send changed replica sets, and ask for the comparisons that have begun."""
+        sets = self._replica_sets
+        for index in sets.to_send | sets.to_compare:
+            replicas = sets.get(index)
+            for peer in replicas.peers if replicas is not None else []:
+                update = self._channels.update(peer, index, now)
+                update.asks = update.asks or index in sets.to_compare
+        sets.to_send.clear()
+        sets.to_compare.clear()
+
+    def report_end(self, lease: Lease, how: str = "") -> None:
+        """Run the release hook for a running lease that this node granted or announces, and log ``how`` it ended."""
+        is_ours = lease.granted_at > -math.inf or self._leases.is_own(self._context.pool.index_of(lease.address))
+        if lease.state is LEASED and is_ours:
+            address, mac = dotted(lease.address), mac_text(lease.chaddr)
+            self._context.effects.append(RunHook(("release", address, mac)))
+            if how:
+                self._context.log(logging.INFO, f"lease-{how}", address=address, mac=mac)
+
+    def report_place(self, lease: Lease, at: bytes, now: float) -> None:
+        """Note at which node a client is, b"" for this one, and log if it has roamed."""
+        before, lease.place, lease.moved_at = lease.place, at, now
+        if (at or before) in self._peers.partners or not self._leases.is_own(
+            self._context.pool.index_of(lease.address)
+        ):
+            return
+        peer = self._peers.get(at)
+        self._context.log(
+            logging.INFO, "client-moved", address=dotted(lease.address), mac=mac_text(lease.chaddr),
+            to=address_text(at) if at else "here", **({"name": peer.name} if peer is not None and peer.name else {}),
+        )  # fmt: skip

@@ -1,0 +1,163 @@
+"""Apply the sections of SYNC segments: join or merge the replica set, merge its records, answer comparisons."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ...swarm import sync as wire
+from ...swarm.sync import BlockSection, Sync
+from ..ownership.foreign_claims import ForeignClaims
+from ..records import StoredMember, StoredReplicaSet
+from ..state.component import Component, State
+from ..state.lease import SELF
+from ..state.peers import Peer
+from ..state.replica_sets import ACTIVE, DOWN, JOINING, ReplicaSet
+from .channels import Channels
+from .data_loss import DataLoss
+from .encoding import Encoder
+from .merge import RecordMerger
+
+MAX_STORED_ADDRESSES: Final = 1 << 20  # in all stored blocks; beyond that this node joins no further replica set
+
+
+class SyncReceiver(Component):
+    """The receiving side of replication."""
+
+    def __init__(
+        self,
+        state: State,
+        foreign_claims: ForeignClaims,
+        channels: Channels,
+        encoder: Encoder,
+        data_loss: DataLoss,
+        merger: RecordMerger,
+    ) -> None:
+        super().__init__(state)
+        self._foreign_claims = foreign_claims
+        self._channels = channels
+        self._encoder = encoder
+        self._data_loss = data_loss
+        self._merger = merger
+
+    def on_sync(self, message: Sync, peer: Peer, now: float) -> None:
+        """Handle a segment from a peer."""
+        for section in self._channels.receive(message, peer, now):
+            index = self._context.pool.index_of(section.first)
+            if section.flags & wire.IS_GONE:
+                self._on_gone(index, section.epoch, peer, now)
+                continue
+            replicas = self._merge_set(index, section, peer, now)
+            if replicas is None:
+                self._channels.update(peer, index, now).gone_epoch = section.epoch
+            elif replicas.has_live(peer.address):
+                self._apply(replicas, section, peer, now)
+            elif section.asks or section.records:
+                self._channels.update(peer, index, now)  # it learns that it is down, and rejoins
+
+    def _on_gone(self, index: int, epoch: int, peer: Peer, now: float) -> None:
+        """Handle a member that has left, refuses to join, or has given the block up."""
+        replicas = self._replica_sets.get(index)
+        if replicas is None or replicas.epoch != epoch or not replicas.has_live(peer.address):
+            return
+        if self._is_needed(index) or self._leases.allocator(self._context.pool.first_address(index)) != peer.address:
+            replicas.refused = (*replicas.refused, peer.address)
+            self._replica_sets.set_state(replicas, peer.address, DOWN, now)
+        else:
+            self._replica_sets.drop(index)
+
+    def _is_needed(self, index: int) -> bool:
+        return self._leases.is_own(index) or not self._leases.is_vacant(index)
+
+    def _merge_set(self, index: int, section: BlockSection, peer: Peer, now: float) -> ReplicaSet | None:
+        """Merge the replica set of a section. Returns None if this node does not store that block."""
+        sets, replicas = self._replica_sets, self._replica_sets.get(index)
+        is_needed_there = bool(section.claim_s or section.flags & wire.IS_USED)
+        if replicas is not None and replicas.epoch != section.epoch:
+            if not is_needed_there:
+                return None
+            if not self._is_needed(index):
+                sets.drop(index)
+                replicas = None
+        if replicas is None:
+            return self._join(index, section, now, is_needed=is_needed_there)
+        members = self._news(replicas, section, now)
+        if members and self._channels.has_room():
+            before = replicas.members[SELF]
+            sets.merge(replicas, members)
+            if not replicas.has_live(SELF):
+                sets.join(replicas, SELF)
+            if replicas.members[SELF].rank != before.rank:
+                sets.note_intact(replicas, SELF, before.state == ACTIVE or SELF in replicas.intact)
+                sets.resynchronise(replicas, now)
+        if replicas.epoch != section.epoch:  # two nodes claimed the block separately
+            if section.epoch > replicas.epoch:
+                sets.refound(replicas, section.epoch, self._node(section.founder))
+            sets.resynchronise(replicas, now)
+        return replicas
+
+    def _join(self, index: int, section: BlockSection, now: float, *, is_needed: bool) -> ReplicaSet | None:
+        """Begin to store a block."""
+        sets, pool = self._replica_sets, self._context.pool
+        members = tuple(self._member(member, now) for member in section.members)
+        own = next((member for member in members if member.node == SELF), None)
+        is_relearning = self._data_loss.is_relearning(now)
+        if own is None or own.state == DOWN or not (is_needed or is_relearning or own.state == JOINING):
+            return None
+        has_room = len(sets.all()) * pool.block_size < MAX_STORED_ADDRESSES and self._channels.has_room()
+        if not pool.has_block(index) or not has_room or self._context.stopping:
+            self._context.count("swarm.drop.replica-refused")
+            return None
+        replicas = sets.open(StoredReplicaSet(index, section.epoch, self._node(section.founder), members))
+        sets.save(replicas)
+        if own.state != JOINING or is_relearning:  # this node had the block, and has lost it
+            sets.join(replicas, SELF, now)
+        sets.resynchronise(replicas, now)
+        return replicas
+
+    def _news(self, replicas: ReplicaSet, section: BlockSection, now: float) -> list[StoredMember]:
+        """Return the members of a section that may differ from this node's, without those that it has pruned."""
+        found = []
+        for member in section.members:
+            address, rank, state, lost_s = member
+            known = replicas.members.get(self._node(address))
+            if known is None:
+                is_news = state != DOWN or lost_s < self._context.down_remembered_s / 2
+            else:
+                is_news = known.rank != rank or known.state != state or lost_s != wire.NOT_LOST
+            if is_news:
+                found.append(self._member(member, now))
+        return found
+
+    def _member(self, member: wire.Member, now: float) -> StoredMember:
+        address, rank, state, lost_s = member
+        return StoredMember(self._node(address), rank, state, None if lost_s == wire.NOT_LOST else now - lost_s)
+
+    def _node(self, address: bytes) -> bytes:
+        return SELF if address == self._context.address else address
+
+    def _apply(self, replicas: ReplicaSet, section: BlockSection, peer: Peer, now: float) -> None:
+        index, pool = replicas.index, self._context.pool
+        for record in section.records:
+            if pool.index_of(record.address) != index:
+                self._context.count("swarm.drop.outside-pool")
+            elif self._merger.merge(record, peer.address, now):
+                self._channels.update(peer, index, now).addresses[record.address] = None
+        if section.claim_s:
+            self._foreign_claims.on_member_claim(replicas, peer, section.claim_s, now)
+        if section.asks:
+            update = self._channels.update(peer, index, now)
+            update.answers = section.asks
+            if section.digest != self._encoder.digest(index):
+                update.addresses.update(dict.fromkeys(self._leases.recorded(index)))
+        if section.answers:
+            self._replica_sets.note_intact(replicas, peer.address, bool(section.flags & wire.IS_INTACT))
+            self._replica_sets.note_compared(replicas, peer.address, section.answers)
+        if section.flags & wire.MAY_LEAVE and self._may_leave(replicas):
+            for member in replicas.peers:
+                self._channels.update(member, index, now).gone_epoch = replicas.epoch
+            self._replica_sets.drop(index)
+
+    def _may_leave(self, replicas: ReplicaSet) -> bool:
+        leases, index = self._leases, replicas.index
+        has_duties = leases.is_own(index) or bool(leases.unbound_at(index, SELF))
+        return not has_duties and not any(lease.is_pending for lease in leases.in_block(index))

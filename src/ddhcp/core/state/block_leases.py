@@ -1,0 +1,47 @@
+"""The records of the addresses of one block."""
+
+from __future__ import annotations
+
+from .lease import Lease
+from .subnet_leases import SubnetLeases
+
+
+class BlockLeases:
+    """One block of the lease table.
+
+    By offset from address ``first``: ``bindings``, ``generations`` (0 without a record) and ``allocators``.
+    ``free``: the addresses that this node may allocate, least recently used first; ``free_elsewhere``: those of other
+    nodes, with their allocators. ``subnet``: None if the block spans several zones.
+
+    ``is_own``: this node announces the block. It allocates (``is_open``) if the replica set allows that
+    (``is_allowed``) and the claim is not in doubt (``is_suspended``).
+    """
+
+    __slots__ = (
+        "allocators", "bindings", "first", "free", "free_elsewhere", "generations", "index", "is_allowed", "is_open",
+        "is_own", "is_suspended", "leased", "offered", "subnet", "taken",
+    )  # fmt: skip
+
+    def __init__(self, index: int, first: int, size: int, founder: bytes) -> None:
+        self.index = index
+        self.first = first
+        self.bindings: list[Lease | None] = [None] * size
+        self.generations = [0] * size
+        self.allocators = [founder] * size
+        self.free: dict[int, None] = {}
+        self.free_elsewhere: dict[int, bytes] = {}
+        self.subnet: SubnetLeases | None = None
+        self.is_own = self.is_allowed = self.is_suspended = self.is_open = False
+        self.offered = self.leased = self.taken = 0
+
+    def addresses(self) -> range:
+        """Return all addresses of the block."""
+        return range(self.first, self.first + len(self.bindings))
+
+    def leases(self) -> list[Lease]:
+        """Return the latest bindings, of any state."""
+        return [lease for lease in self.bindings if lease is not None]
+
+    def recorded(self) -> list[int]:
+        """Return the addresses that have a record."""
+        return [self.first + offset for offset, generation in enumerate(self.generations) if generation]

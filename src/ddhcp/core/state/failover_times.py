@@ -1,0 +1,44 @@
+"""The waiting times of failover. They follow the lease time of the subnet concerned."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from .blocks import DRIFT
+from .context import Context
+from .leases import LeaseTable
+
+ACK_DELAY_S: Final = 1.5  # a client may count its lease from an ACK that waited this long
+
+
+def with_margin_s(lease_s: float) -> float:
+    """Return how long a lease of ``lease_s`` seconds can last at a client with a slow clock."""
+    return lease_s * (1 + DRIFT) + ACK_DELAY_S
+
+
+class FailoverTimes:
+    """Durations in seconds, by block."""
+
+    def __init__(self, context: Context, leases: LeaseTable) -> None:
+        self._context = context
+        self._leases = leases
+
+    def lease_s(self, index: int) -> int:
+        """Return the default lease time in a block."""
+        plan, default_s = self._leases.plan, self._context.lease_time_s
+        longest_s = 0
+        for zone in plan.zones_in(index):
+            subnet = plan.subnet(zone)
+            longest_s = max(longest_s, (subnet.profile.lease_time_s if subnet is not None else 0) or default_s)
+        return longest_s or default_s
+
+    def longest_s(self, index: int) -> int:
+        """Return the longest lease that a client without a reservation can get in a block."""
+        plan, policy = self._leases.plan, self._context.config.policy
+        profiles = [policy.everyone, *(each.profile for each in policy.classes)]
+        profiles += [subnet.profile for zone in plan.zones_in(index) if (subnet := plan.subnet(zone)) is not None]
+        return max(self.lease_s(index), max(max(x.lease_time_s or 0, x.max_lease_s or 0) for x in profiles))
+
+    def lead_s(self, index: int) -> float:
+        """Return how long a lease can last that no other member has stored."""
+        return with_margin_s(min(self._context.config.lead_time_s, self.longest_s(index)))

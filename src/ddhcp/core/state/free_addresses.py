@@ -1,0 +1,234 @@
+"""The index of free addresses, by zone, block and allocator."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Collection, Set
+from typing import Final
+
+from .address_plan import AddressPlan
+from .block_leases import BlockLeases
+from .lease import SELF, is_taken
+from .subnet_leases import SubnetLeases
+
+_crc32: Final = zlib.crc32  # compiled code would look it up at every call
+
+
+class FreeAddresses:
+    """The part of the lease table that knows its blocks, and which of their addresses anybody may get.
+
+    Blocked addresses (network, broadcast, server, router) and reserved ones are never free. A tainted one may be in
+    use without a lease, and is probed before it is offered. ``changed_zones``: those whose free addresses have changed.
+    """
+
+    def __init__(self, plan: AddressPlan) -> None:
+        self.plan = plan
+        self._pool = plan.pool
+        self._subnets = [SubnetLeases(zone) for zone in range(plan.zone_count)]
+        self._blocks: dict[int, BlockLeases] = {}
+        self._blocked: set[int] = set()
+        self._tainted: set[int] = set()
+        self.changed_zones: dict[int, None] = {}
+
+    def _subnet_of(self, block: BlockLeases, address: int) -> SubnetLeases:
+        return block.subnet if block.subnet is not None else self._subnets[self.plan.zone_at(address) or 0]
+
+    def _block_at(self, address: int) -> BlockLeases:
+        return self._blocks[self._pool.index_of(address)]
+
+    def _subnet_at(self, address: int) -> SubnetLeases:
+        return self._subnet_of(self._block_at(address), address)
+
+    def _assign_subnet(self, block: BlockLeases) -> None:
+        zones = self.plan.zones_in(block.index)
+        block.subnet = self._subnets[zones[0]] if len(zones) == 1 else None
+
+    # --- maintenance ------------------------------------------------------------------------------
+
+    def _file_block(self, block: BlockLeases) -> None:
+        """Index the free addresses of a block that has none indexed."""
+        if block.taken == len(block.bindings):
+            return
+        for address in self.plan.for_anyone(block.index):
+            lease = block.bindings[address - block.first]
+            if address not in self._blocked and (lease is None or not is_taken(lease.state)):
+                self._file(block, address)
+
+    def _unfile_block(self, block: BlockLeases) -> None:
+        for address in [*block.free, *block.free_elsewhere]:
+            self._unfile(block, address)
+
+    def _refile(self, address: int) -> None:
+        """Bring the index up to date for one address."""
+        block = self._blocks.get(self._pool.index_of(address))
+        if block is None:
+            return
+        self._unfile(block, address)
+        lease = block.bindings[address - block.first]
+        is_unbound = lease is None or not is_taken(lease.state)
+        if is_unbound and address not in self._blocked and self.plan.is_for_anyone(address):
+            self._file(block, address)
+
+    def _file(self, block: BlockLeases, address: int) -> None:
+        allocator, subnet = block.allocators[address - block.first], self._subnet_of(block, address)
+        self.changed_zones[subnet.zone] = None
+        if allocator != SELF:
+            block.free_elsewhere[address] = allocator
+            subnet.count_free_at(allocator, 1)
+            return
+        block.free[address] = None
+        if block.is_open:
+            subnet.count_free(block.index, 1)
+
+    def _unfile(self, block: BlockLeases, address: int) -> None:
+        subnet = self._subnet_of(block, address)
+        if address in block.free:
+            del block.free[address]
+            block.free = block.free or {}  # an emptied dictionary keeps its memory
+            if block.is_open:
+                subnet.count_free(block.index, -1)
+        elif address in block.free_elsewhere:
+            subnet.count_free_at(block.free_elsewhere.pop(address), -1)
+            block.free_elsewhere = block.free_elsewhere or {}
+        self.changed_zones[subnet.zone] = None
+
+    def _update_open(self, block: BlockLeases) -> None:
+        is_open = block.is_allowed and not block.is_suspended
+        if is_open != block.is_open:
+            block.is_open = is_open
+            for address in block.free:
+                self._subnet_of(block, address).count_free(block.index, 1 if is_open else -1)
+
+    def allow_allocation(self, index: int, is_allowed: bool) -> None:
+        """Set whether the replica set lets this node allocate in a block."""
+        self._blocks[index].is_allowed = is_allowed
+        self._update_open(self._blocks[index])
+
+    def suspend_block(self, index: int) -> None:
+        """Allocate nothing in a block whose claim is in doubt, until :meth:`resume_block`."""
+        self._blocks[index].is_suspended = True
+        self._update_open(self._blocks[index])
+
+    def resume_block(self, index: int) -> None:
+        """Undo :meth:`suspend_block`."""
+        self._blocks[index].is_suspended = False
+        self._update_open(self._blocks[index])
+
+    def reserve(self, address: int) -> None:
+        """Block an address. A running lease of it expires by itself."""
+        self._blocked.add(address)
+        self._refile(address)
+
+    def unreserve(self, address: int) -> None:
+        """Undo :meth:`reserve`."""
+        self._blocked.discard(address)
+        self._refile(address)
+
+    def taint(self, address: int) -> None:
+        """Have an address probed before it is offered again."""
+        self._tainted.add(address)
+
+    def taint_block(self, index: int) -> None:
+        """Taint this node's free addresses in a block."""
+        self._tainted.update(self._blocks[index].free)
+
+    def untaint(self, address: int) -> None:
+        """Record that nobody answered a probe."""
+        self._tainted.discard(address)
+
+    # --- queries ----------------------------------------------------------------------------------
+
+    def is_tainted(self, address: int) -> bool:
+        """Return whether an address may be in use without a lease."""
+        return address in self._tainted
+
+    def is_reserved(self, address: int) -> bool:
+        """Return whether an address is blocked."""
+        return address in self._blocked
+
+    def is_allowed(self, index: int) -> bool:
+        """Return whether the replica set lets this node allocate in a stored block."""
+        return self._blocks[index].is_allowed
+
+    def is_open(self, index: int) -> bool:
+        """Return whether this node allocates in a stored block."""
+        return self._blocks[index].is_open
+
+    def is_free(self, address: int) -> bool:
+        """Return whether this node may give an address to any client now."""
+        block = self._blocks.get(self._pool.index_of(address))
+        return block is not None and block.is_open and address in block.free
+
+    @property
+    def free_count(self) -> int:
+        """The number of addresses outside the subnets that this node can allocate."""
+        return self._subnets[0].free_count
+
+    def free_in_zone(self, zone: int) -> int:
+        """Return how many addresses of a zone this node can allocate."""
+        return self._subnets[zone].free_count
+
+    def free_at(self, zone: int, node: bytes) -> int:
+        """Return how many free addresses of a zone another node holds in the stored blocks."""
+        return self._subnets[zone].free_elsewhere.get(node, 0)
+
+    def free_beside(self, index: int) -> int:
+        """Return how many addresses would be left without a block, in the zone that depends on it most."""
+        block = self._blocks[index]
+        subnets = [self._subnet_of(block, address) for address in block.free]
+        return min(
+            (subnet.free_count - subnet.with_free.get(index, 0) for subnet in subnets), default=self._pool.address_count
+        )
+
+    def blocks_with_free(self, zone: int) -> list[int]:
+        """Return the blocks in which this node can allocate addresses of a zone, in the order of use."""
+        return list(self._subnets[zone].with_free)
+
+    def free_in_block(self, index: int, zone: int) -> Collection[int]:
+        """Return this node's free addresses of a zone in one block, in the order of use."""
+        block = self._blocks[index]
+        return block.free if block.subnet is not None else [x for x in block.free if self.plan.zone_at(x) == zone]
+
+    def pick_free(self, identity: bytes, zone: int = 0) -> int | None:
+        """Choose a free address from the first block that has one.
+
+        A hash of the client's identity selects it if it was never used, so that a server without its store is likely
+        to choose the same again. Otherwise it is the least recently used.
+        """
+        for index in self._subnets[zone].with_free:
+            block, free = self._blocks[index], self.free_in_block(index, zone)
+            offset = _crc32(identity) % self._pool.block_size
+            wanted = block.first + offset
+            if wanted in free and block.bindings[offset] is None and wanted not in self._tainted:
+                return wanted
+            return next(iter(free))
+        return None
+
+    def some_free(self, zone: int, count: int, known: Set[int]) -> list[int]:
+        """Return up to ``count`` free addresses that are not ``known``, in the order of use."""
+        found: list[int] = []
+        for index in self._subnets[zone].with_free:
+            for address in self.free_in_block(index, zone):
+                if len(found) >= count:
+                    return found
+                if address not in known:
+                    found.append(address)
+        return found
+
+    def allocator(self, address: int) -> bytes:
+        """Return the node that may allocate an address of a stored block while it is free."""
+        block = self._block_at(address)
+        return block.allocators[address - block.first]
+
+    def allocators(self, index: int) -> list[bytes]:
+        """Return the allocators of a block's addresses, each once."""
+        return list(dict.fromkeys(self._blocks[index].allocators))
+
+    def unbound_at(self, index: int, node: bytes) -> list[int]:
+        """Return the unbound addresses of a block whose allocator is ``node``, including blocked and reserved ones."""
+        block = self._blocks[index]
+        return [
+            block.first + offset
+            for offset, lease in enumerate(block.bindings)
+            if block.allocators[offset] == node and (lease is None or not is_taken(lease.state))
+        ]

@@ -1,0 +1,293 @@
+"""Replica sets: which nodes store the leases of each block."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterable
+from typing import Final
+
+from ...swarm.sync import MAX_MEMBERS
+from ..effects import ForgetLease, ForgetReplicaSet, SaveReplicaSet
+from ..records import StoredMember, StoredReplicaSet
+from .blocks import TRANSIT_S
+from .context import Context
+from .lease import MAX_UINT32, SELF
+from .leases import LeaseTable
+from .peers import Peer, Peers
+
+# States of a member. Within one rank they only increase, so that two versions of a set merge by their maximum.
+JOINING: Final = 0  # may lack records: it renews those it has, but does not allocate
+ACTIVE: Final = 1
+DOWN: Final = 2
+
+NOBODY: Final = bytes(16)  # the founder of a set that holds reserved addresses of an unclaimed block
+SYNC_WAIT_S: Final = 1.0  # renewals wait this long for the first comparison; allocation waits until it ends
+_MAX_ROUND: Final = 0xFFFF
+
+
+class ReplicaSet:
+    """The members of one block, and how far this node is synchronised with them.
+
+    ``peers``: the other members that are not down. ``lost_at``: the latest instant at which a member was declared down
+    or lost its disk. ``uncompared``: the peers that have not completed comparison ``round``. ``syncing_since``: since
+    when this node's records may be stale, None if they are not. ``refused``: nodes that declined to join.
+    ``contender``: a non-member that announced the block while this node did. ``is_staffed``: replicas were chosen.
+    ``intact``: members that were declared down while they were active, and rejoin with their records.
+    """
+
+    __slots__ = (
+        "contender", "epoch", "founder", "index", "intact",
+        "is_staffed", "lost_at", "members", "peers", "refused", "round",
+        "syncing_since", "uncompared",
+    )  # fmt: skip
+
+    def __init__(self, index: int, epoch: int, founder: bytes) -> None:
+        self.index = index
+        self.epoch = epoch
+        self.founder = founder
+        self.members: dict[bytes, StoredMember] = {}
+        self.peers: list[Peer] = []
+        self.lost_at = -math.inf
+        self.round = 0
+        self.uncompared: list[bytes] = []
+        self.syncing_since: float | None = None
+        self.refused: tuple[bytes, ...] = ()
+        self.intact: tuple[bytes, ...] = ()
+        self.contender = b""
+        self.is_staffed = False
+
+    def has_live(self, node: bytes) -> bool:
+        """Return whether ``node`` is a member that is not down."""
+        member = self.members.get(node)
+        return member is not None and member.state != DOWN
+
+    def has_active(self, node: bytes) -> bool:
+        """Return whether ``node`` is a member that has all records."""
+        member = self.members.get(node)
+        return member is not None and member.state == ACTIVE
+
+    def is_settling(self, now: float) -> bool:
+        """Return whether clients should wait a moment for the first comparison."""
+        return self.syncing_since is not None and now < self.syncing_since + SYNC_WAIT_S
+
+    def is_connected(self) -> bool:
+        """Return whether all live members are reachable and have been compared with."""
+        return not self.uncompared and not any(peer.is_unreachable for peer in self.peers)
+
+    def current_peers(self) -> list[Peer]:
+        """Return the members that are reachable and have been compared with."""
+        return [peer for peer in self.peers if not peer.is_unreachable and peer.address not in self.uncompared]
+
+    def stored(self) -> StoredReplicaSet:
+        """Return the durable part."""
+        return StoredReplicaSet(self.index, self.epoch, self.founder, tuple(self.members.values()))
+
+
+class ReplicaSets:
+    """The replica sets that this node belongs to. It is their only writer, and persists every change.
+
+    Three queues of block indices tell the higher layers what follows: ``to_send`` (the members need the new version of
+    the set), ``to_compare`` (a comparison has begun) and ``to_review`` (this node's duties may have changed).
+    """
+
+    def __init__(self, context: Context, leases: LeaseTable, peers: Peers) -> None:
+        self._context = context
+        self._leases = leases
+        self._peers = peers
+        self._sets: dict[int, ReplicaSet] = {}
+        self._by_peer: dict[bytes, dict[int, ReplicaSet]] = {}
+        self.to_send: dict[int, None] = {}
+        self.to_compare: dict[int, None] = {}
+        self.to_review: dict[int, None] = {}
+
+    def get(self, index: int) -> ReplicaSet | None:
+        """Return the set of block ``index``, None if this node does not store the block."""
+        return self._sets.get(index)
+
+    def at(self, address: int) -> ReplicaSet:
+        """Return the set of an address in a stored block."""
+        return self._sets[self._context.pool.index_of(address)]
+
+    def all(self) -> Collection[ReplicaSet]:
+        """Return all sets."""
+        return self._sets.values()
+
+    def shared_with(self, node: bytes) -> Collection[ReplicaSet]:
+        """Return the sets in which ``node`` is a live member."""
+        shared = self._by_peer.get(node)
+        return () if shared is None else shared.values()
+
+    def is_shared(self, index: int) -> bool:
+        """Return whether another node stores block ``index`` with this one."""
+        found = self._sets.get(index)
+        return found is not None and bool(found.peers)
+
+    def seniority(self, replicas: ReplicaSet, node: bytes) -> tuple[int, bytes]:
+        """Return the sort key of a member by the order of joining."""
+        return replicas.members[node].rank, node or self._context.address
+
+    def precedes(self, replicas: ReplicaSet, node: bytes) -> bool:
+        """Return whether member ``node`` rather than this one announces the block: the founder, else the senior."""
+        if replicas.founder in (node, SELF):
+            return replicas.founder == node
+        return self.seniority(replicas, node) < self.seniority(replicas, SELF)
+
+    def is_leader(self, replicas: ReplicaSet) -> bool:
+        """Return whether no reachable member precedes this node."""
+        return not any(not peer.is_unreachable and self.precedes(replicas, peer.address) for peer in replicas.peers)
+
+    # --- creation and removal ---------------------------------------------------------------------
+
+    def open(self, stored: StoredReplicaSet) -> ReplicaSet:
+        """Begin to hold a block in memory."""
+        replicas = self._sets[stored.index] = ReplicaSet(stored.index, stored.epoch, stored.founder)
+        replicas.members = {member.node: member for member in stored.members}
+        self._leases.add_block(stored.index, stored.founder)
+        self._index(replicas)
+        return replicas
+
+    def create(self, index: int) -> ReplicaSet:
+        """Create a set without a founder, in which nobody allocates."""
+        replicas = self.open(StoredReplicaSet(index, 0, NOBODY, (StoredMember(SELF, 0, ACTIVE),)))
+        self.save(replicas)
+        return replicas
+
+    def found(self, index: int) -> None:
+        """Make this node the founder of a block that it has claimed, unless the block has one."""
+        replicas = self._sets.get(index)
+        if replicas is not None and replicas.epoch:
+            return
+        epoch = self._context.rng.randint(1, MAX_UINT32)
+        if replicas is None:
+            self.save(self.open(StoredReplicaSet(index, epoch, SELF, (StoredMember(SELF, 0, ACTIVE),))))
+            self._leases.allow_allocation(index, True)
+        else:
+            self.refound(replicas, epoch, SELF)
+
+    def refound(self, replicas: ReplicaSet, epoch: int, founder: bytes) -> None:
+        """Give a set another founder, which allocates the addresses without a record."""
+        replicas.epoch, replicas.founder = epoch, founder
+        self._leases.set_founder(replicas.index, founder)
+        self.save(replicas)
+
+    def drop(self, index: int) -> None:
+        """Remove a block and its records from memory and from the store."""
+        replicas = self._sets.pop(index)
+        replicas.members.clear()
+        self._index(replicas)
+        self._context.effects.append(ForgetReplicaSet(index))
+        self._context.effects.extend(ForgetLease(address) for address in self._leases.drop_block(index))
+
+    # --- membership -------------------------------------------------------------------------------
+
+    def join(self, replicas: ReplicaSet, node: bytes, lost_at: float | None = None) -> None:
+        """Add ``node``, or admit it again, as the most junior member."""
+        if lost_at is not None:
+            self.note_intact(replicas, node, False)
+        rank = min(MAX_UINT32, 1 + max(member.rank for member in replicas.members.values()))
+        self.update(replicas, StoredMember(node, rank, JOINING, lost_at))
+
+    def set_state(self, replicas: ReplicaSet, node: bytes, state: int, lost_at: float | None = None) -> None:
+        """Advance a member to ACTIVE or DOWN."""
+        self.update(replicas, StoredMember(node, replicas.members[node].rank, state, lost_at))
+
+    def update(self, replicas: ReplicaSet, member: StoredMember) -> None:
+        """Merge an entry made by this node, and have it sent to the other members."""
+        self.merge(replicas, (member,), 0.0)
+        self.to_send[replicas.index] = None
+
+    def merge(self, replicas: ReplicaSet, members: Iterable[StoredMember], delay_s: float = 2 * TRANSIT_S) -> None:
+        """Merge entries into a set. Any change but a member's activation begins a comparison.
+
+        Instants of loss that differ by less than ``delay_s`` are the same: they would grow with every transmission.
+        """
+        has_changed = needs_comparison = False
+        for theirs in members:
+            ours = replicas.members.get(theirs.node)
+            merged = theirs if ours is None else _merged(ours, theirs, delay_s)
+            if merged != ours:
+                replicas.members[theirs.node] = merged
+                has_changed = True
+                is_activation = ours is not None and merged == StoredMember(ours.node, ours.rank, ACTIVE, ours.lost_at)
+                needs_comparison = needs_comparison or not is_activation
+        if has_changed:
+            _trim(replicas)
+            self.save(replicas)
+        if needs_comparison:
+            self._leases.close_proposals(replicas.index)
+            self.compare(replicas)
+
+    def note_intact(self, replicas: ReplicaSet, node: bytes, is_intact: bool) -> None:
+        """Record whether a member rejoins with all its records."""
+        replicas.intact = tuple(x for x in replicas.intact if x != node) + (node,) * is_intact
+
+    def note_contender(self, replicas: ReplicaSet, node: bytes) -> None:
+        """Record that a non-member announces a block that this node announces."""
+        replicas.contender = node
+        self.to_review[replicas.index] = None
+
+    def prune(self, replicas: ReplicaSet, before: float) -> None:
+        """Forget the members that were declared down before that instant."""
+        old = [x.node for x in replicas.members.values() if x.state == DOWN and _lost_at(x) < before]
+        for node in old:
+            del replicas.members[node]
+        if old:
+            self.save(replicas)
+
+    def save(self, replicas: ReplicaSet) -> None:
+        """Persist a changed set."""
+        self._index(replicas)
+        self._context.effects.append(SaveReplicaSet(replicas.stored()))
+
+    def _index(self, replicas: ReplicaSet) -> None:
+        for peer in replicas.peers:
+            shared = self._by_peer[peer.address]
+            del shared[replicas.index]
+            if not shared:
+                del self._by_peer[peer.address]
+        replicas.peers = [self._peers.pin(x.node) for x in replicas.members.values() if x.node and x.state != DOWN]
+        for peer in replicas.peers:
+            self._by_peer.setdefault(peer.address, {})[replicas.index] = replicas
+        replicas.lost_at = max((_lost_at(member) for member in replicas.members.values()), default=-math.inf)
+        self.to_review[replicas.index] = None
+
+    # --- comparison -------------------------------------------------------------------------------
+
+    def compare(self, replicas: ReplicaSet) -> None:
+        """Begin to compare records with all live members."""
+        replicas.round = replicas.round % _MAX_ROUND + 1
+        replicas.uncompared = [peer.address for peer in replicas.peers]
+        self.to_compare[replicas.index] = self.to_review[replicas.index] = None
+
+    def resynchronise(self, replicas: ReplicaSet, now: float) -> None:
+        """Stop allocating until the records have been compared with those of all reachable members."""
+        if replicas.peers:
+            replicas.syncing_since = now
+            self._leases.allow_allocation(replicas.index, False)
+            self.compare(replicas)
+
+    def note_compared(self, replicas: ReplicaSet, node: bytes, number: int) -> None:
+        """Record that ``node`` has completed comparison ``number``."""
+        if number == replicas.round and node in replicas.uncompared:
+            replicas.uncompared.remove(node)
+            self.to_review[replicas.index] = None
+
+
+def _lost_at(member: StoredMember) -> float:
+    return -math.inf if member.lost_at is None else member.lost_at
+
+
+def _merged(ours: StoredMember, theirs: StoredMember, delay_s: float) -> StoredMember:
+    is_newer = (theirs.rank, theirs.state) > (ours.rank, ours.state)
+    newer = theirs if is_newer else ours
+    is_new_loss = is_newer and (theirs.rank > ours.rank or theirs.state == DOWN)
+    is_later = _lost_at(theirs) > _lost_at(ours) + (0.0 if is_new_loss else delay_s)
+    return StoredMember(ours.node, newer.rank, newer.state, theirs.lost_at if is_later else ours.lost_at)
+
+
+def _trim(replicas: ReplicaSet) -> None:
+    """Keep a set within the size of a message: members that have been down longest go first, then the most junior."""
+    while len(replicas.members) > MAX_MEMBERS:
+        others = [member for member in replicas.members.values() if member.node]
+        down = [member for member in others if member.state == DOWN]
+        del replicas.members[(min(down, key=_lost_at) if down else max(others, key=lambda x: (x.rank, x.node))).node]

@@ -1,0 +1,196 @@
+"""SYNC, the message by which the members of a replica set exchange lease records, and the encoding of its sections.
+
+These types are created for every lease, so they are not frozen and have explicit constructors, which mypyc compiles.
+"""
+
+from __future__ import annotations
+
+import struct
+from dataclasses import dataclass
+from typing import Final
+
+from ._errors import DecodeError
+
+MAX_MEMBERS: Final = 18  # of one replica set; with the largest record they fit into one datagram
+NOT_LOST: Final = 0xFFFFFFFF  # as the age of a member's loss
+MAX_IDENTITY: Final = 256
+
+# States of a record.
+RECORD_FREE: Final = 0
+RECORD_LEASED: Final = 1
+RECORD_ENDED: Final = 2
+RECORD_DECLINED: Final = 3
+
+# Flags of a record.
+PROPOSES_END: Final = 1
+HAS_AGREED: Final = 2
+IS_RELEASED: Final = 4
+IS_CONFIRMED: Final = 8  # the sender knows of a grant; otherwise it only found the record in its store
+IS_OWN_GRANT: Final = 16  # the client's latest request reached the sender directly
+
+# Flags of a section.
+IS_USED: Final = 1  # the block has bindings, or free addresses at several nodes
+IS_GONE: Final = 2  # the sender does not store the block
+IS_INTACT: Final = 8  # the sender rejoins with all the records that it had as an active member
+MAY_LEAVE: Final = 4  # the replica set no longer needs the receiver
+
+SYNC_HEAD: Final = struct.Struct("!8s8sQQQII")
+_SECTION: Final = struct.Struct("!II16sBHHHIBB")
+_MEMBER: Final = struct.Struct("!16sIBI")
+_RECORD: Final = struct.Struct("!II16sBBIIIIh16sHBB")
+_SECTION_SIZE: Final[int] = _SECTION.size
+_MEMBER_SIZE: Final[int] = _MEMBER.size
+_RECORD_SIZE: Final[int] = _RECORD.size
+_FIELD_HEAD_SIZE: Final = 3
+_LAST_MEMBER_STATE: Final = 2
+_NO_CHADDR: Final = bytes(16)
+
+Member = tuple[bytes, int, int, int]  # address, rank, state, seconds since its loss or NOT_LOST
+
+
+@dataclass(slots=True, init=False)
+class AddressRecord:
+    """The state of one address at the sender.
+
+    ``remaining_s``: until the binding ends. ``term_s``: the client's full lease time. ``age_s``: since the binding
+    began, 0 if unknown. ``granted_ago_ms``: the sender has not granted it for at least this long. ``identity`` is
+    empty if no client is known. For the other fields see :class:`ddhcp.core.records.StoredLease`.
+    """
+
+    address: int
+    generation: int
+    allocator: bytes
+    state: int
+    flags: int
+    remaining_s: int
+    term_s: int
+    age_s: int
+    granted_ago_ms: int
+    fqdn_flags: int
+    chaddr: bytes
+    identity: bytes
+    hostname: bytes
+    relay_info: bytes
+
+    def __init__(self, address: int, generation: int, allocator: bytes) -> None:
+        self.address = address
+        self.generation = generation
+        self.allocator = allocator
+        self.state = RECORD_FREE
+        self.flags = self.remaining_s = self.term_s = self.age_s = self.granted_ago_ms = 0
+        self.fqdn_flags = -1
+        self.chaddr = _NO_CHADDR
+        self.identity = self.hostname = self.relay_info = b""
+
+    def size(self) -> int:
+        """Return the encoded size in bytes."""
+        return _RECORD_SIZE + len(self.identity) + len(self.hostname) + len(self.relay_info)
+
+
+@dataclass(slots=True, init=False)
+class BlockSection:
+    """The replica set and some records of the block that begins at address ``first``.
+
+    ``claim_s``: for how much longer the sender has announced the block, 0 if it does not. ``asks``: the number of a
+    comparison with the sender's ``digest``; ``answers``: the number of the one that this section completes; 0 for none.
+    """
+
+    first: int
+    epoch: int
+    founder: bytes
+    members: list[Member]
+    flags: int
+    claim_s: int
+    asks: int
+    answers: int
+    digest: int
+    records: list[AddressRecord]
+
+    def __init__(self, first: int, epoch: int, founder: bytes, members: list[Member], flags: int = 0) -> None:
+        self.first = first
+        self.epoch = epoch
+        self.founder = founder
+        self.members = members
+        self.flags = flags
+        self.claim_s = self.asks = self.answers = self.digest = 0
+        self.records = []
+
+    def head_size(self) -> int:
+        """Return the encoded size in bytes, without the records."""
+        return _FIELD_HEAD_SIZE + _SECTION_SIZE + _MEMBER_SIZE * len(self.members)
+
+
+@dataclass(slots=True)
+class Sync:
+    """SYNC: one segment of the ordered stream between two nodes.
+
+    ``incarnation`` is the sender's, ``addressee`` the receiver's as the sender knows it. ``number``: of this segment, 0
+    if it only acknowledges. ``base``: the lowest number that the sender still retransmits. ``acknowledged``: the sender
+    has stored the receiver's segments up to this one. ``sequence``: the sender's commit sequence; ``seen``: the highest
+    that it saw from the receiver's earlier incarnations.
+    """
+
+    incarnation: bytes
+    addressee: bytes
+    number: int
+    base: int
+    acknowledged: int
+    sequence: int
+    seen: int
+    sections: list[BlockSection]
+
+
+def write_block_section(section: BlockSection) -> bytes:
+    """Encode a section as the value of a field."""
+    parts = [
+        _SECTION.pack(
+            section.first, section.epoch, section.founder, section.flags, section.claim_s, section.asks,
+            section.answers, section.digest, len(section.members), len(section.records),
+        )
+    ]  # fmt: skip
+    for member in section.members:
+        parts.append(_MEMBER.pack(*member))
+    for record in section.records:
+        head = _RECORD.pack(
+            record.address, record.generation, record.allocator, record.state, record.flags, record.remaining_s,
+            record.term_s, record.age_s, record.granted_ago_ms, record.fqdn_flags, record.chaddr,
+            len(record.identity), len(record.hostname), len(record.relay_info),
+        )  # fmt: skip
+        parts += (head, record.identity, record.hostname, record.relay_info)
+    return b"".join(parts)
+
+
+def read_block_section(value: bytes) -> BlockSection:
+    """Decode a section. Raises :class:`DecodeError` or struct.error."""
+    first, epoch, founder, flags, claim_s, asks, answers, digest, member_count, count = _SECTION.unpack_from(value)
+    members: list[Member] = [_MEMBER.unpack_from(value, _SECTION_SIZE + n * _MEMBER_SIZE) for n in range(member_count)]
+    if member_count > MAX_MEMBERS or any(member[2] > _LAST_MEMBER_STATE for member in members):
+        raise DecodeError("extension-malformed")
+    section = BlockSection(first, epoch, founder, members, flags)
+    section.claim_s, section.asks, section.answers, section.digest = claim_s, asks, answers, digest
+    position: int = _SECTION_SIZE + member_count * _MEMBER_SIZE
+    for _ in range(count):
+        record = _read_record(value, position)
+        section.records.append(record)
+        position += record.size()
+    return section
+
+
+def _read_record(value: bytes, position: int) -> AddressRecord:
+    record = AddressRecord(0, 0, b"")
+    (
+        record.address, record.generation, record.allocator, record.state, record.flags, record.remaining_s,
+        record.term_s, record.age_s, record.granted_ago_ms, record.fqdn_flags, record.chaddr,
+        identity_size, hostname_size, relay_size,
+    ) = _RECORD.unpack_from(value, position)  # fmt: skip
+    identity_at = position + _RECORD_SIZE
+    hostname_at: int = identity_at + identity_size
+    relay_at: int = hostname_at + hostname_size
+    end: int = relay_at + relay_size
+    is_client_valid = identity_size <= MAX_IDENTITY and (identity_size > 1 or record.state == RECORD_FREE)
+    if end > len(value) or record.state > RECORD_DECLINED or not is_client_valid or not -1 <= record.fqdn_flags <= 0xFF:
+        raise DecodeError("extension-malformed")
+    record.identity = value[identity_at:hostname_at]
+    record.hostname = value[hostname_at:relay_at]
+    record.relay_info = value[relay_at:end]
+    return record
