@@ -44,6 +44,7 @@ nav:
       - how-to/classic-swarm.md
       - how-to/sizing.md
   - Run it:
+      - how-to/shared-configuration.md
       - how-to/reservations.md
       - how-to/network-boot.md
       - names.md

@@ -9,10 +9,13 @@ CI = "CI runs it in front of the tests"
 CI_BEHIND = "CI runs it behind the tests"
 ROUTER = "it needs OpenWrt; tests/packaging/test_openwrt.py runs what the package installs"
 ENGINE = "it needs a container engine; tests/packaging/test_platforms.py runs what the container runs"
+SECOND_HOST = "it needs a second host; tests/ctl/test_ctl_key.py imports a key"
 HOURS = "it takes minutes to hours; its parts have tests of their own: "
 
 # What is not run.
 NOT_RUN = {
+    "ssh NODE ddhcpctl key import < /etc/ddhcp/swarm.key": SECOND_HOST,
+    "ssh NODE ddhcpctl key import /etc/ddhcp/keys/2026-11 < /etc/ddhcp/keys/2026-11": SECOND_HOST,
     "make test": ITSELF,
     "make test-all": ITSELF,
     "make check": ITSELF,

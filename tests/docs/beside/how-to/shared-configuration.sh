@@ -1,0 +1,1 @@
+ddhcpctl options | grep 9.9.9.9
