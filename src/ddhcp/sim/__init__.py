@@ -1,1 +1,1 @@
-"""Swarms in virtual time: the very core that the daemon runs, over a model network, watched while things fail."""
+"""A deterministic simulator that runs the daemon's core in virtual time, injects faults and checks invariants."""

@@ -1,4 +1,4 @@
-"""Many runs with one purpose: seeds of a family, one after the other or several at a time."""
+"""Run many seeds of one family, sequentially or in parallel."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ from .setup import Setup
 from .simulation import Progress, Report, run, world_for
 from .trace import Sink
 
-QUEUED = 4  # seeds for each process, so that none waits for work and memory is bounded
+QUEUED = 4  # seeds per process: keeps workers busy and bounds memory
 
 
 @dataclass(frozen=True)
 class Campaign:
-    """``fixed``: fields of the setups that are not drawn. ``runs_twice``: whether to compare two runs of each seed."""
+    """The runs of one family. ``fixed`` overrides setup fields; ``runs_twice`` checks determinism."""
 
     family: str = ORDINARY
     fixed: Mapping[str, object] = field(default_factory=dict)
     runs_twice: bool = False
 
     def setup(self, seed: int) -> Setup:
-        """What a seed comes to. Raises ValueError."""
+        """Return the setup of a seed. Raises ValueError."""
         return draw(self.family, seed, self.fixed)
 
     def run(self, seed: int, trace: Sink | None = None, progress: Progress | None = None) -> tuple[Report, bool]:
@@ -38,7 +38,7 @@ class Campaign:
             return run(world_for(setup)(setup, seed, trace=trace), progress=progress)
 
     def run_in_parallel(self, seeds: range, jobs: int) -> Iterator[tuple[Report, bool]]:
-        """Run the seeds in ``jobs`` processes. Their results come as they are ready, in any order."""
+        """Run the seeds in ``jobs`` processes and yield results in the order of completion."""
         with concurrent.futures.ProcessPoolExecutor(jobs) as pool:
             waiting: set[concurrent.futures.Future[tuple[Report, bool]]] = set()
             for seed in seeds:

@@ -59,7 +59,7 @@ REFRESH_FACTOR = 4
 
 @dataclass(slots=True)
 class Entry:
-    """One address in an allocated lease table. ``is_leased``: else it is offered."""
+    """An offered or leased address in a block's lease table."""
 
     chaddr: bytes
     until: int
@@ -68,7 +68,7 @@ class Entry:
 
 @dataclass(slots=True)
 class ClassicBlock:
-    """``leases``: by offset; None until a table was allocated. ``needless_since``: unused and not needed since."""
+    """A block. ``leases`` is keyed by offset, and None until a table is allocated."""
 
     index: int
     state: int = FREE
@@ -88,7 +88,7 @@ class _Pending:
 
 @dataclass(slots=True)
 class _Memory:
-    """All that a running classic node knows; nothing of it survives a restart."""
+    """The state of a classic node, none of which survives a restart."""
 
     rng: random.Random
     blocks: dict[int, ClassicBlock] = field(default_factory=dict)
@@ -96,7 +96,7 @@ class _Memory:
     claiming: dict[int, int] = field(default_factory=dict)  # block to inquiries sent
     pending: dict[tuple[int, bytes], _Pending] = field(default_factory=dict)
     learning_until: int | None = None
-    nothing_ends_before: int = 0  # no block and no lease: until then there is nothing to time out
+    nothing_ends_before: int = 0  # the earliest expiry of a block or lease
 
 
 class ClassicHost(Host):
@@ -127,7 +127,7 @@ class ClassicHost(Host):
         self._memory = _Memory(random.Random(0))
         self._reserved = {pool.prefix, pool.prefix + 1, pool.broadcast}
 
-    # --- life -----------------------------------------------------------------------------------
+    # --- life cycle -------------------------------------------------------------------------------
 
     def start(self) -> None:
         if self.is_up:
@@ -162,7 +162,7 @@ class ClassicHost(Host):
     # --- housekeeping ---------------------------------------------------------------------------
 
     def _housekeeping(self) -> None:
-        """By timer every t/2, and after every received multicast (2)."""
+        """Run housekeeping: every t/2, and after every received multicast (2)."""
         memory, now = self._memory, self._now()
         self._time_out(now)
         for key in [key for key, pending in memory.pending.items() if pending.until < now]:
@@ -199,7 +199,7 @@ class ClassicHost(Host):
                 self._ends_at(entry.until)
 
     def _ends_at(self, until: int) -> None:
-        """Something ends then: housekeeping has to look."""
+        """Note an expiry for housekeeping."""
         memory = self._memory
         memory.nothing_ends_before = min(memory.nothing_ends_before, until)
 
@@ -244,7 +244,7 @@ class ClassicHost(Host):
         ]
 
     def _count_free_and_give_up(self, now: int) -> int:
-        """Free leases in own blocks; a block that is not needed for them is given up after a while, without a word."""
+        """Count the free leases, and silently drop blocks that have long been unneeded."""
         spares = 0
         for block in list(self._memory.ours):
             if not block.leases and spares >= self.setup.spare_leases:
@@ -431,7 +431,7 @@ class ClassicHost(Host):
         # DECLINE is ignored (11)
 
     def _on_discover(self, request: Message) -> None:
-        """Always a new address, from the earliest claimed block with a free entry, lowest first (11)."""
+        """Offer the lowest free address of the oldest block, even to a known client (11)."""
         for block in self._memory.ours:
             free = self._usable(block)
             if not free or block.leases is None:
@@ -443,7 +443,7 @@ class ClassicHost(Host):
             return
 
     def _on_request(self, request: Message) -> None:
-        """The server identifier is not looked at (11)."""
+        """Handle a REQUEST, ignoring the server identifier (11)."""
         address = request.requested_address or request.ciaddr
         pool = self._pool
         if address not in pool:
@@ -464,7 +464,7 @@ class ClassicHost(Host):
             self._answer(request, c.NAK, 0)
 
     def _forward(self, request: Message, owner: bytes, address: int) -> None:
-        """One RENEWLEASE, never repeated (10)."""
+        """Send one RENEWLEASE, without retransmission (10)."""
         until = self._now() + REQUEST_KEPT_S
         self._memory.pending[request.xid, request.chaddr] = _Pending(request, owner, address, until)
         field_ = write_address(address, self._order)
@@ -483,7 +483,7 @@ class ClassicHost(Host):
             del block.leases[offset]
 
     def _answer(self, request: Message, kind: int, address: int) -> None:
-        """A NAK carries only the message type (11), which here means: and what the codec cannot leave out."""
+        """Send a reply. A NAK carries only what the codec requires (11)."""
         lease_s = None if kind == c.NAK else self.setup.lease_s
         payload = build_reply(
             request, kind, server_identifier=self._pool.prefix + 1, your_address=address, lease_time_s=lease_s,

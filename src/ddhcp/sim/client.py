@@ -1,7 +1,6 @@
-"""The simulator's DHCP clients: each speaks real messages and has a life of its own.
+"""Simulated DHCP clients that exchange real messages, and roam, sleep and leave at random.
 
-What it holds is what the checkers go by: an address is a client's from the DHCPACK until the lease ends, or until it
-releases or declines it, is refused it, or is acknowledged another one.
+For the checks, a client holds an address from the ACK until expiry, RELEASE, DECLINE, NAK or an ACK for another one.
 """
 
 from __future__ import annotations
@@ -23,17 +22,17 @@ CLIENT_DELAY_S = 0.001
 
 
 class World(Protocol):
-    """What a client knows of the world, and tells it. ``gone``: the nodes that will not come back, by number."""
+    """The client's interface to the simulation. ``gone`` holds the nodes that have failed permanently."""
 
     engine: Engine
     watch: Watch
     gone: set[int]
 
     def random_host(self, rng: random.Random, other_than: Host | None) -> Host:
-        """A realm to move to."""
+        """Choose a realm to move to."""
 
     def rename(self, client: Client, chaddr: bytes) -> None:
-        """A client comes back under another hardware address."""
+        """Change a client's hardware address."""
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
         """Deliver a client's message to the servers that it reaches."""
@@ -45,30 +44,32 @@ class World(Protocol):
         """Record that the lease of a running client expired."""
 
     def moved(self, client: Client) -> None:
-        """A client with a lease comes to another realm."""
+        """Record that a client with a lease roamed."""
 
     def offered(self, client: Client) -> None:
-        """A client got an OFFER."""
+        """Record an OFFER."""
 
     def acknowledged(self, client: Client, host: Host, granter: int, why: str) -> None:
-        """A client got what it asked for from ``host``, on the word of node ``granter``. ``why``: what it was doing."""
+        """Record an ACK that ``host`` sent and ``granter`` approved. ``why`` is the client's previous state."""
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
-        """A client got a NAK; ``is_valid``: for a lease that has not ended."""
+        """Record a NAK. ``is_valid`` is true if the lease had not expired."""
 
     def gave_up(self, client: Client) -> None:
-        """A client does not hold its address any more."""
+        """Record that a client stopped using its address."""
 
     def declined(self, client: Client) -> None:
-        """A client says that somebody else uses its address."""
+        """Record a DECLINE."""
 
 
-Answer = tuple[Host, int]  # the machine that answered, and the node on whose word
+Answer = tuple[Host, int]  # the sender of a reply, and the node that approved it
 
 
 class Client(LeaseClient[Answer]):
-    """One client. ``number``: in the simulation; ``host``: the node in whose realm it is. ``waiting_since``: when it
-    began to want an address that it has not got; ``discovered_at``: when it began to ask for an offer."""
+    """A client in the realm of ``host``.
+
+    ``waiting_since`` is when it began to need an ACK, ``discovered_at`` when it began to wait for an OFFER.
+    """
 
     def __init__(self, world: World, number: int, rng: random.Random, habits: Habits) -> None:
         self.number = number
@@ -88,13 +89,13 @@ class Client(LeaseClient[Answer]):
 
     @property
     def holds_address(self) -> bool:
-        """Whether an acknowledged lease of its runs."""
+        """Whether the client has an unexpired lease."""
         return self.address != 0 and self.lease_ends_at > self.engine.now
 
-    # --- coming and going -----------------------------------------------------------------------
+    # --- arrival and departure --------------------------------------------------------------------
 
     def join(self, host: Host) -> None:
-        """Appear in the realm of ``host``: with a remembered lease ask to keep it, else for any."""
+        """Connect in the realm of ``host``, with INIT-REBOOT or DISCOVER."""
         now = self.engine.now
         if self.host is not None and self.host is not host and self.holds_address:
             self.world.moved(self)
@@ -114,7 +115,7 @@ class Client(LeaseClient[Answer]):
         super().go_off()
 
     def forget(self) -> None:
-        """Lose all memory, as after a reinstallation, and start over. What was leased stays leased."""
+        """Restart with a DISCOVER, as after a reinstallation, without releasing the lease."""
         self.world.watch.trace.log(f"c{self.number} forgets")
         self.old_address = 0
         if self.habits.new_mac:
@@ -124,7 +125,7 @@ class Client(LeaseClient[Answer]):
             self.discover(self.engine.now)
 
     def give_way(self, host: Host) -> None:
-        """A machine that nobody knows comes in its stead, to the realm of ``host``. What was leased stays leased."""
+        """Become a new device in the realm of ``host``, without releasing the lease."""
         self._come_as_another()
         self.old_address = 0
         self.join(host)
@@ -139,7 +140,7 @@ class Client(LeaseClient[Answer]):
             self.world.gave_up(self)
         super().drop()
 
-    # --- asking ---------------------------------------------------------------------------------
+    # --- requests ---------------------------------------------------------------------------------
 
     def discover(self, now: float) -> None:
         self.discovered_at = now
@@ -165,13 +166,13 @@ class Client(LeaseClient[Answer]):
     def send(self, message: Message, *, is_unicast: bool) -> None:
         self.world.transmit(self, message, self.server_id if is_unicast else c.BROADCAST_ADDRESS)
 
-    # --- answers --------------------------------------------------------------------------------
+    # --- replies ----------------------------------------------------------------------------------
 
     def is_awaited(self, xid: int) -> bool:
         return xid in (self.xid, self._other_xid)
 
     def answer(self, host: Host, message: Message, granter: int) -> None:
-        """A reply in the realm of ``host``, on the word of node ``granter``."""
+        """Receive a reply that ``host`` sent and ``granter`` approved."""
         if self.world.reaches(self, host):
             self.receive(message, self.engine.now, (host, granter))
 
@@ -198,7 +199,7 @@ class Client(LeaseClient[Answer]):
         if self.is_served:
             self.waiting_since = now
 
-    # --- a life of its own ----------------------------------------------------------------------
+    # --- random actions ---------------------------------------------------------------------------
 
     def _next_whim(self) -> float:
         habits = self.habits
@@ -210,7 +211,7 @@ class Client(LeaseClient[Answer]):
         return self.engine.now + self.rng.expovariate(sum(rates)) if rates else math.inf
 
     def _on_whim(self) -> None:
-        """Do one of the things this client does now and then."""
+        """Perform one random action."""
         if not self.is_lively:
             return
         habits, rng = self.habits, self.rng
@@ -251,6 +252,6 @@ class Client(LeaseClient[Answer]):
         self.join(host)
 
     def calm_down(self) -> None:
-        """Act no more, but renew: the network is to come to rest."""
+        """Stop random actions and only renew from now on."""
         self.is_lively = False
         self._whim.set(math.inf)

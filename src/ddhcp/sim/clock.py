@@ -1,12 +1,10 @@
-"""The clocks of a host: boot time, which only runs fast or slow, and wall-clock time, which also steps."""
+"""Model a host's boot-time clock, which drifts, and its wall clock, which can also step."""
 
 from __future__ import annotations
 
 
 class HostClock:
-    """``rate``: seconds that the host counts in a second of virtual time. ``offset_s``: what it shows at virtual time
-    0; no two hosts agree, so that nothing can come to depend on it. ``was_set_back``: whether its wall clock ever
-    was."""
+    """Clocks that run at ``rate`` times virtual time. ``offset_s`` differs per host, so nothing can rely on it."""
 
     __slots__ = ("offset_s", "rate", "step_s", "was_set_back")
 
@@ -17,23 +15,23 @@ class HostClock:
         self.was_set_back = False
 
     def step(self, seconds: float) -> None:
-        """The wall clock is set."""
+        """Step the wall clock."""
         self.step_s += seconds
         self.was_set_back = self.was_set_back or seconds < 0
 
     def stand_still(self, seconds: float) -> None:
-        """Boot time did not go on for ``seconds`` of virtual time; the wall clock did."""
+        """Account for a period in which only the wall clock advanced."""
         self.offset_s -= seconds * self.rate
         self.step_s += seconds * self.rate
 
     def boot_time(self, at: float) -> float:
-        """What the host's boot-time clock shows at virtual time ``at``."""
+        """Return the boot time at virtual time ``at``."""
         return self.offset_s + at * self.rate
 
     def wall_time(self, at: float) -> float:
-        """The same for its wall clock."""
+        """Return the wall-clock time at virtual time ``at``."""
         return self.offset_s + at * self.rate + self.step_s
 
     def when(self, boot_time: float) -> float:
-        """The virtual time at which the boot-time clock shows ``boot_time``."""
+        """Convert a boot time to virtual time."""
         return (boot_time - self.offset_s) / self.rate

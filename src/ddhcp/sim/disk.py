@@ -1,4 +1,4 @@
-"""What a machine has on its disk."""
+"""Model a node's persistent store."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from ..core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
 
 
 class Disk:
-    """What survives a crash, by key. Instants are on the host's boot-time clock, which here goes on through a reboot:
-    so the daemon's store, which keeps wall-clock time, makes it appear."""
+    """The committed rows. The boot-time clock continues across reboots, as the daemon's store makes it appear."""
 
     def __init__(self) -> None:
         self.blocks: dict[int, StoredBlock] = {}
@@ -18,7 +17,7 @@ class Disk:
         self.peers: dict[bytes, StoredPeer] = {}
 
     def apply(self, effect: f.StoreEffect) -> None:
-        """Carry out one store effect."""
+        """Apply one store effect."""
         if isinstance(effect, f.SaveLease):
             self.leases[effect.lease.address] = effect.lease
         elif isinstance(effect, f.SaveBlock):

@@ -1,4 +1,4 @@
-"""Setups drawn from a seed: swarms of every size, pools roomy and tight, timers long and short."""
+"""The default family: random mesh sizes, pool sizes and timers."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from typing import Any
 
 from .setup import Setup
 
-LARGEST = 100  # nodes, unless the command line says otherwise
+LARGEST = 100  # nodes
 SIZE_WEIGHTS = (900, 80, 17, 3)  # of swarms of 2 to 5, 6 to 10, 11 to 30, and more nodes
 
 
 def draw_setup(seed: int, fixed: Mapping[str, object]) -> Setup:
-    """The setup of a seed. ``fixed``: fields of :class:`~ddhcp.sim.setup.Setup` that are not to be drawn."""
+    """Draw the setup of a seed. ``fixed`` overrides fields."""
     rng = random.Random(f"{seed}/setup")
-    # Small swarms for the most part: they fail in the same ways and take less time to show it.
+    # Mostly small swarms: they fail in the same ways, and faster.
     sizes = (rng.randint(2, 5), rng.randint(6, 10), rng.randint(11, 30), rng.randint(31, LARGEST))
     (nodes_drawn,) = rng.choices(sizes, SIZE_WEIGHTS)
     wanted = fixed.get("nodes")
@@ -27,7 +27,7 @@ def draw_setup(seed: int, fixed: Mapping[str, object]) -> Setup:
     lease_s = rng.choice((20, 60, 60, 120, 300))
     block_bits = rng.choice((2, 3, 4, 5))
     tentative_timeout_s = rng.choice((2, 3, 6, 12))
-    # How often all clients would fit into the pool, with a block for each node beside.
+    # Pool size as a multiple of all clients plus one block per node.
     roominess = rng.choice((1.0, 1.0, 2.0, 4.0, 16.0))
     addresses = roominess * (clients + nodes * (1 << block_bits)) + 8
     drawn: dict[str, Any] = {
@@ -53,8 +53,8 @@ def draw_setup(seed: int, fixed: Mapping[str, object]) -> Setup:
         "looks_for_leaks": rng.random() < 0.25,
     }
     crowd = random.Random(f"{seed}/crowd")
-    if crowd.random() < 0.3:  # clients come just when links part and heal, and not all of them find an address
+    if crowd.random() < 0.3:  # clients arrive as partitions begin and end, and the pool is tight
         drawn["rushes"] = crowd.choice((0.5, 1.0))
-        longest = max(12, 30 - block_bits)  # of the prefix: four blocks
+        longest = max(12, 30 - block_bits)  # at least four blocks
         drawn["pool_prefix_len"] = min(longest, drawn["pool_prefix_len"] + crowd.randint(0, 2))
     return Setup(**{**drawn, **fixed})

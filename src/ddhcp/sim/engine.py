@@ -1,4 +1,4 @@
-"""Virtual time: what happens next, and when. Same calls, same order."""
+"""A deterministic discrete-event scheduler."""
 
 from __future__ import annotations
 
@@ -9,8 +9,7 @@ from typing import Any
 
 
 class Engine:
-    """Runs actions at instants of virtual time (seconds); those of one instant in the order in which they were asked
-    for."""
+    """Runs actions in virtual time, in seconds. Simultaneous actions run in the order of scheduling."""
 
     def __init__(self) -> None:
         self.now = 0.0
@@ -28,7 +27,7 @@ class Engine:
         self.at(self.now + delay_s, action, *arguments)
 
     def run_until(self, instant: float) -> None:
-        """Let time pass up to ``instant``, everything due then included."""
+        """Run all actions up to and including ``instant``."""
         heap = self._heap
         pop = heapq.heappop
         while heap and heap[0][0] <= instant:
@@ -39,8 +38,7 @@ class Engine:
 
 
 class Timer:
-    """One wake-up that can be moved. Moving it to later costs nothing: the entry in the heap is looked at when it
-    comes up."""
+    """A resettable timer. Postponing it is free: the heap entry is checked when it fires."""
 
     __slots__ = ("_action", "_armed_at", "_engine", "due_at")
 
@@ -51,7 +49,7 @@ class Timer:
         self.due_at = math.inf
 
     def set(self, at: float) -> None:
-        """Fire at ``at`` instead of whenever it was set to; infinity for never."""
+        """Reschedule the timer; infinity cancels it."""
         self.due_at = at
         if at < self._armed_at:
             self._armed_at = at
@@ -59,7 +57,7 @@ class Timer:
 
     def _fire(self, at: float) -> None:
         if at != self._armed_at:
-            return  # moved to an earlier instant meanwhile
+            return  # superseded by an earlier entry
         self._armed_at = math.inf
         if self.due_at > self._engine.now:
             if self.due_at < math.inf:

@@ -1,4 +1,4 @@
-"""Measures swarms of ours, of classic nodes and of both, and writes docs/evaluation.md with its tables and plots."""
+"""Measure ddhcp, classic and mixed swarms, and write docs/evaluation.md."""
 
 from __future__ import annotations
 

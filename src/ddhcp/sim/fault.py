@@ -1,42 +1,41 @@
-"""What can befall a run: a fault is a value, with its time, its victims and its strength."""
+"""The kinds of faults, and the value that describes one."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-# The kinds that are drawn unless the command line names others.
+# Kinds that are drawn by default.
 FAULT_KINDS = (
     "loss", "burst", "unicast-loss", "duplication", "delay", "partition", "one-way", "flapping", "link-by-link",
     "crash", "wipe", "reboot-all", "stop", "pause", "suspend", "clock-step", "send-errors", "link-down", "disk-errors",
     "garbage",
 )  # fmt: skip
 
-# The kinds that only families of faults use.
-RUSH = "rush"  # many clients that nobody knows come at once, in the stead of others
+# Kinds that only scripts use.
+RUSH = "rush"  # new clients replace existing ones
 MOVE = "move"  # clients appear in the realms of the nodes
-LEAVE = "leave"  # clients fall silent and keep their leases
-FREEZE = "freeze"  # a machine is saved and goes on later: its boot clock stood still, its wall clock is right
+LEAVE = "leave"  # clients go offline without releasing their leases
+FREEZE = "freeze"  # a virtual machine is saved and restored; only its wall clock advances
 SNAPSHOT = "snapshot"  # a machine's disk is copied
 ROLLBACK = "rollback"  # a machine crashes and returns with its latest snapshot
 SPLIT = "split"  # a partition of the server link and of the client networks
 PEER_DOWN = "peer-down"  # the operator declares a node down
 UPGRADE = "upgrade"  # a machine runs the current release from its next start
 
-# Faults that keep a living node from being heard.
+# Faults that make a running node unreachable.
 SILENCING = frozenset(
     ("partition", "one-way", "flapping", "link-by-link", "pause", "suspend", "send-errors", "link-down", "burst")
 )
 
 ENDING = frozenset(("crash", "stop", "wipe", "reboot-all"))  # a machine is down
-STOP_S = 6.0  # that a stop takes at most
+STOP_S = 6.0  # the longest that a clean stop takes
 
 FOR_GOOD = 1.0  # the value of a crash, stop or wipe after which the machine stays down
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """``at``/``until``: virtual time. ``nodes``: whom it strikes. ``value``: how hard. ``clients``: whom it strikes of
-    them, by number; all, or as many as ``value`` says, if none is named."""
+    """A fault of ``nodes`` or ``clients`` between two virtual times. The meaning of ``value`` depends on the kind."""
 
     kind: str
     at: float
@@ -52,7 +51,7 @@ class Fault:
 
 
 def _ranges(numbers: tuple[int, ...]) -> str:
-    """Numbers as people write them: ``1-4,7``."""
+    """Format numbers as ranges: ``1-4,7``."""
     parts: list[list[int]] = []
     for number in sorted(numbers):
         if parts and number == parts[-1][1] + 1:

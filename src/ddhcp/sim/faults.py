@@ -1,6 +1,6 @@
-"""Faults drawn from the seed, such that a protocol can cope with them.
+"""Draw random faults within the protocol's assumptions.
 
-A silence ends before the promises of who is silent. Somebody remembers what a machine without its disk has forgotten.
+Partitions end before claims expire, and a disk is lost only while another node has its data.
 """
 
 from __future__ import annotations
@@ -14,8 +14,7 @@ from .setup import Setup
 
 
 def draw_faults(setup: Setup, rng: random.Random, classic: frozenset[int] = frozenset()) -> list[Fault]:
-    """The faults of a run, in the order in which they begin. All are over at the end of the safety phase. ``classic``:
-    the nodes that tell nobody what they remember."""
+    """Draw the faults of a run, sorted by start time. ``classic`` nodes cannot help a peer to recover."""
     if not setup.faults or setup.safety_s <= 0:
         return []
     count = max(1, round(setup.fault_rate * setup.safety_s / 3600 * rng.uniform(0.5, 1.5)))
@@ -28,8 +27,7 @@ def draw_faults(setup: Setup, rng: random.Random, classic: frozenset[int] = froz
 
 
 def _rushes(faults: list[Fault], setup: Setup, rng: random.Random) -> list[Fault]:
-    """Clients that come just as a silence begins or ends: then blocks are claimed by nodes that do not hear each other,
-    or do so again."""
+    """Draw client bursts at the start or end of partitions, when conflicting claims are most likely."""
     silences = [fault for fault in faults if fault.kind in SILENCING and rng.random() < setup.rushes]
     return [_draw_rush(rng.choice((fault.at, fault.until)), setup, rng) for fault in silences]
 
@@ -40,7 +38,7 @@ def _draw_rush(near: float, setup: Setup, rng: random.Random) -> Fault:
 
 
 def _with_survivors(faults: list[Fault], setup: Setup) -> list[Fault]:
-    """At most half of the nodes, less than all, go for good; the others come back."""
+    """Make failures temporary until fewer than half of the nodes fail permanently."""
     gone: set[int] = set()
     kept = []
     for fault in faults:
@@ -54,8 +52,7 @@ def _with_survivors(faults: list[Fault], setup: Setup) -> list[Fault]:
 
 
 def _spaced(faults: list[Fault], pause_s: float) -> list[Fault]:
-    """Without those that would prolong another's silence: two short cuts in a row are one long cut. A machine without
-    memory that boots while others cannot be heard knows of nobody, so this is kept apart from silences as well."""
+    """Drop partitions and disk losses that follow one another too closely for the swarm to recover."""
     kept = []
     silent_until = -pause_s
     for fault in faults:
@@ -68,14 +65,12 @@ def _spaced(faults: list[Fault], pause_s: float) -> list[Fault]:
 
 
 def _is_amnesia(fault: Fault) -> bool:
-    """Whether a machine boots without what was on its disk."""
+    """Return whether a machine restarts with an empty disk."""
     return fault.kind == "wipe" and fault.value != FOR_GOOD
 
 
 def _with_witnesses(faults: list[Fault], setup: Setup, classic: frozenset[int], pause_s: float) -> list[Fault]:
-    """Without disks that are lost while no other machine of ours is up until the one that forgot has been told, or
-    while what it is told takes longer than it inquires a block: if nobody remembers, or says so in time, nothing
-    helps."""
+    """Drop disk losses after which no running ddhcp node could restore the data in time."""
     kept = list(faults)
     for wipe in filter(_is_amnesia, faults):
         away = {*wipe.nodes, *classic}
@@ -92,7 +87,7 @@ def _with_witnesses(faults: list[Fault], setup: Setup, classic: frozenset[int], 
 
 
 def _back_at(fault: Fault) -> float:
-    """When all is as before a fault: the last machine that it ended is up again."""
+    """Return when a fault is over and all its machines are up again."""
     if fault.kind not in ENDING:
         return fault.until
     if fault.kind == "reboot-all":

@@ -1,5 +1,4 @@
-"""What clients notice, and what it costs: how long they wait, whether they keep their address, how many messages it
-takes. Only counts, and changes nothing."""
+"""Measure client latency, address retention and message cost."""
 
 from __future__ import annotations
 
@@ -14,9 +13,11 @@ from .network import Network
 
 @dataclass(slots=True)
 class Figures:
-    """``waits_s``: from coming to an address, for each client that got one. ``waiting``: clients that still had none.
-    ``moved``, ``kept``: clients that came to another realm with a lease, and those of them that kept the address.
-    ``messages``: between nodes; ``leases``: what clients got meanwhile, be it the address they had."""
+    """The service metrics of one run.
+
+    ``waits_s``: the latency of each served client. ``waiting``: clients left unserved. ``moved``, ``kept``: clients
+    that roamed with a lease, and those that kept it. ``messages``: packets between nodes, sent for ``leases``.
+    """
 
     waits_s: list[float] = field(default_factory=list)
     waiting: int = 0
@@ -26,7 +27,7 @@ class Figures:
     leases: int = 0
 
     def as_dict(self) -> dict[str, object]:
-        """For JSON."""
+        """Return the JSON representation."""
         return {
             "waits_s": [round(wait_s, 3) for wait_s in self.waits_s], "waiting": self.waiting, "moved": self.moved,
             "kept": self.kept, "messages": self.messages, "leases": self.leases,
@@ -34,7 +35,7 @@ class Figures:
 
 
 class Gauge:
-    """Takes the figures of those clients that come within ``window`` (from, until)."""
+    """Measures the clients that arrive within ``window`` (start, end)."""
 
     def __init__(self, engine: Engine, network: Network, window: tuple[float, float]) -> None:
         self._engine = engine
@@ -42,7 +43,7 @@ class Gauge:
         self._from, self._until = window
         self._figures = Figures()
         self._final: Figures | None = None
-        self._held: dict[int, int] = {}  # by client: the address with which it came
+        self._held: dict[int, int] = {}  # by client: its address before it roamed
         self._messages_before = 0
         if self._from > 0:
             engine.at(self._from, self._begin)
@@ -56,12 +57,12 @@ class Gauge:
         self._figures.messages = self._network.multicasts + self._network.unicasts - self._messages_before
 
     def came(self, client: int, address: int) -> None:
-        """A client comes to another realm with the lease of an address."""
+        """Record that a client roamed with a lease."""
         if self._final is None and self._from <= self._engine.now <= self._until:
             self._held[client] = address
 
     def served(self, client: Client, waiting_since: float) -> None:
-        """A client has an address."""
+        """Record that a waiting client got an ACK."""
         if self._final is not None:
             return
         figures, now = self._figures, self._engine.now
@@ -74,7 +75,7 @@ class Gauge:
             figures.kept += client.address == held
 
     def figures(self, clients: Iterable[Client]) -> Figures:
-        """The figures so far, or as they were at the end."""
+        """Return the metrics so far, or the final ones."""
         if self._final is not None:
             return self._final
         if self._engine.now < self._until:
@@ -83,5 +84,5 @@ class Gauge:
         return replace(self._figures, waiting=sum(self._from <= since <= self._until for since in waiting))
 
     def end(self, clients: Iterable[Client]) -> None:
-        """What happens from now on does not count."""
+        """Stop measuring."""
         self._final = self.figures(clients)

@@ -1,4 +1,4 @@
-"""What clients do of their own accord, and how they ask for an address."""
+"""Parameters for the random behaviour of clients."""
 
 from __future__ import annotations
 
@@ -9,14 +9,13 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Habits:
-    """How one client behaves. Means are of exponential distributions, in seconds; infinity is never.
+    """The behaviour of one client. Times are means of exponential distributions; infinity means never.
 
-    ``roam_s``: between moves to another realm. ``sleep_s``/``asleep_s``: between sleeps, and how long they are.
-    ``leave_s``/``away_s``: the same for leaving without a word; ``release_s``: for leaving with a RELEASE.
-    ``forget_s``: between losses of memory. ``restart_share``: of arrivals that send DISCOVER though the client
-    remembers its address; ``asks_for_old``: whether it names the old address then. ``decline_share``: of DHCPACKs that
-    it answers with DECLINE. ``asks_twice``: it sends a second DISCOVER beside the first. ``new_mac``: it comes back
-    under another hardware address. ``counts_from_request``: its lease runs from its request, not from the answer.
+    ``roam_s``, ``sleep_s``, ``leave_s``, ``release_s``, ``forget_s``: the intervals between those actions.
+    ``asleep_s``, ``away_s``: how long it then stays offline. ``restart_share``: how often it sends DISCOVER instead of
+    INIT-REBOOT. ``asks_for_old``: that DISCOVER has option 50. ``decline_share``: how often it declines an ACK.
+    ``asks_twice``: it sends two DISCOVERs at once. ``new_mac``: it changes its hardware address when it forgets.
+    ``counts_from_request``: its lease starts with the REQUEST rather than the ACK.
     """
 
     roam_s: float = math.inf
@@ -34,13 +33,13 @@ class Habits:
     counts_from_request: bool = True
 
 
-ORDERLY = Habits()  # it stays where it is, and renews
-# It starts anew wherever it is, and does not say what address it had.
+ORDERLY = Habits()  # stays in place and renews
+# Always starts with a DISCOVER without option 50.
 FORGETFUL = Habits(restart_share=1.0, asks_for_old=False)
 
 
 def draw_habits(rng: random.Random, lease_s: float) -> Habits:
-    """A client's habits, lively enough that each of them shows within a few leases."""
+    """Draw a behaviour whose actions each occur within a few lease times."""
 
     def mean(share: float, leases: float) -> float:
         return lease_s * leases * (0.5 + rng.random()) if rng.random() < share else math.inf

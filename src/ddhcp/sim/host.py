@@ -1,4 +1,4 @@
-"""A machine that runs this project's core, as the daemon does."""
+"""Drive the core on a simulated machine, as the daemon does on a real one."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from .watch import Watch
 
 CLIENT_LINK = "client0"
 ARP_DELAY_S = 0.002
-STOOD_STILL_S = 2.0  # a wall clock that runs ahead by more shows that the machine stood still, or that it was set
+STOOD_STILL_S = 2.0  # a larger forward step of the wall clock may mean that the machine was frozen
 
 
 class Core(Protocol):
@@ -38,8 +38,7 @@ class Core(Protocol):
 
 
 class OurHost(Host):
-    """A machine that runs our node, with its effects carried out as the daemon does: store effects of one turn are one
-    commit, and what is marked durable leaves after it."""
+    """A machine that runs a ddhcp node. Store effects are committed in batches before durable messages are sent."""
 
     def __init__(
         self,
@@ -66,13 +65,13 @@ class OurHost(Host):
         self._armed_for = -math.inf  # the deadline that the timer was set for
         self._outbox: HostOutbox | None = None
         self._is_committing = False
-        self._unwritten: list[f.StoreEffect] = []  # by commits that failed
+        self._unwritten: list[f.StoreEffect] = []  # rows of failed commits
         self._is_monotonic = MONOTONIC_TIME not in setup.without
         self._latest = -math.inf
-        self._step_s = 0.0  # by how much the wall clock was ahead when that was looked at last
+        self._step_s = 0.0  # the wall clock's offset at the last event
         self.kill_at_commit: str | None = None
 
-    # --- life -----------------------------------------------------------------------------------
+    # --- life cycle -------------------------------------------------------------------------------
 
     def start(self) -> None:
         if self.is_up:
@@ -148,7 +147,7 @@ class OurHost(Host):
     # --- events in ------------------------------------------------------------------------------
 
     def now(self) -> float:
-        """What the node is told."""
+        """Return the time on the node's clock."""
         if not self._is_monotonic:
             return self.clock.wall_time(self.engine.now)
         clock = self.clock
@@ -179,13 +178,12 @@ class OurHost(Host):
             self.feed(e.DhcpReceived(link, data, source, destination))
 
     def _read_later(self, read: Callable[[float], e.Event]) -> None:
-        """A datagram waits in a socket; ``read(seconds)`` makes the event of it when it has waited so long."""
+        """Queue a datagram of a paused process. ``read`` builds the event from the time spent in the queue."""
         came_at = self.engine.now
         self.later(lambda: self.feed(read(self.engine.now - came_at)))
 
     def feed(self, event: e.Event) -> None:
-        """Give the node an event, carry out what it wants, arm the timer. As the daemon does, tell it first if the wall
-        clock ran ahead."""
+        """Pass an event to the node, preceded by any clock jump, then run its effects and set the timer."""
         ahead_s, self._step_s = self.clock.step_s - self._step_s, self.clock.step_s
         if ahead_s > STOOD_STILL_S:
             self._feed(e.ClockStoodStill(ahead_s))
@@ -228,7 +226,7 @@ class OurHost(Host):
         if at > self.engine.now:
             self._timer.set(at)
             return
-        # Converting between clocks rounds: never be a hair too early, or the node would be woken for ever.
+        # Clock conversion rounds; waking slightly early would loop forever.
         self._latest = max(self._latest, deadline)
         self.feed(e.Wake())
 
@@ -236,17 +234,17 @@ class OurHost(Host):
 
     @property
     def is_all_written(self) -> bool:
-        """Whether nothing that the node wants stored is still to be written."""
+        """Whether no commit is running or has failed."""
         return not self._is_committing and not self._unwritten
 
     def tell(self, effect: f.Log) -> None:
-        """A line of the node's log, for the trace."""
+        """Write a log event to the trace."""
         if self.watch.trace.is_text:
             fields = " ".join(f"{key}={value}" for key, value in effect.fields.items())
             self.watch.trace.log(f"n{self.number} . {effect.event} {fields}")
 
     def node_stopped(self) -> None:
-        """The node is through."""
+        """Schedule the exit of the process."""
         self.engine.at(self.engine.now, self._finish, self.incarnation)
 
     def _perform(self, effects: list[f.Effect]) -> None:
@@ -255,7 +253,7 @@ class OurHost(Host):
             self._commit(self.incarnation)
 
     def _finish(self, incarnation: int) -> None:
-        """The node has stopped: the process ends when what it wrote and sent has gone."""
+        """Exit once the last commit is complete."""
         if incarnation != self.incarnation:
             return
         if self._is_committing:
@@ -264,7 +262,7 @@ class OurHost(Host):
         self.crash()
 
     def _commit(self, incarnation: int) -> None:
-        """Have what gathered, and what could not be written before, written, if nothing is just being written."""
+        """Start the next commit unless one is running."""
         if incarnation != self.incarnation or self._outbox is None or self._is_committing:
             return
         batch = self._outbox.take_batch()
@@ -317,7 +315,7 @@ class OurHost(Host):
         self._commit(incarnation)
 
     def _claims_unsent(self, event: e.SendFailed = e.SendFailed()) -> None:  # noqa: B008 - it is a value
-        """Nobody heard a claim."""
+        """Report a failed multicast to the node."""
         if self._outbox is not None:
             self._outbox.claims_unsent()
             self.feed(event)
@@ -332,7 +330,7 @@ class OurHost(Host):
             self.feed(event)
 
     def send(self, effect: f.Effect) -> None:
-        """Carry out an effect that goes to the network."""
+        """Run a network effect."""
         if isinstance(effect, f.SendDhcp):
             if not self.realm.send_to_server(self, effect):
                 self.reply(effect.payload)

@@ -1,4 +1,4 @@
-"""Carries faults out: each begins at its time, and is undone when its time is over."""
+"""Inject faults into a simulation."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class FaultInjector:
         self._snapshots: dict[int, Disk] = {}
 
     def schedule(self, faults: list[Fault]) -> None:
-        """Have these faults happen."""
+        """Schedule the start of each fault."""
         for fault in faults:
             self._number += 1
             self._simulation.engine.at(fault.at, self._begin, fault, self._number)
@@ -69,7 +69,7 @@ class FaultInjector:
         self._combine()
 
     def _combine(self) -> None:
-        """Of faults that overlap the worst of each kind counts."""
+        """Apply the worst active impairment of each kind."""
         network = self._simulation.network
 
         def worst(*kinds: str) -> float:
@@ -120,7 +120,7 @@ class FaultInjector:
     # --- machines -------------------------------------------------------------------------------
 
     def _crash(self, fault: Fault, number: int) -> None:
-        """``value``: 0 at once, 0.25 before its next commit, 0.5 after it, 1 for good."""
+        """Crash a node. ``value``: 0 at once, 0.25 before its next commit, 0.5 after it, 1 permanently."""
         (node,) = fault.nodes
         simulation = self._simulation
         how = {0.25: "before", 0.5: "after"}.get(fault.value)
@@ -161,7 +161,7 @@ class FaultInjector:
         self._simulation.declare_down(node)
 
     def _reboot_all(self, fault: Fault, number: int) -> None:
-        """Everybody loses power at once and comes back within ``value`` seconds of each other."""
+        """Crash all nodes and restart them within ``value`` seconds of each other."""
         simulation = self._simulation
         for node in fault.nodes:
             simulation.crash(node)
@@ -204,7 +204,7 @@ class FaultInjector:
     # --- clients --------------------------------------------------------------------------------
 
     def _rush(self, fault: Fault, number: int) -> None:
-        """Other machines come in the stead of these clients; ``value``: of what share, if none is named."""
+        """Replace the named clients, or else the share ``value`` of all, with new devices."""
         simulation, rng = self._simulation, self._rng
         clients = self._clients(fault)
         if not fault.clients:
@@ -214,11 +214,11 @@ class FaultInjector:
             simulation.engine.after(rng.random() * (fault.until - fault.at), self._replace, client, host)
 
     def _replace(self, client: Client, host: Host) -> None:
-        """Another client comes in the stead of this one, to a machine that is not gone for good meanwhile."""
+        """Replace one client with a new device."""
         client.give_way(self._still_there(host))
 
     def _move(self, fault: Fault, number: int) -> None:
-        """Each client appears in the realm of one of the nodes, of any if none is named."""
+        """Move each client to one of the named nodes, or else to any."""
         for client in self._clients(fault):
             delay_s = self._rng.random() * (fault.until - fault.at)
             self._simulation.engine.after(delay_s, self._join, client, self._realm(fault))
@@ -231,7 +231,7 @@ class FaultInjector:
             client.go_off()
 
     def _clients(self, fault: Fault) -> list[Client]:
-        """Those that a fault strikes and that take part in this run."""
+        """Return the fault's clients that take part in this run."""
         clients = self._simulation.clients
         return [clients[number] for number in fault.clients or clients if number in clients]
 
@@ -242,12 +242,12 @@ class FaultInjector:
         )
 
     def _still_there(self, host: Host) -> Host:
-        """Another machine if this one is gone for good."""
+        """Return the host, or another one if it has failed permanently."""
         simulation = self._simulation
         return simulation.random_host(self._rng, None) if host.number in simulation.gone else host
 
     def _garbage(self, fault: Fault, number: int) -> None:
-        """``value``: datagrams a second to each node."""
+        """Send up to ``value`` malformed datagrams per second to each node."""
         self._simulation.send_garbage(fault.nodes)
         at = self._simulation.engine.now + max(1 / fault.value, (fault.until - fault.at) / MAX_GARBAGE)
         if at < fault.until:

@@ -1,4 +1,4 @@
-"""A machine with a node on it, whatever the node is: its clock, its link, and what befalls it."""
+"""The base class of simulated machines: clock, server link and failure state."""
 
 from __future__ import annotations
 
@@ -14,28 +14,31 @@ from .network import Network
 from .setup import Setup
 from .watch import Watch
 
-SOCKET_QUEUE = 256  # datagrams that a stopped process finds waiting; the kernel drops what comes after
+SOCKET_QUEUE = 256  # datagrams queued for a paused process; the rest are dropped
 
 
 class Realm(Protocol):
-    """Where a host's clients are."""
+    """A host's interface to its client networks."""
 
     def answer(self, host: Host, message: Message, granter: int) -> None:
-        """A reply goes out on the host's client link."""
+        """Deliver a reply to its client."""
 
     def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
         """Deliver a datagram on a client network if it is addressed to another server; return whether it is."""
 
     def who_has(self, host: Host, address: int) -> bytes | None:
-        """The hardware address of who answers for an IPv4 address in the host's realm, if anybody does."""
+        """Return the hardware address that answers an ARP probe, if any."""
 
     def is_classic(self, number: int) -> bool:
-        """Whether node ``number`` is a classic one."""
+        """Return whether a node is a classic one."""
 
 
 class Host:
-    """``number``: in the simulation. ``mac``, ``address``: of the server link. ``is_up``: the process runs (it may be
-    paused); ``is_on_link``: it can be heard on the server link."""
+    """A machine with a node.
+
+    ``mac`` and ``address`` are those of the server link. ``is_up``: the process exists, possibly paused.
+    ``is_on_link``: it receives on the server link.
+    """
 
     is_classic = False
 
@@ -59,31 +62,31 @@ class Host:
         self.incarnation = 0
         self._queue: list[Callable[[], None]] = []
 
-    # --- what the world does to it --------------------------------------------------------------
+    # --- control and input ------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Boot, or boot again."""
+        """Start the node."""
         raise NotImplementedError
 
     def crash(self) -> None:
-        """End without a word. ``wipe``: the disk is lost as well."""
+        """Kill the node."""
         self.is_up = self.is_paused = False
         self.is_on_link = False
         self.incarnation += 1
         self._queue.clear()
 
     def stop(self) -> None:
-        """End in good order, as far as the node knows how."""
+        """Stop the node cleanly, if it supports that."""
         self.crash()
 
     def pause(self, *, hears: bool) -> None:
-        """Stop running; datagrams wait in the sockets, or (``hears`` false: the machine sleeps) are lost."""
+        """Pause the process. Datagrams are queued if ``hears`` is true, and otherwise lost."""
         if self.is_up:
             self.is_paused = True
             self.is_on_link = hears and self.link_is_up
 
     def resume(self) -> None:
-        """Run on, with what waited in the sockets first."""
+        """Resume the process and deliver the queued datagrams."""
         if not self.is_up or not self.is_paused:
             return
         self.is_paused = False
@@ -94,16 +97,16 @@ class Host:
         self.after_resume()
 
     def thaw(self, seconds: float) -> None:
-        """Run on after ``seconds`` in which the whole machine was frozen, its boot-time clock as well."""
+        """Resume after the machine and its boot-time clock were frozen for ``seconds``."""
         if self.is_paused:
             self.clock.stand_still(seconds)
             self.resume()
 
     def after_resume(self) -> None:
-        """What a process does when it runs again."""
+        """Run the timers that expired during a pause."""
 
     def set_link(self, up: bool) -> None:
-        """The server link's carrier comes or goes."""
+        """Set the carrier state of the server link."""
         self.link_is_up = up
         self.is_on_link = self.is_up and up
 
@@ -112,30 +115,30 @@ class Host:
         self.disk_fails = fails
 
     def step_wall_clock(self, seconds: float) -> None:
-        """Somebody sets the clock."""
+        """Step the wall clock."""
         self.clock.step(seconds)
 
     def receive_swarm(self, event: e.SwarmReceived) -> None:
-        """A datagram on the server link."""
+        """Receive a datagram on the server link."""
         raise NotImplementedError
 
     def receive_dhcp(self, data: bytes, source: int, destination: int) -> None:
-        """A datagram from a client."""
+        """Receive a datagram from a client."""
         raise NotImplementedError
 
     def owned_blocks(self) -> set[int]:
-        """The blocks that the node takes for its own now; none while it is down."""
+        """Return the blocks that the node regards as its own; none while it is down."""
         raise NotImplementedError
 
-    # --- what it does to the world --------------------------------------------------------------
+    # --- output -----------------------------------------------------------------------------------
 
     def later(self, action: Callable[[], None]) -> None:
-        """Keep what arrives while the process is paused."""
+        """Queue an action until the process resumes."""
         if len(self._queue) < SOCKET_QUEUE:
             self._queue.append(action)
 
     def can_send(self) -> bool:
-        """Whether the server link takes datagrams."""
+        """Return whether sending on the server link succeeds."""
         return self.link_is_up and not self.sends_fail
 
     def multicast(self, data: bytes, *, for_ddhcp: bool = False) -> None:
@@ -144,7 +147,7 @@ class Host:
         self.network.multicast(self.number, data, self.address, for_ddhcp=for_ddhcp)
 
     def tell_each(self, data: bytes, destinations: Iterable[bytes]) -> None:
-        """Send to the swarm where no multicast gets through."""
+        """Emulate a multicast with unicasts."""
         self.watch.swarm_sent(self.number, data, None, self.clock.rate)
         for destination in sorted(destinations):
             self.network.unicast(self.number, data, self.address, destination, is_to_all=True)

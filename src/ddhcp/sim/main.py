@@ -1,4 +1,4 @@
-"""The command ``ddhcp-sim``: simulate swarms of nodes and check that no address has two clients, whatever fails."""
+"""The ``ddhcp-sim`` command."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except KeyboardInterrupt:
         print("interrupted", file=sys.stderr)
         return 128 + signal.SIGINT
-    except BrokenPipeError:  # whoever reads the output has seen enough
+    except BrokenPipeError:  # the reader closed the pipe
         output.discard()
         return output.EXIT_UNREAD
 
@@ -86,7 +86,7 @@ def _open(stack: contextlib.ExitStack, path: str | None) -> TextIO | None:
 
 
 def _play(name: str) -> int:
-    """Play scenarios and print what happened. A remedy has to make the difference."""
+    """Run scripted scenarios with and without their remedies, and print the outcomes."""
     chosen = [scenario for scenario in SCENARIOS if name in ("all", scenario.name)]
     if not chosen:
         names = ", ".join(dict.fromkeys(scenario.name for scenario in SCENARIOS))
@@ -103,8 +103,7 @@ def _play(name: str) -> int:
 
 
 class _Runner:
-    """Runs a campaign and tells what came of it. What people read goes to standard error if a program reads standard
-    output."""
+    """Runs a campaign and prints the results, to standard error if JSON or a trace goes to standard output."""
 
     def __init__(
         self,
@@ -125,7 +124,7 @@ class _Runner:
         self._out = sys.stderr if sys.stdout in (trace, lines) else sys.stdout
 
     def run(self) -> int:
-        """Returns the exit status."""
+        """Run all seeds and return the exit status."""
         options, totals = self._options, self._totals
         is_same = True
         for report, same in self._results():
@@ -169,7 +168,7 @@ class _Runner:
         print("\n".join(lines), file=self._out, flush=True)
 
     def _describe(self, report: Report) -> None:
-        """Tell of a failure, and how it can be seen again."""
+        """Print a run's violations and the command that reproduces them."""
         setup = report.setup
         older = f", older {','.join(map(str, report.older))}" if report.older else ""
         lines = [

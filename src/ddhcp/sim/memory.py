@@ -1,7 +1,6 @@
-"""What large simulations want of the machine's memory.
+"""Tune memory management for large simulations.
 
-A thousand nodes take gigabytes, and each multicast touches a little of each: most of the time is waiting for memory,
-and much of that is finding out where a page is.
+A thousand nodes take gigabytes and every multicast touches each of them, so cache and TLB misses dominate.
 """
 
 from __future__ import annotations
@@ -12,15 +11,13 @@ import os
 import sys
 from collections.abc import Iterator
 
-LARGE_NODES = 300  # from so many on it is worth a start
+LARGE_NODES = 300  # nodes from which huge pages pay for the restart
 _ALLOCATOR = "PYTHONMALLOC"
 _TUNABLES = "GLIBC_TUNABLES"
 
 
 def use_large_pages() -> None:
-    """Have this process's memory in large pages: it is started anew with Python's objects left to the C library's
-    allocator, told to ask for them. Nothing happens where that has been done, or another allocator was asked for, or
-    the C library is not glibc."""
+    """Re-execute the process with glibc's allocator and huge pages, unless an allocator is already configured."""
     if not sys.platform.startswith("linux") or _ALLOCATOR in os.environ or _TUNABLES in os.environ:
         return
     environment = {**os.environ, _ALLOCATOR: "malloc", _TUNABLES: "glibc.malloc.hugetlb=1"}
@@ -29,8 +26,7 @@ def use_large_pages() -> None:
 
 @contextlib.contextmanager
 def uncollected() -> Iterator[None]:
-    """Without the garbage collector, which would look through millions of objects and find nothing: a running swarm
-    makes no cycles (after 40 minutes of 60 nodes none were found). What is left of an earlier one is a large cycle."""
+    """Disable the garbage collector during a run, which creates no garbage cycles, after collecting the last run."""
     gc.collect()
     gc.disable()
     try:

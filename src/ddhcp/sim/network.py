@@ -1,7 +1,6 @@
-"""The link between the nodes: who hears what, when, how often, and what gets lost.
+"""Model the server link, with loss, delay, duplication and partitions.
 
-Multicast and unicast have faults of their own. A multicast reaches each receiver, or fails to, independently of the
-others.
+Multicast and unicast are impaired separately, and each receiver of a multicast independently.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ LINK_DELAY_S = 0.001
 
 
 class Receiver(Protocol):
-    """Whoever has an interface on the link."""
+    """An interface on the server link."""
 
     number: int
     address: bytes
@@ -27,13 +26,12 @@ class Receiver(Protocol):
     hears_ddhcp_group: bool
 
     def receive_swarm(self, event: SwarmReceived) -> None:
-        """A datagram arrives."""
+        """Receive a datagram."""
 
 
 @dataclass(slots=True)
 class Impairment:
-    """What a link does to datagrams of one kind. Shares from 0 to 1; ``delay_s``: the most by which one is late beyond
-    the link's own delay, drawn for each on its own, so that they overtake each other."""
+    """Loss and duplication probabilities, and the maximum random delay, which also reorders datagrams."""
 
     loss: float = 0.0
     duplication: float = 0.0
@@ -44,8 +42,11 @@ Cut = Callable[[int, int], bool]
 
 
 class Network:
-    """``cuts``: by name, which (sender, receiver) pairs hear nothing. ``deaf_until``: receivers in a burst of loss.
-    ``burst``: (probability that a multicast begins one at a receiver, its mean length in seconds)."""
+    """The server link.
+
+    ``cuts``: named predicates that block (sender, receiver) pairs. ``burst``: the probability that a multicast starts a
+    loss burst at a receiver, and its mean length. ``deaf_until``: when each receiver's burst ends.
+    """
 
     def __init__(self, engine: Engine, rng: random.Random) -> None:
         self._engine = engine
@@ -63,13 +64,13 @@ class Network:
         self.deliveries = 0
 
     def attach(self, receiver: Receiver) -> None:
-        """A new interface on the link."""
+        """Add an interface, or update its group membership."""
         self._receivers[receiver.number] = receiver
         self._by_address[receiver.address] = receiver
         self._others.clear()
 
     def is_cut(self, sender: int, receiver: int) -> bool:
-        """Whether nothing gets from ``sender`` to ``receiver`` now."""
+        """Return whether a partition blocks this direction."""
         return any(cut(sender, receiver) for cut in self.cuts.values())
 
     def multicast(self, sender: int, data: bytes, source: bytes, *, for_ddhcp: bool = False) -> None:
@@ -85,7 +86,7 @@ class Network:
             self._engine.at(self._engine.now + LINK_DELAY_S, self._deliver_all, receivers, event)
 
     def unicast(self, sender: int, data: bytes, source: bytes, destination: bytes, *, is_to_all: bool = False) -> None:
-        """Send to one interface; nothing happens if there is none of that address. ``is_to_all``: as one of all."""
+        """Send to one interface, if it exists. ``is_to_all`` marks an emulated multicast."""
         self.unicasts += 1
         receiver = self._by_address.get(destination)
         faults = self.unicast_faults
@@ -96,11 +97,11 @@ class Network:
         self._carry(receiver, SwarmReceived(data, source, is_to_all), faults)
 
     def inject(self, receiver: int, event: SwarmReceived) -> None:
-        """A datagram from nowhere (garbage) arrives at one interface."""
+        """Deliver a datagram that no node sent."""
         self._engine.at(self._engine.now + LINK_DELAY_S, self._deliver, self._receivers[receiver], event)
 
     def _survivors(self, sender: int, for_ddhcp: bool) -> list[Receiver]:
-        """Those whom a multicast reaches."""
+        """Return the receivers that a multicast reaches."""
         receivers = self._others.get((sender, for_ddhcp))
         if receivers is None:
             members = (r for r in self._receivers.values() if r.hears_ddhcp_group or not for_ddhcp)
@@ -113,8 +114,7 @@ class Network:
         return self._without_lost(receivers, loss) if loss else receivers
 
     def _without_lost(self, receivers: list[Receiver], loss: float) -> list[Receiver]:
-        """Each lost on its own with the same probability. Draws the gaps between lost ones, so that a small loss costs
-        few draws."""
+        """Drop each receiver with probability ``loss``. Drawing the gaps between losses saves random numbers."""
         if loss >= 1:
             return []
         scale = 1 / math.log(1 - loss)

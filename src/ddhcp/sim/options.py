@@ -1,4 +1,4 @@
-"""The command line of ``ddhcp-sim``: its options, what they fix of each run, and the command that repeats one."""
+"""The command-line options of ``ddhcp-sim``."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ _FAMILY_COLUMN = 2 + max(map(len, FAMILIES)) + 2  # where the families' descript
 
 
 def _wrapped(title: str, names: Sequence[str]) -> str:
-    """A list of names as a paragraph that fits a terminal."""
+    """Wrap a list of names to 80 columns."""
     return textwrap.fill(f"{title}: {', '.join(names)}", 80, subsequent_indent="  ", break_on_hyphens=False)
 
 
 def _described(name: str, summary: str) -> str:
-    """A name and what it stands for, in two columns."""
+    """Format a name and its summary in two columns."""
     lines = textwrap.wrap(summary, 80 - _FAMILY_COLUMN)
     return f"  {name}".ljust(_FAMILY_COLUMN) + ("\n" + " " * _FAMILY_COLUMN).join(lines)
 
@@ -60,7 +60,7 @@ What is not given on the command line is drawn from the family and the seed."""
 
 
 def build_parser() -> argparse.ArgumentParser:
-    """The command line."""
+    """Build the argument parser."""
     parser = argparse.ArgumentParser(
         prog="ddhcp-sim", description=_DESCRIPTION, epilog=_EPILOG, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -110,7 +110,7 @@ def _natural(text: str) -> int:
 
 
 def fixed_by(options: argparse.Namespace) -> dict[str, object]:
-    """What the command line fixes. Raises ValueError."""
+    """Return the setup fields that the options override. Raises ValueError."""
     fixed: dict[str, Any] = {"classic": options.classic, "without": frozenset(options.without)}
     if options.older is not None:
         older_release(options.older)
@@ -136,7 +136,7 @@ def fixed_by(options: argparse.Namespace) -> dict[str, object]:
 
 
 def again(options: argparse.Namespace, seed: int) -> str:
-    """The command that shows one run of a campaign, message by message."""
+    """Return the command that traces one seed of a campaign."""
     words = ["ddhcp-sim"]
     for name in ("family", "nodes", "clients", "classic", "hours", "lease", "faults", "fault_length"):
         value = getattr(options, name)

@@ -1,5 +1,7 @@
-"""The effects of a simulated node. A file of its own, as it is compiled wherever the core is: no interpreted class may
-derive from a compiled one."""
+"""Order the effects of a simulated node.
+
+This module is always compiled with the core, because an interpreted class cannot derive from a compiled one.
+"""
 
 from __future__ import annotations
 
@@ -10,26 +12,26 @@ from ..core.outbox import Outbox
 
 
 class Carrier(Protocol):
-    """What carries the effects out: a :class:`~ddhcp.sim.host.OurHost`."""
+    """The outbox's interface to its host."""
 
     incarnation: int
 
     @property
     def is_all_written(self) -> bool:
-        """Whether everything given so far is on disk."""
+        """Whether all batches are committed."""
 
     def send(self, effect: f.Effect) -> None:
         """Send a datagram, or probe an address."""
 
     def tell(self, effect: f.Log) -> None:
-        """Take a line of the log."""
+        """Record a log event."""
 
     def node_stopped(self) -> None:
-        """The node is through."""
+        """Handle the end of a clean stop."""
 
 
 class HostOutbox(Outbox):
-    """The effects of one life of a host's node: none is carried out any more once that has ended."""
+    """Runs the effects of one incarnation of a node, and drops them once it has crashed."""
 
     def __init__(self, host: Carrier) -> None:
         super().__init__(True)

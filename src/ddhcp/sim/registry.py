@@ -1,7 +1,6 @@
-"""The registry in which nodes without a common link claim blocks, as etcd shows itself to them.
+"""Model etcd as the block registry.
 
-It agrees with itself, whoever hears whom. Ways to it are those of the network, with the same faults. So a question may
-get lost, and so may the answer to one that was heeded; both may take long.
+The registry is always consistent. Requests and responses suffer the network's loss, delay and partitions.
 """
 
 from __future__ import annotations
@@ -16,13 +15,13 @@ from ..core.events import Event, RegistryAnswered
 from .engine import Engine
 from .network import Network
 
-NUMBER: Final = -1  # as whom cuts know it
-GIVE_UP_S: Final = 10.0  # after which who asked expects no answer any more
+NUMBER: Final = -1  # the registry's node number in partitions
+GIVE_UP_S: Final = 10.0  # the request timeout
 QUICKEST_S, USUAL_S = 0.002, 0.05
 
 
 class Asking(Protocol):
-    """A machine whose node asks."""
+    """A machine that uses the registry."""
 
     number: int
     incarnation: int
@@ -31,15 +30,15 @@ class Asking(Protocol):
     is_paused: bool
 
     def later(self, action: Callable[[], None]) -> None:
-        """Keep what arrives while the process is paused."""
+        """Queue an action until the process resumes."""
 
     def feed(self, event: Event) -> None:
-        """Give the node an event."""
+        """Pass an event to the node."""
 
 
 @dataclass(slots=True)
 class _Life:
-    """One run of a node, whose entries end together."""
+    """The etcd lease of one incarnation of a node; its entries expire together."""
 
     node_id: bytes
     address: bytes
@@ -47,17 +46,17 @@ class _Life:
 
 
 class Registry:
-    """The entries, by block."""
+    """Holds the owner of each block."""
 
     def __init__(self, engine: Engine, network: Network, rng: random.Random) -> None:
         self._engine = engine
         self._network = network
         self._rng = rng
         self._entries: dict[int, _Life] = {}
-        self._lives: dict[tuple[int, int], _Life] = {}  # by host and how often it had started
+        self._lives: dict[tuple[int, int], _Life] = {}  # by host and incarnation
 
     def ask(self, host: Asking, question: AskRegistry) -> None:
-        """A node asks."""
+        """Send a node's request to the registry."""
         incarnation = host.incarnation
         failure = RegistryAnswered(question.number, "no answer in time")
         self._engine.after(GIVE_UP_S, self._answer, host, incarnation, failure)

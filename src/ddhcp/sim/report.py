@@ -1,4 +1,4 @@
-"""What came of a run, as a value and as JSON."""
+"""The result of a run."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .watch import Violation
 
 @dataclass
 class Report:
-    """What came of a run."""
+    """The violations and measurements of one run."""
 
     seed: int
     setup: Setup
@@ -45,11 +45,11 @@ class Report:
         return not self.violations
 
     def invariants(self) -> list[str]:
-        """Those that did not hold."""
+        """Return the names of the violated invariants."""
         return sorted({violation.invariant for violation in self.violations})
 
     def as_dict(self) -> dict[str, object]:
-        """For JSON."""
+        """Return the JSON representation."""
         latencies = sorted(self.latencies_s)
         return {
             "seed": self.seed,

@@ -1,7 +1,6 @@
-"""The ways in which the classic protocol hands an address out twice, each as a script, with the remedy that ends it.
+"""Scripted failures of the classic protocol, each with the remedy that prevents it.
 
-Several remedies guard against most of them. To show what one is worth, a scenario is played with the others that would
-help switched off (``aside``), once with the remedy and once without.
+Remedies overlap, so a scenario disables the others that would help (``aside``) and runs with and without its own.
 """
 
 from __future__ import annotations
@@ -24,13 +23,13 @@ TINY = Setup(
 )  # fmt: skip
 ONE_BLOCK = TINY.replaced(pool_prefix_len=29, block_bits=3)
 ROOMY = TINY.replaced(pool_prefix_len=24, block_bits=2)
-# What else keeps survivors off a silent node's blocks, or its clients at their addresses.
+# Other remedies that protect an unreachable node's blocks and clients.
 SURVIVORS = (Remedy.QUARANTINE, Remedy.GUARDIAN, Remedy.MISSING_PEERS, Remedy.REPLICATION)
 
 
 @dataclass(frozen=True)
 class Scenario:
-    """``play(stage)`` returns whether the failure happened. ``remedy``: a name; ``aside``: others switched off."""
+    """A script whose ``play`` returns whether the failure occurred."""
 
     name: str
     remedy: str
@@ -39,7 +38,7 @@ class Scenario:
     play: Callable[[Stage], bool]
 
     def fails(self, *, has_remedy: bool, seed: int = 1) -> bool:
-        """Play it with or without the remedy: whether the failure happened."""
+        """Run the script with or without the remedy, and return whether the failure occurred."""
         without = {remedy.value for remedy in self.aside}
         if not has_remedy:
             without.add(self.remedy)
@@ -74,7 +73,7 @@ def owner_dies(stage: Stage) -> bool:
 
 @_scenario("S1", Remedy.QUARANTINE, TINY.replaced(classic=0.5), aside=(Remedy.GUARDIAN, Remedy.MISSING_PEERS))
 def classic_owner_dies(stage: Stage) -> bool:
-    """A classic owner, which promises less than its leases, dies."""
+    """A classic owner, whose claims are shorter than its leases, dies."""
     (classic,) = (number for number in (0, 1) if stage.simulation.is_classic(number))
     stage.start(classic, 1 - classic)
     stage.join(classic, 2)
@@ -101,7 +100,7 @@ def owner_reboots_without_memory(stage: Stage) -> bool:
 
 @_scenario("S3", Remedy.PROMISE, aside=SURVIVORS)
 def partition(stage: Stage) -> bool:
-    """A partition longer than T and shorter than the promise: the far side takes the block."""
+    """A partition outlasts the block timeout, and the far side takes the block."""
     stage.start(0, 1)
     stage.join(0, 2)
     stage.run(5)
@@ -132,7 +131,7 @@ def partition_under_pressure(stage: Stage) -> bool:
 
 @_scenario("rush in a partition", Remedy.KEEPERS, TINY.replaced(nodes=4, pool_prefix_len=26))
 def rush_in_a_partition(stage: Stage) -> bool:
-    """On both sides of a partition clients come for which the nodes' own shares are too small."""
+    """Both sides of a partition get more clients than their shares hold."""
     stage.start(0, 1, 2, 3)
     stage.cut(*((one, other) for one in range(4) for other in range(4) if (one < 2) != (other < 2)))
     for node in range(4):
@@ -143,8 +142,7 @@ def rush_in_a_partition(stage: Stage) -> bool:
 
 @_scenario("death in a partition", Remedy.MISSING_PEERS, TINY.replaced(nodes=3))
 def death_in_a_partition(stage: Stage) -> bool:
-    """A dead owner's promise ends, and its spares' long before, while its survivors do not hear each other and need
-    more addresses: both sides adopt its block."""
+    """A dead owner's claim expires while the survivors are partitioned, and both sides adopt its block."""
     stage.bereave(2)
     stage.run(stage.simulation.setup.promise_s - 100)
     stage.split(1, 2)
@@ -156,7 +154,7 @@ def death_in_a_partition(stage: Stage) -> bool:
 
 @_scenario("restart in a partition", Remedy.CLAIM_MEMORY)
 def restart_in_a_partition(stage: Stage) -> bool:
-    """A node restarts while it hears nobody, and does not know whose the blocks around it are."""
+    """A node restarts in a partition and does not know the other nodes' claims."""
     stage.start(0, 1)
     stage.join(0, 2)
     stage.run(30)
@@ -190,7 +188,7 @@ def dispute_after_a_heal(stage: Stage) -> bool:
 
 @_scenario("S5", Remedy.CORRECT_OWNER, ROOMY)
 def renewal_by_anybody(stage: Stage) -> bool:
-    """A client asks elsewhere for an address that is another's, and its owner acknowledges it."""
+    """A client requests another client's address through a peer, and the owner acknowledges it."""
     stage.start(0, 1)
     (holder,) = stage.join(0)
     stage.run(5)
@@ -201,7 +199,7 @@ def renewal_by_anybody(stage: Stage) -> bool:
 
 @_scenario("S6", Remedy.SPACED_INQUIRIES, ONE_BLOCK)
 def simultaneous_claimants(stage: Stage) -> bool:
-    """Two nodes claim one block, and a short burst of loss swallows all that one says in it."""
+    """Two nodes claim one block while a loss burst drops their inquiries."""
     stage.simulation.start_all()
     stage.join(0, 2)
     stage.join(1, 2)
@@ -214,7 +212,7 @@ def simultaneous_claimants(stage: Stage) -> bool:
 
 @_scenario("S7", Remedy.STICKY_CLAIMS, TINY.replaced(nodes=4), aside=SURVIVORS)
 def inquiry_weakens_a_claim(stage: Stage) -> bool:
-    """A newcomer's INQUIRE makes a third node forget a claim whose owner it does not hear just then."""
+    """A newcomer's INQUIRE makes a third node forget the claim of an unreachable owner."""
     simulation = stage.simulation
     stage.start(0, 2)
     stage.join(0, 2)
@@ -235,7 +233,7 @@ def inquiry_weakens_a_claim(stage: Stage) -> bool:
 
 @_scenario("S8", Remedy.FENCING, aside=SURVIVORS)
 def owner_without_link(stage: Stage) -> bool:
-    """An owner's link is down for longer than it promised: it goes on serving what others have taken."""
+    """An owner's link is down beyond claim expiry, and it keeps serving blocks that others have taken."""
     stage.start(0, 1)
     stage.join(0, 2)
     stage.run(5)
@@ -250,7 +248,7 @@ def owner_without_link(stage: Stage) -> bool:
 
 @_scenario("S9", MONOTONIC_TIME, TINY, aside=(Remedy.REPLICATION, Remedy.PROBING))
 def clock_step(stage: Stage) -> bool:
-    """Somebody sets the clock a day forward."""
+    """The wall clock steps forward by a day."""
     stage.start(0)
     stage.join(0, 3)
     stage.run(5)
@@ -263,7 +261,7 @@ def clock_step(stage: Stage) -> bool:
 
 @_scenario("S10", Remedy.PROMISE, aside=SURVIVORS)
 def one_way_link(stage: Stage) -> bool:
-    """A node is not heard for a while but hears: the other takes its block, and each claims against the other."""
+    """A node receives but cannot send, and its peer takes its block."""
     stage.start(0, 1)
     stage.join(1, 2)
     stage.run(5)
@@ -277,7 +275,7 @@ def one_way_link(stage: Stage) -> bool:
 
 @_scenario("S11", Remedy.TIE_BREAK, ONE_BLOCK.replaced(same_ids=True), aside=(Remedy.MISSING_PEERS,))
 def equal_ids(stage: Stage) -> bool:
-    """Two nodes with one and the same id inquire the same block: nobody yields, and both own it."""
+    """Two nodes with the same id inquire the same block, and neither yields."""
     stage.simulation.start_all()
     stage.join(0, 2)
     stage.join(1, 2)
@@ -290,7 +288,7 @@ def equal_ids(stage: Stage) -> bool:
     aside=(Remedy.SYNC, Remedy.MISSING_PEERS, Remedy.REPLICATION),
 )  # fmt: skip
 def newcomer_after_a_death(stage: Stage) -> bool:
-    """A node boots that never heard of a dead owner's block; those who remember it say nothing."""
+    """A new node claims a dead owner's block because no survivor objects."""
     stage.start(0, 1)
     stage.run(30)
     stage.join(0, 2)
@@ -305,7 +303,7 @@ def newcomer_after_a_death(stage: Stage) -> bool:
 
 @_scenario("S13", Remedy.FENCING, aside=SURVIVORS)
 def paused_owner(stage: Stage) -> bool:
-    """An owner sleeps for longer than it promised, wakes up, and goes on serving before it hears anybody."""
+    """An owner is suspended beyond claim expiry, and serves before it receives any message."""
     stage.start(0, 1)
     stage.join(0, 2)
     stage.run(5)
@@ -354,7 +352,7 @@ def same_choice(stage: Stage) -> bool:
 
 @_scenario("owner's death", Remedy.REPLICATION, ROOMY.replaced(nodes=3), aside=())
 def clients_of_a_dead_owner(stage: Stage) -> bool:
-    """An owner dies for good; its client, now elsewhere, wants to keep its address."""
+    """An owner fails permanently, and its client renews at another node."""
     (client,), (address,) = stage.bereave(1)
     stage.run(30)
     stage.move(client, 1)
@@ -364,7 +362,7 @@ def clients_of_a_dead_owner(stage: Stage) -> bool:
 
 @_scenario("dead owner from afar", Remedy.REPLICATION, ROOMY.replaced(nodes=8), aside=())
 def clients_of_a_dead_owner_afar(stage: Stage) -> bool:
-    """The same with nodes that were told nothing of its leases: each has to find one that was."""
+    """A dead owner's clients roam to nodes that must first find a replica."""
     clients, addresses = stage.bereave(2)
     failed = False
     for host in range(1, 8):
@@ -377,7 +375,7 @@ def clients_of_a_dead_owner_afar(stage: Stage) -> bool:
 
 @_scenario("lost track", Remedy.REGISTRARS, ROOMY.replaced(nodes=8), aside=(Remedy.REPLICATION,))
 def clients_that_say_nothing(stage: Stage) -> bool:
-    """Clients come to other nodes and do not say what address they have."""
+    """Clients roam and send DISCOVERs without option 50."""
     stage.start(*range(8))
     clients = stage.join(0, 7, habits=FORGETFUL)
     stage.run(LEASE_S)
@@ -390,15 +388,14 @@ def clients_that_say_nothing(stage: Stage) -> bool:
 
 @_scenario("prolonged elsewhere", Remedy.ENDED_LEASES, TINY.replaced(nodes=3))
 def lease_that_a_replica_prolonged(stage: Stage) -> bool:
-    """A client renews at another node while the owner of its address is cut off. When the owner is heard again, the
-    lease that it knows of ends, and others wait for an address."""
+    """A replica renews a lease during a partition; then the owner's record expires while clients wait."""
     stage.start(0, 1, 2)
     (client,) = stage.join(0)
     stage.run(100)
     stage.split(0, 1, 2)
     stage.move(client, 1)
     stage.run(30)
-    client.go_off()  # it says no more, and uses the address to the end of its lease
+    client.go_off()  # it keeps the address until expiry
     stage.cut()
     stage.join(0, 20)
     stage.run(LEASE_S - 60)
@@ -407,7 +404,7 @@ def lease_that_a_replica_prolonged(stage: Stage) -> bool:
 
 @_scenario("long after a death", Remedy.GUARDIAN, ROOMY.replaced(nodes=8))
 def clients_of_a_dead_owner_for_long(stage: Stage) -> bool:
-    """Clients of a dead owner stay where they are until long after its promise has ended, and go on renewing."""
+    """A dead owner's clients keep renewing long after its claim has expired."""
     clients, addresses = stage.bereave(2)
     for client, host in zip(clients, (1, 5), strict=True):
         stage.move(client, host)
@@ -433,7 +430,7 @@ def address_in_use(stage: Stage) -> bool:
 
 @_scenario("graceful stop", Remedy.HANDOVER, ROOMY.replaced(nodes=3), aside=(Remedy.REPLICATION,))
 def clients_of_a_stopped_owner(stage: Stage) -> bool:
-    """An owner is told to stop; its client, now elsewhere, wants to keep its address."""
+    """An owner stops cleanly, and its client renews at another node."""
     stage.start(0, 1, 2)
     (client,) = stage.join(0)
     stage.run(30)

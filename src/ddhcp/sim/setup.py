@@ -1,4 +1,4 @@
-"""What is simulated: one value that, with its seed, determines a run."""
+"""The parameters that, with a seed, determine a run."""
 
 from __future__ import annotations
 
@@ -14,29 +14,29 @@ from .fault import FAULT_KINDS, Fault
 from .habits import Habits
 from .topology import Lan
 
-# Remedies that are the driver's, not the core's.
-MONOTONIC_TIME = "monotonic-time"  # the node is told boot time, which no one steps
-DURABLE_STORE = "durable-store"  # what is acknowledged is on disk before the answer leaves
+# Remedies that the driver implements.
+MONOTONIC_TIME = "monotonic-time"  # the node runs on boot time, which never steps
+DURABLE_STORE = "durable-store"  # a lease is committed before its ACK is sent
 DRIVER_REMEDIES = (MONOTONIC_TIME, DURABLE_STORE)
 REMEDY_NAMES = (*(remedy.value for remedy in Remedy), *DRIVER_REMEDIES)
 
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """Nodes, clients, timers and faults of one run.
+    """The nodes, clients, timers and faults of one run.
 
-    ``classic``: the share of nodes that are classic ones. ``safety_s``: length of the phase with faults. ``faults``:
-    their kinds. ``fault_length``: the longest cut or silence as a share of what a block with leases is promised for;
-    ``fault_rate``: how many faults begin in an hour. ``rushes``: the share of the silences at whose beginning or end
-    many clients come that nobody knows. ``drift``: clocks run fast or slow by up to this share.
-    ``commit_s``: how long the disk takes. ``join_s``: over how long the clients come, infinite if the script brings
-    them. ``is_lively``: whether clients move, sleep, leave and so on, or only renew; ``habits``: of all of them, else
-    drawn for each. ``foreign_nodes``: nodes of another swarm on the same link. ``same_ids``: every node has one and the
-    same node id. ``looks_for_leaks``: whether the liveness phase goes on until a needless block must have been given
-    up. ``without``: remedies switched off, by name. ``older``: a directory with an older ddhcp, which ``older_share``
-    of the nodes that are not classic run. ``has_registry``: nodes
-    claim blocks there, and none hears a multicast. ``family``: who drew all this. ``window``: of what time the figures
-    are (from, until). ``script``: what happens, if the family says so itself; else faults are drawn.
+    Nodes. ``classic``: the share of classic nodes. ``older``: a checkout whose release ``older_share`` of the others
+    run. ``foreign_nodes``: nodes of another swarm on the link. ``same_ids``: all have the same node id. ``drift``: the
+    maximum relative clock error. ``commit_s``: disk latency. ``without``: disabled remedies. ``has_registry``: blocks
+    are claimed in etcd, without multicast. ``lan``: shared client networks; None for a mesh.
+
+    Clients. ``join_s``: the period over which they arrive; infinite if scripted. ``is_lively``: whether they act at
+    random or only renew. ``habits``: one for all; otherwise drawn per client. ``window``: the measured period.
+
+    Faults. ``safety_s``: the length of the phase with faults. ``script``: fixed faults; otherwise ``fault_rate`` per
+    hour are drawn from the kinds in ``faults``. ``fault_length``: the longest partition, as a share of what a claim
+    survives. ``rushes``: the share of partitions with a client burst. ``looks_for_leaks``: whether the run continues
+    until unused blocks must have been released.
     """
 
     nodes: int = 10
@@ -97,33 +97,32 @@ class Setup:
 
     @property
     def boot_spread_s(self) -> float:
-        """Within what time the machines boot."""
+        """The period over which the machines boot."""
         return min(self.safety_s * 0.1, 60.0) if self.staggered else 0.0
 
     @property
     def settled_s(self) -> float:
-        """When everybody has booted, learned, claimed and been heard."""
+        """The time by which all nodes have booted and announced their first claims."""
         learning_s = self.block_timeout_s if self.learning else 0
         return self.boot_spread_s + learning_s + 2 * self.tentative_timeout_s + self.block_timeout_s / 2
 
     @property
     def promise_s(self) -> int:
-        """For how long a block with leases is announced by a node of ours with every remedy."""
+        """The claim lifetime of a block with leases."""
         return max(self.block_timeout_s, 2 * self.lease_s + 100)
 
     @property
     def refresh_s(self) -> float:
-        """The longest time between two announcements of a node of ours that has leases."""
+        """The longest interval between two announcements of a block with leases."""
         return (self.promise_s - self.lease_s) / 3
 
     @property
     def longest_fault_s(self) -> float:
-        """The longest that a fault keeps a node from being heard: its last refresh before and the first one after may
-        each be a period away."""
+        """The longest partition, allowing for one refresh interval before and after it."""
         return self.fault_length * (self.promise_s - 2 * self.refresh_s)
 
     def node_config(self) -> NodeConfig:
-        """The configuration of each node of ours. Raises :class:`~ddhcp.core.ConfigError`."""
+        """Return the configuration of the ddhcp nodes. Raises :class:`~ddhcp.core.ConfigError`."""
         return NodeConfig(
             self.pool,
             block_timeout_s=self.block_timeout_s,
@@ -140,5 +139,5 @@ class Setup:
         )
 
     def replaced(self, **changes: object) -> Setup:
-        """A copy with some fields changed."""
+        """Return a copy with some fields changed."""
         return dataclasses.replace(self, **changes)  # type: ignore[arg-type]

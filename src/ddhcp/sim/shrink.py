@@ -1,4 +1,4 @@
-"""Making a failing run small: fewer faults, fewer clients, a shorter time, and still the same invariant fails."""
+"""Minimise a failing run by removing faults and clients."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from .fault import Fault
 from .setup import Setup
 from .simulation import Report, run, world_for
 
-MAX_RUNS = 200  # of the simulation, for one shrinking
+MAX_RUNS = 200  # per minimisation
 
 T = TypeVar("T")
 
 
 @dataclass
 class Shrunk:
-    """What is left: the setup, the faults and the clients with which ``report`` still fails."""
+    """The smallest failing run found so far."""
 
     setup: Setup
     faults: list[Fault]
@@ -27,7 +27,7 @@ class Shrunk:
 
 
 class Shrinker:
-    """Shrinks the failure of ``invariant`` with one seed. ``tell``: called with a line of progress."""
+    """Minimises a seed's violation of ``invariant``. ``tell`` receives progress messages."""
 
     def __init__(self, setup: Setup, seed: int, invariant: str, tell: Callable[[str], None]) -> None:
         self._seed = seed
@@ -38,7 +38,7 @@ class Shrinker:
         self._best = Shrunk(setup, simulation.faults, sorted(simulation.clients), simulation.report(), 0)
 
     def shrink(self) -> Shrunk | None:
-        """The smallest failing run found, or None if the given one does not fail."""
+        """Return the smallest failing run found, or None if the original passes."""
         best = self._best
         if not self._try(best.setup, best.faults, best.clients):
             return None
@@ -56,7 +56,7 @@ class Shrinker:
         return self._try(self._best.setup, self._best.faults, clients)
 
     def _try(self, setup: Setup, faults: list[Fault], clients: list[int]) -> bool:
-        """Whether it still fails so; then that is the best so far."""
+        """Run a candidate, and keep it if it still fails."""
         if self._runs >= MAX_RUNS:
             return False
         self._runs += 1
@@ -68,7 +68,7 @@ class Shrinker:
         return True
 
     def _shorten(self) -> None:
-        """Faults that begin after the failure have no part in it."""
+        """Drop the faults that begin after the violation."""
         at = min(v.at for v in self._best.report.violations if v.invariant == self._invariant)
         earlier = [fault for fault in self._best.faults if fault.at <= at]
         if len(earlier) < len(self._best.faults):
@@ -93,7 +93,7 @@ class Shrinker:
 
 
 def describe(shrunk: Shrunk) -> Sequence[str]:
-    """The shrunk run, as lines for people."""
+    """Format a minimised run."""
     first = shrunk.report.violations[0]
     return [
         f"shrunk in {shrunk.runs} runs to {len(shrunk.faults)} faults and clients "

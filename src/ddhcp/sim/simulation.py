@@ -1,4 +1,4 @@
-"""One run from its beginning to its end: a phase with faults, then one without, in which everything comes to rest."""
+"""Simulate a mesh, and run any topology through a phase with faults and a recovery phase."""
 
 from __future__ import annotations
 
@@ -22,9 +22,8 @@ from .world import Advance, World
 
 __all__ = ["Progress", "Report", "Simulation", "run", "world_for"]
 
-NODE_STATE_OURS = 4  # block states as in the views that every node gives (docs/protocol.md)
-# Not left over from an owner: free, inquired by another node or by this one just now (a state that ends with the
-# inquiries, and inquiries without end are idle packets, I8), its own, never claimed.
+NODE_STATE_OURS = 4  # BlockView.state, as in docs/protocol.md
+# Block states that a dead owner cannot leave behind: free, tentative, claiming, ours and blocked.
 NODE_STATES_WITHOUT_OWNER = frozenset((0, 1, 3, NODE_STATE_OURS, 5))
 
 Progress = Callable[[str, float, float], None]
@@ -91,15 +90,15 @@ def world_for(setup: Setup) -> type[World]:
 
 
 def run(simulation: World, *, progress: Progress | None = None, stop_at_violation: bool = False) -> Report:
-    """The two phases: safety, with the faults; then liveness, without, in which everything must come to rest.
+    """Run the safety phase, with faults, and then the liveness phase, without.
 
-    ``progress(phase, virtual time, end of the phase)`` is called now and then.
+    ``progress(phase, virtual time, end of the phase)`` is called periodically.
     """
     setup = simulation.setup
     simulation.schedule()
 
     def advance(phase: str, end: float) -> bool:
-        """False if there is no need to go on."""
+        """Run until ``end``; return false to stop early."""
         step_s = max(10.0, (end - simulation.now) / 20)
         while simulation.now < end:
             simulation.engine.run_until(min(end, simulation.now + step_s))
@@ -117,14 +116,14 @@ def run(simulation: World, *, progress: Progress | None = None, stop_at_violatio
 
 
 class Liveness:
-    """The second phase: whoever can come back is back, and nothing goes wrong any more."""
+    """The recovery phase of a mesh: all faults end and the swarm must converge."""
 
     def __init__(self, simulation: Simulation, advance: Advance) -> None:
         self._simulation = simulation
         self._advance = advance
 
     def run(self) -> None:
-        """Converge, be quiet, and look for what was left behind."""
+        """Check convergence, idle traffic and leaked blocks."""
         simulation = self._simulation
         setup = simulation.setup
         self._heal()
@@ -168,7 +167,7 @@ class Liveness:
         alive = [
             host
             for host in simulation.hosts.values()
-            if host.is_up and host.number < setup.nodes and host.number not in simulation.gone  # one that still stops
+            if host.is_up and host.number < setup.nodes and host.number not in simulation.gone  # it may still be stopping
         ]
         rng = simulation.stream("healing")
         for client in simulation.clients.values():
@@ -179,7 +178,7 @@ class Liveness:
         simulation.healing.begin(waiting)
 
     def _watch_convergence(self, began_at: float) -> None:
-        """Converged: every client that is on has an address, and no block has two claimants."""
+        """Poll until every running client has an address and no block has two claimants."""
         simulation = self._simulation
         now = simulation.now
         everybody_served = all(
@@ -191,7 +190,7 @@ class Liveness:
         simulation.engine.after(max(1.0, (now - began_at) / 100), self._watch_convergence, began_at)
 
     def _disputed(self, since: float) -> bool:
-        """Whether two living nodes have claimed one block after ``since``."""
+        """Return whether two nodes have recently claimed one block after ``since``."""
         simulation = self._simulation
         for witness in simulation.watch.blocks.values():
             if len(witness.claims) < 2:

@@ -1,4 +1,4 @@
-"""Sums up many runs, and sets them beside earlier runs of the same seeds."""
+"""Summarise runs, and compare them with earlier runs of the same seeds."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-Row = Mapping[str, Any]  # what a run's line of JSON says
-_SAME = ("family", "seed", "nodes", "clients", "classic", "lease_s")  # in runs that can be compared
+Row = Mapping[str, Any]  # a run's JSON object
+_SAME = ("family", "seed", "nodes", "clients", "classic", "lease_s")  # must match for a comparison
 
 
 @dataclass
@@ -18,7 +18,7 @@ class Totals:
     """The sums over some runs."""
 
     runs: int = 0
-    violations: Counter[str] = field(default_factory=Counter)  # by invariant: the runs in which it did not hold
+    violations: Counter[str] = field(default_factory=Counter)  # failing runs per invariant
     duplicate_s: float = 0.0
     duplicate_by_classic_s: float = 0.0
     waits_s: list[float] = field(default_factory=list)
@@ -43,7 +43,7 @@ class Totals:
         self.leases += figures["leases"]
 
     def violated(self) -> str:
-        """Which invariants did not hold, and how often."""
+        """Format the number of failing runs per invariant."""
         return ", ".join(f"{name} in {count}" for name, count in sorted(self.violations.items())) or "none"
 
     def _lines(self) -> dict[str, str]:
@@ -64,7 +64,7 @@ class Totals:
 
 
 def table(columns: Mapping[str, Totals]) -> list[str]:
-    """What clients noticed, as lines for people; a column for each of the totals."""
+    """Format the service metrics, with one column per summary."""
     cells = {title: totals._lines() for title, totals in columns.items()}
     if len(cells) > 1:
         for title, totals in columns.items():
@@ -79,10 +79,10 @@ def table(columns: Mapping[str, Totals]) -> list[str]:
 
 
 class Comparison:
-    """Sets runs beside earlier ones, whose lines of JSON are in a file. Only runs of the same seeds and sizes count."""
+    """Compares runs with those of the same seeds and sizes in a JSON Lines file."""
 
     def __init__(self, path: str) -> None:
-        """Raises OSError or ValueError."""
+        """Read the earlier runs. Raises OSError or ValueError."""
         self.before = Totals()
         self.now = Totals()
         self._earlier: dict[tuple[object, ...], Row] = {}
@@ -101,7 +101,7 @@ class Comparison:
             self.now.add(row)
 
     def lines(self) -> Sequence[str]:
-        """For people."""
+        """Format the comparison."""
         if not self.now.runs:
             return ["none of these runs is in the earlier file: other seeds, another family or other sizes"]
         return [f"{self.now.runs} runs that are in both:", *table({"before": self.before, "now": self.now})]

@@ -1,8 +1,4 @@
-"""What the simulator sees: every datagram that leaves, every lease that a client holds. Feeds the checkers and the
-trace.
-
-Nothing here asks a node what it believes: the wire and the clients are the witnesses.
-"""
+"""Observe all packets of a run and pass them to the checkers and the trace."""
 
 from __future__ import annotations
 
@@ -34,7 +30,7 @@ from .trace import Sink, Trace, describe
 _CLAIM = struct.Struct("!IHB")
 _LEASE_TAIL = struct.Struct("!II16s")  # xid, seconds, chaddr, after the address
 MAX_VIOLATIONS = 20  # recorded per invariant and run
-_HISTORY = 12  # claims remembered of each block, for the report of a violation
+_HISTORY = 12  # claims kept per block for violation reports
 
 _COMMAND_NAMES = {
     UPDATECLAIM: "UPDATECLAIM", INQUIRE: "INQUIRE", RENEWLEASE: "RENEWLEASE", LEASEACK: "LEASEACK",
@@ -48,7 +44,7 @@ _DHCP_NAMES = {
 
 @dataclass(slots=True)
 class Violation:
-    """An invariant that did not hold: which (``"I1"``), when, what happened, and what led to it."""
+    """A violated invariant, with the history that led to it."""
 
     invariant: str
     at: float
@@ -57,13 +53,16 @@ class Violation:
     address: int | None = None
 
     def as_dict(self) -> dict[str, object]:
-        """For JSON."""
+        """Return the JSON representation."""
         return {"invariant": self.invariant, "at": round(self.at, 3), "text": self.text, "context": self.context}
 
 
 class BlockWitness:
-    """Who said what about one block. ``claims``: by node, (announced at, promised until), both in virtual time.
-    ``last_until``: the end of the longest promise ever made; that it was given up later may not have been heard."""
+    """The claims announced for one block.
+
+    ``claims``: (announced at, expires at) per node, in virtual time. ``last_until``: the latest expiry ever announced;
+    peers may have missed a release.
+    """
 
     __slots__ = ("claims", "history", "last_until")
 
@@ -73,16 +72,15 @@ class BlockWitness:
         self.history: deque[tuple[float, int, int]] = deque(maxlen=_HISTORY)
 
     def claimants(self, now: float) -> list[int]:
-        """The nodes whose promise for the block still runs."""
+        """Return the nodes with an unexpired claim."""
         return [number for number, (_, until) in self.claims.items() if until > now]
 
 
 class Watch:
-    """The witness. Checkers subscribe by appending to the lists of callbacks.
+    """Records packets and violations. Checkers subscribe by appending to the callback lists.
 
-    ``on_inquire(number, [block])``: an INQUIRE leaves. ``on_claims(number, [(block, timeout_s)])``: an UPDATECLAIM
-    leaves. ``on_ack(number, message, granter)``: a DHCPACK leaves node ``number`` on the word of node ``granter``.
-    ``on_lease_ack(number, address, lease_s)``: an owner tells another node that a client keeps its address.
+    The callbacks are ``on_inquire(node, blocks)``, ``on_claims(node, [(block, timeout_s)])``, ``on_ack(node, message,
+    granter)`` for a DHCPACK and ``on_lease_ack(node, address, lease_s)`` for a LEASEACK.
     """
 
     def __init__(self, engine: Engine, setup: Setup, file: Sink | None = None) -> None:
@@ -117,7 +115,7 @@ class Watch:
         self.violations.append(Violation(invariant, self.engine.now, text, lines, address))
 
     def block(self, index: int) -> BlockWitness:
-        """What was said of block ``index``."""
+        """Return the claim history of a block."""
         witness = self.blocks.get(index)
         if witness is None:
             witness = self.blocks[index] = BlockWitness()
@@ -126,7 +124,7 @@ class Watch:
     # --- between nodes --------------------------------------------------------------------------
 
     def swarm_sent(self, number: int, data: bytes, receiver: bytes | None, rate: float) -> None:
-        """Node ``number`` sends to a peer, or to all (None). ``rate``: of its clock."""
+        """Record a unicast, or a multicast if ``receiver`` is None. ``rate`` is the sender's clock rate."""
         self.trace.add(number, data)
         command = data[14] if len(data) > 14 else 0
         name = _COMMAND_NAMES.get(command) or f"EXTENSION-{command}"
@@ -146,8 +144,7 @@ class Watch:
             self._lease_ack(number, data)
 
     def swarm_lost(self, number: int, data: bytes, rate: float) -> None:
-        """Node ``number`` tries to send to all and cannot. Its claims count like those of a datagram that gets lost,
-        but what it said before holds as long as it did: nobody heard otherwise."""
+        """Record a multicast that could not be sent. It counts as lost, and cannot shorten earlier claims."""
         if data[8:14] == self._swarm and data[14] == UPDATECLAIM:
             self._claims(number, list(_read_claims(data)), rate, has_left=False)
 
@@ -162,7 +159,7 @@ class Watch:
             until = now + timeout_s / rate
             if not has_left and number in witness.claims:
                 until = max(until, witness.claims[number][1])
-            witness.claims[number] = (now, until)  # the last word is believed
+            witness.claims[number] = (now, until)  # the latest announcement counts
             witness.last_until = max(witness.last_until or 0.0, until)
         for callback in self.on_claims:
             callback(number, claims)
@@ -193,7 +190,7 @@ class Watch:
     # --- to clients -----------------------------------------------------------------------------
 
     def dhcp_sent(self, number: int, message: Message) -> int:
-        """Node ``number`` answers a client. Returns the node on whose word it does so."""
+        """Record a reply to a client, and return the node that approved it."""
         self.trace.add(number, message.chaddr + message.yiaddr.to_bytes(4, "big") + bytes((message.message_type,)))
         granter = number
         kind = message.message_type
@@ -212,7 +209,7 @@ class Watch:
         return granter
 
     def client_sent(self, client: int, hosts: list[int], message: Message) -> None:
-        """A client sends."""
+        """Record a client's message."""
         kind = message.message_type
         self.discovers += kind == c.DISCOVER
         self.trace.add(client, bytes((kind,)) + message.chaddr)
@@ -225,7 +222,7 @@ class Watch:
     # --- reports --------------------------------------------------------------------------------
 
     def story_of(self, index: int) -> list[str]:
-        """The last claims of a block, as lines."""
+        """Format the latest claims of a block."""
         witness = self.blocks.get(index)
         if witness is None:
             return [f"block {index}: never claimed"]
@@ -244,5 +241,5 @@ def _read_indices(data: bytes) -> list[int]:
 
 
 def client_number(chaddr: bytes) -> int:
-    """The number of the client whose hardware address this is (see :mod:`ddhcp.sim.client`)."""
+    """Return the client number encoded in a hardware address."""
     return int.from_bytes(chaddr[3:6], "big")

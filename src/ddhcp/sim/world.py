@@ -1,7 +1,4 @@
-"""The world of one run: machines, their clients, the link between them, and the checkers that watch.
-
-It says who is there and what may befall them, not when. The seed and the setup determine everything.
-"""
+"""The machines, clients and server link of a run, whatever its topology."""
 
 from __future__ import annotations
 
@@ -42,10 +39,9 @@ Advance = Callable[[str, float], bool]  # runs a named phase up to an instant; f
 
 
 class World:
-    """The world of one run. Tests script it; :func:`~ddhcp.sim.simulation.run` lets the seed do so.
+    """The state of one run, determined by its setup and seed. Subclasses add the topology and its checks.
 
-    ``faults``: instead of the setup's script, or of those that the seed would draw. ``client_numbers``: only these of
-    the setup's clients.
+    ``faults`` replaces the scripted or drawn faults. ``client_numbers`` selects a subset of the clients.
     """
 
     def __init__(
@@ -100,10 +96,10 @@ class World:
         raise NotImplementedError
 
     def stream(self, purpose: str) -> random.Random:
-        """A source of randomness of its own for each purpose: leaving one thing out does not change the others."""
+        """Return an independent random stream, so that removing one fault or client does not affect the others."""
         return random.Random(f"{self.seed}/{purpose}")
 
-    # --- who is there ---------------------------------------------------------------------------
+    # --- hosts and clients ------------------------------------------------------------------------
 
     def _draw_classic(self) -> frozenset[int]:
         return frozenset(self.stream("classic").sample(range(self.setup.nodes), self.setup.classic_count))
@@ -146,41 +142,41 @@ class World:
             self.network.attach(host)
 
     def is_classic(self, number: int) -> bool:
-        """Whether node ``number`` is a classic one."""
+        """Return whether a node is a classic one."""
         return number in self._classic
 
     def add_client(self, number: int, rng: random.Random, habits: Habits) -> Client:
-        """A client that has not joined yet."""
+        """Create a client that is not yet connected."""
         client = self.clients[number] = Client(self, number, rng, habits)
         self._by_chaddr[client.chaddr] = client
         return client
 
     def rename(self, client: Client, chaddr: bytes) -> None:
-        """A client comes back under another hardware address."""
+        """Change a client's hardware address."""
         self._by_chaddr.pop(client.chaddr, None)
         client.chaddr = chaddr
         self._by_chaddr[chaddr] = client
 
     def our_hosts(self) -> list[OurHost]:
-        """The machines of our swarm that run our node."""
+        """Return the swarm's machines that run ddhcp, of any release."""
         return [host for host in self.hosts.values() if isinstance(host, OurHost) and host.number < self.setup.nodes]
 
     def random_host(self, rng: random.Random, other_than: Host | None) -> Host:
-        """A realm to move to: another one, whose machine is not gone for good, if there is such a one."""
+        """Choose a host that has not failed permanently, other than the given one if possible."""
         choice = [number for number in range(self.setup.nodes) if number not in self.gone]
         if other_than is not None and len(choice) > 1 and other_than.number in choice:
             choice.remove(other_than.number)
         return self.hosts[rng.choice(choice or range(self.setup.nodes))]
 
     def who_has(self, host: Host, address: int) -> bytes | None:
-        """The hardware address of who answers for an IPv4 address in the realm of ``host``."""
+        """Return the hardware address that answers a host's ARP probe, if any."""
         for binding in self.addresses.holders(address):
             client = self.clients[binding.client]
             if self.reaches(client, host) and client.state is not ClientState.OFF:
                 return client.chaddr[:6]
         return None
 
-    # --- what clients report --------------------------------------------------------------------
+    # --- client traffic and events ----------------------------------------------------------------
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
         """Deliver a client's message to the servers that it reaches."""
@@ -198,20 +194,20 @@ class World:
         """Record that the lease of a running client expired."""
 
     def answer(self, host: Host, message: Message, granter: int) -> None:
-        """A reply goes out on a host's client link."""
+        """Deliver a reply to its client."""
         client = self._by_chaddr.get(message.chaddr)
         if client is not None:
             self.engine.after(0.001, client.answer, host, message, granter)
 
     def moved(self, client: Client) -> None:
-        """A client with a lease comes to another realm."""
+        """Record that a client with a lease roamed."""
         self.gauge.came(client.number, client.address)
 
     def offered(self, client: Client) -> None:
-        """A client got an OFFER."""
+        """Record an OFFER."""
 
     def acknowledged(self, client: Client, host: Host, granter: int, why: str) -> None:
-        """A client got what it asked for from ``host``, on the word of node ``granter``. ``why``: what it was doing."""
+        """Record an ACK that ``host`` sent and ``granter`` approved. ``why`` is the client's previous state."""
         self.addresses.bound(client.number, client.address, client.lease_ends_at, host, granter, why)
         if client.waiting_since is not None:
             self.allocations += 1
@@ -219,18 +215,18 @@ class World:
             self.gauge.served(client, client.waiting_since)
 
     def gave_up(self, client: Client) -> None:
-        """A client does not hold its address any more."""
+        """Record that a client stopped using its address."""
         self.addresses.unbound(client.number, client.address)
 
     def declined(self, client: Client) -> None:
-        """A client says that somebody else uses its address."""
+        """Record a DECLINE."""
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
-        """A client got a NAK; ``is_valid``: for a lease that has not ended."""
+        """Record a NAK. ``is_valid`` is true if the lease had not expired."""
         self.watch.trace.log(f"c{client.number} . NAK for {dotted(address)} from n{host.number}")
         self.naks += is_valid
 
-    # --- what befalls machines ------------------------------------------------------------------
+    # --- machine faults ---------------------------------------------------------------------------
 
     def start_all(self, spread_s: float = 0.0) -> None:
         """Boot every machine, within ``spread_s`` of each other."""
@@ -243,7 +239,7 @@ class World:
         self.connectivity_changed()
 
     def crash(self, number: int, *, wipe: bool = False) -> None:
-        """A machine ends without a word, perhaps with its disk."""
+        """Kill a node, and optionally erase its disk."""
         host = self.hosts[number]
         host.crash()
         self.connectivity_changed()
@@ -267,7 +263,7 @@ class World:
         """Run the operator's peer-down command for a node on all others."""
 
     def kill_at_commit(self, number: int, how: str) -> None:
-        """A machine ends ``"before"`` or ``"after"`` its next commit."""
+        """Kill a node ``"before"`` or ``"after"`` its next commit."""
         host = self.hosts[number]
         if isinstance(host, OurHost):
             host.kill_at_commit = how
@@ -275,11 +271,11 @@ class World:
             host.crash()
 
     def stop(self, number: int) -> None:
-        """A node is told to stop in good order."""
+        """Stop a node cleanly."""
         self.hosts[number].stop()
 
     def restart(self, number: int) -> None:
-        """A machine that is down boots, unless it is gone for good."""
+        """Start a node unless it has failed permanently."""
         host = self.hosts[number]
         if isinstance(host, OurHost):
             host.kill_at_commit = None
@@ -287,7 +283,7 @@ class World:
             self._boot(host)
 
     def send_garbage(self, numbers: Sequence[int]) -> None:
-        """One datagram to each of these nodes: noise, a torn message, or one of a foreign swarm."""
+        """Send random bytes or a truncated message to each of these nodes."""
         rng, pool = self._garbage_rng, self.setup.pool
         for number in numbers:
             source = b"\xfe\x80" + bytes(6) + rng.randbytes(8)
@@ -309,11 +305,11 @@ class World:
         return self.engine.now
 
     def run_for(self, seconds: float) -> None:
-        """Let time pass."""
+        """Advance virtual time."""
         self.engine.run_until(self.engine.now + seconds)
 
     def report(self) -> Report:
-        """What came of it so far."""
+        """Return the results so far."""
         addresses = self.addresses
         total = addresses.duplicate_seconds
         by_classic = sum(duplicate.seconds for duplicate in addresses.duplicates if duplicate.is_by_classic)

@@ -1,1 +1,1 @@
-"""One checker for each invariant. None of them looks at what a node believes."""
+"""Checkers for address uniqueness and for the invariants of meshes."""

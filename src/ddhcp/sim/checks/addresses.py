@@ -1,4 +1,4 @@
-"""I1: no address is bound to two clients in unexpired acknowledged leases. Measured in address-seconds."""
+"""Check that no address is leased to two clients at once (I1)."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from ...core.pool import dotted
 from ..machine import Host
 from ..watch import Watch
 
-# What a classic node does that gives an address to a second client.
+# Causes of duplicates that involve a classic node.
 ANYBODYS = "acknowledged a client that was not the holder"
 FORGOTTEN = "leased an address anew whose lease it had forgotten or not heard of"
 CLAIMED_IN_USE = "claimed a block in use and leased its addresses"
@@ -17,7 +17,7 @@ LEFT_BEHIND = "left a lease behind that nobody else knew"
 
 @dataclass(slots=True)
 class Binding:
-    """One client's acknowledged lease: who answered it, on whose word, and in which state the client asked."""
+    """A lease as its client sees it. ``host`` sent the ACK, ``granter`` approved it, ``why`` is the client state."""
 
     client: int
     address: int
@@ -29,7 +29,7 @@ class Binding:
     why: str
 
     def text(self) -> str:
-        """For people."""
+        """Format the lease for a violation report."""
         by = f"n{self.host}" if self.host == self.granter else f"n{self.host} on the word of n{self.granter}"
         kind = "classic " if self.is_by_classic else ""
         return f"c{self.client} ({self.why}) by {kind}{by} at {self.since:.1f}, until {self.until:.1f}"
@@ -37,7 +37,7 @@ class Binding:
 
 @dataclass(slots=True)
 class Duplicate:
-    """Two clients with one address, for ``seconds``. ``first_then``, ``second_then``: their bindings as it began."""
+    """Two overlapping leases of one address. The ``_then`` fields are snapshots from when the overlap began."""
 
     address: int
     began_at: float
@@ -58,7 +58,7 @@ class Duplicate:
 
     @property
     def cause(self) -> str:
-        """What the classic node did, "" if none had a part in it."""
+        """The classic node's mistake, or "" if none was involved."""
         first, second = self.first_then, self.second_then
         if not second.is_by_classic:
             return LEFT_BEHIND if first.is_by_classic else ""
@@ -67,7 +67,7 @@ class Duplicate:
         return FORGOTTEN if first.granter == second.granter else CLAIMED_IN_USE
 
     def as_dict(self) -> dict[str, object]:
-        """For JSON."""
+        """Return the JSON representation."""
         return {
             "address": dotted(self.address), "began_at": round(self.began_at, 3), "seconds": round(self.seconds, 3),
             "first": self.first.text(), "second": self.second.text(), "by_classic": self.is_by_classic,
@@ -76,7 +76,7 @@ class Duplicate:
 
 
 class AddressChecker:
-    """The oracle: address to holders, from what clients were acknowledged."""
+    """Tracks the holders of every address from the ACKs that clients accept."""
 
     def __init__(self, watch: Watch) -> None:
         self._watch = watch
@@ -86,18 +86,18 @@ class AddressChecker:
 
     @property
     def duplicate_seconds(self) -> float:
-        """Address-seconds in which an address had two holders; those under way count so far."""
+        """The total duration of all duplicates so far."""
         for address in list(self._open):
             self._settle(address)
         return sum(duplicate.seconds for duplicate in self.duplicates)
 
     def holders(self, address: int) -> list[Binding]:
-        """Who holds ``address`` now."""
+        """Return the unexpired leases of an address."""
         now = self._watch.engine.now
         return [binding for binding in self._holders.get(address, {}).values() if binding.until > now]
 
     def bound(self, client: int, address: int, until: float, host: Host, granter: int, why: str) -> None:
-        """A client accepts a DHCPACK."""
+        """Record that a client accepted an ACK."""
         watch = self._watch
         now = watch.engine.now
         if address in self._open:
@@ -117,7 +117,7 @@ class AddressChecker:
         holders[client] = binding
 
     def unbound(self, client: int, address: int) -> None:
-        """A client gives its address up, or its lease has ended."""
+        """Record that a client stopped using an address."""
         if address in self._open:
             self._settle(address)
             others = [
@@ -143,7 +143,7 @@ class AddressChecker:
             watch.violation("I1", text, duplicate.context, address=duplicate.address)
 
     def _settle(self, address: int) -> None:
-        """Count the time of the duplicates of ``address`` up to now; close those of which a lease has ended."""
+        """Update the durations of an address's duplicates and close those that have ended."""
         now = self._watch.engine.now
         still_open = []
         for duplicate in self._open[address]:

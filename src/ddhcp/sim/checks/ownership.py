@@ -1,5 +1,4 @@
-"""I3 (one owner), I4 (messages after a heal), I7 (no leak) and I8 (idle packets): the blocks once the network is
-stable."""
+"""Check block ownership (I3, I7) and multicast rates (I4, I8) once the network is stable."""
 
 from __future__ import annotations
 
@@ -7,15 +6,15 @@ from dataclasses import dataclass, field
 
 from ..watch import Watch
 
-MESSAGES_PER_DISPUTE = 12  # c of I4: three inquiries and a claim, said and answered by two nodes, with room for losses
+MESSAGES_PER_DISPUTE = 12  # three inquiries and a claim from each of two nodes, with room for losses
 MESSAGES_PER_CLAIM = 6  # three inquiries, the claim, and two more announcements in case that is lost
 MAX_CLAIM_S = 65535
 IDLE_TOLERANCE = 1.25
-ADOPTION_TURNS = 10  # tentative timeouts after which survivors that are not the first have had their turn to adopt
+ADOPTION_TURNS = 10  # tentative timeouts until every survivor has had its turn to adopt a block
 
 
 class OwnerChecker:
-    """I3: from ``settled_at`` on no two nodes claim one block by turns."""
+    """Checks that no two nodes alternately claim one block after ``settled_at`` (I3)."""
 
     def __init__(self, watch: Watch, classic: frozenset[int]) -> None:
         self._watch = watch
@@ -48,14 +47,14 @@ class OwnerChecker:
         )  # fmt: skip
 
     def reset(self) -> None:
-        """The network is disturbed again."""
+        """Suspend the check because faults resume."""
         self.settled_at = None
         self._owners.clear()
 
 
 @dataclass(slots=True)
 class Healing:
-    """What happened after the faults ended: disputed blocks, multicasts within the window, and how many I4 allows."""
+    """The multicasts sent and allowed just after the faults end."""
 
     disputed: int
     waiting: int
@@ -65,7 +64,7 @@ class Healing:
 
 
 class HealChecker:
-    """I4: multicasts after a heal are bounded by a constant for each disputed block and node."""
+    """Checks that recovery takes a constant number of multicasts per disputed block and node (I4)."""
 
     WINDOW_S = 60.0
 
@@ -75,7 +74,7 @@ class HealChecker:
         self.result: Healing | None = None
 
     def begin(self, waiting: int) -> None:
-        """The faults have ended. ``waiting``: clients without an address."""
+        """Start counting. ``waiting`` is the number of clients without an address."""
         now = self._watch.engine.now
         disputed = sum(len(witness.claimants(now)) > 1 for witness in self._watch.blocks.values())
         self.result = Healing(disputed, waiting, self._watch.multicasts)
@@ -98,7 +97,7 @@ class HealChecker:
 
 @dataclass(slots=True)
 class Idleness:
-    """Multicasts in a quiet window, and how many I8 allows."""
+    """The multicasts sent and allowed in an idle period."""
 
     seconds: float
     multicasts: int
@@ -106,27 +105,27 @@ class Idleness:
 
     @property
     def packets_per_s(self) -> float:
-        """The standing cost of the protocol."""
+        """The idle multicast rate."""
         return self.multicasts / self.seconds if self.seconds else 0.0
 
 
 class IdleChecker:
-    """I8: while nothing happens, a node announces all its blocks in one packet, as seldom as its shortest promise
-    allows, or that it owns none, three times in a promise. That a dead owner's promise ends is something: survivors
-    inquire its block, and one announces it; and so is that a node needs a block, as for a client that comes back when
-    its lease has ended: it inquires, claims and repeats that; and so is that a client asks in vain, as the pool is
-    full: who knows it is asked (LOCATE)."""
+    """Checks that idle nodes only refresh their claims (I8).
+
+    A node announces all its blocks in one packet, as rarely as its shortest claim allows; one without blocks sends
+    three packets per claim lifetime. Extra packets are allowed for adopted blocks, new claims and client lookups.
+    """
 
     def __init__(self, watch: Watch) -> None:
         self._watch = watch
         self._shortest: dict[int, int] | None = None
         self._began = (0.0, 0, 0)
-        self._held: set[tuple[int, int]] = set()  # (node, block): claimed when it began,
-        self._begun: set[tuple[int, int]] = set()  # and those that were claimed only after that
+        self._held: set[tuple[int, int]] = set()  # (node, block) claims at the start
+        self._begun: set[tuple[int, int]] = set()  # claims made since
         watch.on_claims.append(self._on_claims)
 
     def begin(self) -> None:
-        """From now on nothing happens."""
+        """Start the idle period."""
         self._shortest = {}
         now = self._watch.engine.now
         self._held = {
@@ -145,7 +144,7 @@ class IdleChecker:
             self._begun.update({(number, index) for index, _ in claims} - self._held)
 
     def end(self, *, check: bool) -> Idleness:
-        """The quiet window is over."""
+        """End the idle period and return its counts."""
         began_at, began_with, discovers_before = self._began
         setup = self._watch.setup
         seconds = self._watch.engine.now - began_at
@@ -168,7 +167,7 @@ class IdleChecker:
         return idle
 
     def _orphaned(self, since: float) -> int:
-        """How many blocks there are with a promise that ended after ``since`` without having been given up."""
+        """Count the blocks with a claim that expired after ``since`` without being released."""
         now = self._watch.engine.now
         return sum(
             any(since <= until <= now for _, until in witness.claims.values())
@@ -178,15 +177,14 @@ class IdleChecker:
 
 @dataclass(slots=True)
 class LeakChecker:
-    """I7: what a dead owner left is free again within its bound. ``bound_s``: after the end of the last promise."""
+    """Checks that unused blocks are released, and a dead owner's are free ``bound_s`` after claim expiry (I7)."""
 
     watch: Watch
     bound_s: float
     _empty: dict[int, set[int]] = field(default_factory=dict)
 
     def known(self, number: int, held: list[int], alive: frozenset[int]) -> None:
-        """Node ``number`` keeps its hands off the blocks ``held``. Each needs a reason: somebody alive claims it, or it
-        was promised not long ago."""
+        """Check that each block that a node regards as taken has a live or recently expired claim."""
         now = self.watch.engine.now
         for index in held:
             witness = self.watch.block(index)
@@ -200,8 +198,8 @@ class LeakChecker:
                 )  # fmt: skip
 
     def empty(self, number: int, empty: set[int], allowed: int) -> None:
-        """Node ``number`` owns the blocks ``empty``, in which no client has an address; ``allowed``: how many it needs
-        as spares. Called twice, long enough apart for a needless block to be given up."""
+        """Check that a node keeps at most ``allowed`` empty blocks. Call twice, more than the needless timeout
+        apart."""
         before = self._empty.get(number)
         self._empty[number] = empty
         if before is None:

@@ -1,4 +1,4 @@
-"""I2: no lease outlasts what was promised for its block on the wire."""
+"""Check that no lease outlasts the claim of its block (I2)."""
 
 from __future__ import annotations
 
@@ -10,8 +10,7 @@ MARGIN_S = 1.0  # at the moment of granting; the nodes keep a wider one for tran
 
 
 class PromiseChecker:
-    """Compares every grant of a node of ours with the UPDATECLAIMs that were sent for its block: by the granter, or by
-    the owner for whom it stands in."""
+    """Compares every lease that a ddhcp node grants with the claims announced for its block."""
 
     def __init__(self, watch: Watch, classic: frozenset[int]) -> None:
         self._watch = watch

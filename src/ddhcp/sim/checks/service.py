@@ -1,4 +1,4 @@
-"""I5 (an offer within a bound) and I6 (no refusal of a valid lease): what clients can count on."""
+"""Check that clients get timely offers (I5) and no NAK for a valid lease (I6)."""
 
 from __future__ import annotations
 
@@ -11,12 +11,14 @@ from ..network import Network
 from ..watch import Watch
 from .addresses import AddressChecker
 
-PLENTY = 8  # free blocks for each node: so many that even the share of one node in them is not empty
+PLENTY = 8  # free blocks per node, so that no node's share is empty
 
 
 class OfferChecker:
-    """I5: in a stable network a DISCOVER is offered an address within a bound, while free blocks exist. A classic node
-    whose wall clock was set back does nothing by time until the clock shows again what it did."""
+    """Checks that a DISCOVER gets an OFFER within a bound while blocks are free and the network is stable (I5).
+
+    A classic node whose wall clock was set back is exempt: its timers stop until the clock catches up.
+    """
 
     def __init__(self, watch: Watch, nodes: int, bound_s: float) -> None:
         self._watch = watch
@@ -26,9 +28,9 @@ class OfferChecker:
         self.latencies: list[float] = []
 
     def has_plenty(self) -> bool:
-        """Whether so many blocks are free that nobody needs to wait."""
+        """Return whether enough blocks are free that no client should wait."""
         now = self._watch.engine.now
-        closed_s = self._watch.setup.promise_s  # an orphan may be kept closed for so long after its promise
+        closed_s = self._watch.setup.promise_s  # the quarantine of an orphaned block
         pool = self._watch.setup.pool
         taken = sum(
             any(until + closed_s > now for _, until in witness.claims.values())
@@ -37,11 +39,11 @@ class OfferChecker:
         return pool.block_count - taken >= PLENTY * self._nodes
 
     def offered(self, client: Client) -> None:
-        """A client gets an OFFER."""
+        """Check how long a client waited for its OFFER."""
         self._look_at(client, is_still_waiting=False)
 
     def still_waiting(self, client: Client) -> None:
-        """At the end, a client that has asked for an address and got none."""
+        """Check a client that has no address at the end of the run."""
         self._look_at(client, is_still_waiting=True)
 
     def _look_at(self, client: Client, *, is_still_waiting: bool) -> None:
@@ -62,8 +64,7 @@ class OfferChecker:
 
 
 class RefusalChecker:
-    """I6: no DHCPNAK for a valid lease while its owner can be reached. ``refusals``: of valid leases, for whatever
-    reason."""
+    """Checks that a valid lease gets no NAK while its block's owner is reachable (I6)."""
 
     def __init__(self, watch: Watch, network: Network, addresses: AddressChecker, hosts: dict[int, Host]) -> None:
         self._watch = watch
@@ -74,23 +75,23 @@ class RefusalChecker:
         self._declined_at: dict[int, float] = {}
 
     def declined(self, address: int) -> None:
-        """A client says that somebody else uses an address: whoever was granted it since may have to give it up."""
+        """Record a DECLINE, which excuses NAKs for later leases of that address."""
         self._declined_at[address] = self._watch.engine.now
 
     def refused(self, client: Client, address: int, host: Host) -> None:
-        """``host`` refuses a client the address that it holds a valid lease of."""
+        """Check a NAK for an unexpired lease."""
         if host.is_classic or address not in self._watch.setup.pool:
             return
         now = self._watch.engine.now
         holders = self._addresses.holders(address)
         if len(holders) != 1 or holders[0].is_by_classic:
-            return  # contested: all but one have to go
+            return  # a duplicate is resolved by NAKs
         if self._declined_at.get(address, math.inf) <= holders[0].since:
-            return  # by a node that had not heard of it
+            return  # granted by a node that missed the DECLINE
         index = self._watch.setup.pool.index_of(address)
         witness = self._watch.block(index)
         if any(self._hosts[n].is_classic and at > holders[0].since for n, (at, _) in witness.claims.items()):
-            return  # a classic node has claimed the block meanwhile: it knows no such lease, and who asks it is told so
+            return  # a classic node has claimed the block since, and does not know the lease
         claimants = witness.claimants(now)
         if len(claimants) != 1:
             return

@@ -1,1 +1,1 @@
-"""Measures swarms of ours, of classic nodes and of both, and writes a document with tables and plots."""
+"""The measurements, tables and plots of docs/evaluation.md."""

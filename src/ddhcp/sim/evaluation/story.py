@@ -1,7 +1,7 @@
-"""The story that every measured swarm goes through, and what is measured of it.
+"""Measure a swarm in a fixed scenario.
 
-Nodes boot, clients come, all is quiet, the owner with most leases dies and its clients go elsewhere, then the swarm is
-cut in two halves and heals.
+Nodes boot, clients arrive and the swarm idles. The node with most leases fails and its clients roam. Then the swarm is
+partitioned and heals.
 """
 
 from __future__ import annotations
@@ -23,18 +23,20 @@ SETTLE_S = 60.0
 QUIET_S = 300.0
 AFTER_DEATH_S = 180.0
 CUT_S = 150.0
-HEALING_S = 480.0  # until the dead owner's promises have ended as well
-LARGE = 1000  # nodes from which on the story is told shorter: each message reaches them all
+HEALING_S = 480.0  # until the dead owner's claims have expired
+LARGE = 1000  # nodes from which the scenario is shortened
 LARGE_QUIET_S, LARGE_HEALING_S = 100.0, 180.0
-REST_S = 60.0  # a rest that is shorter is none
+REST_S = 60.0  # how long a swarm must be stable to count as converged
 CLIENTS_PER_NODE = 2
 
 
 @dataclass(frozen=True)
 class Measurement:
-    """One run. Durations in seconds; ``converged_s`` is None if the swarm had not come to rest when the run ended.
-    ``kept_after_death``: the share of a dead owner's clients that had their addresses three minutes later;
-    ``kept_for_good``: at the end of the run, long after what the owner had promised had ended."""
+    """The results of one run. ``converged_s`` is None if the swarm did not converge.
+
+    ``kept_after_death`` and ``kept_for_good`` are the shares of the dead owner's clients that have their addresses
+    three minutes later and at the end.
+    """
 
     kind: str
     nodes: int
@@ -55,7 +57,7 @@ class Measurement:
 
 
 def setup_for(kind: str, nodes: int, loss: float, clients: int) -> Setup:
-    """The swarm of one cell: default timers, a pool four times as large as needed. ``clients``: for each node."""
+    """Return a setup with default timers, ``clients`` per node and four times the pool that is needed."""
     prefix_len = 32 - math.ceil(math.log2(4 * nodes * 32))
     return Setup(
         nodes=nodes, clients=clients * nodes, classic=KINDS[kind], pool_prefix_len=max(9, prefix_len),
@@ -64,7 +66,7 @@ def setup_for(kind: str, nodes: int, loss: float, clients: int) -> Setup:
 
 
 def measure(kind: str, nodes: int, loss: float, seed: int, clients: int = CLIENTS_PER_NODE) -> Measurement:
-    """Run one cell with one seed. ``clients``: for each node."""
+    """Measure one configuration and seed, with ``clients`` per node."""
     began_at = time.process_time()
     simulation = Simulation(setup_for(kind, nodes, loss, clients), seed)
     simulation.network.unicast_faults.loss = loss
@@ -128,15 +130,14 @@ def _lose_owner(simulation: Simulation) -> tuple[int, dict[int, int]]:
 
 
 def _kept(simulation: Simulation, addresses: dict[int, int]) -> float:
-    """The share of these clients, by number, that have these addresses."""
+    """Return the share of these clients that still have their addresses."""
     clients = simulation.clients
     kept = sum(clients[number].is_served and clients[number].address == at for number, at in addresses.items())
     return kept / max(1, len(addresses))
 
 
 def _cut_and_heal(simulation: Simulation) -> float | None:
-    """Cut the swarm in two for a while, with clients that come and move on both sides. Returns how long it takes after
-    the heal until everybody is served and no block is owned by two, for REST_S at least."""
+    """Partition the swarm while clients roam, and return how long it then takes to converge."""
     half = simulation.setup.nodes // 2
     simulation.network.cuts["evaluation"] = lambda sender, receiver: (sender < half) != (receiver < half)
     rng = simulation.stream("roaming")

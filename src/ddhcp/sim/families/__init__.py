@@ -1,6 +1,6 @@
-"""Families of runs: each aims its setups and faults at one kind of weakness.
+"""Families of runs, each aimed at one kind of weakness.
 
-An ordinary seed finds such a fault once in ten thousand runs; a seed of the right family finds it within hundreds.
+A targeted family finds within hundreds of seeds what ordinary seeds find once in ten thousand.
 """
 
 from __future__ import annotations
@@ -60,5 +60,5 @@ FAMILIES = {
 
 
 def draw(name: str, seed: int, fixed: Fixed) -> Setup:
-    """What a seed of a family comes to. ``fixed``: fields of the setup that are not to be drawn. Raises ValueError."""
+    """Draw the setup of a family and seed. ``fixed`` overrides fields. Raises ValueError."""
     return FAMILIES[name].setup_of(seed, fixed)

@@ -1,4 +1,4 @@
-"""Families in which very many clients want something at once, while little or nothing fails."""
+"""Mesh families with bursts of clients and few faults."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from ..habits import FORGETFUL
 from ..setup import Setup
 from .family import Fixed, chosen, prefix_len_for
 
-BUSY = 3  # nodes to which all come
+BUSY = 3  # nodes that receive the burst
 
 
 def draw_crowd(seed: int, fixed: Fixed) -> Setup:
-    """Each node has a client. In half of the runs one node dies. Then many more come to three of the others."""
+    """Draw a burst of new clients at three nodes. In half of the runs another node fails first."""
     rng = random.Random(f"{seed}/crowd")
     nodes = chosen(fixed, "nodes", rng.choice((5, 8, 12, 20, 30)))
     busy = tuple(range(min(BUSY, nodes)))
@@ -34,7 +34,7 @@ def draw_crowd(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_full(seed: int, fixed: Fixed) -> Setup:
-    """As many clients as there are addresses. All leave without a word, and as many others come."""
+    """Draw a full pool whose clients are all replaced at once, without releasing their leases."""
     rng = random.Random(f"{seed}/full")
     nodes = chosen(fixed, "nodes", rng.choice((2, 3, 5, 10)))
     prefix_len = prefix_len_for(max(16, 10 * nodes))
@@ -55,8 +55,7 @@ def draw_full(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_roam(seed: int, fixed: Fixed) -> Setup:
-    """Ten clients for each node come. Then all move within ten seconds to three of the nodes. In some runs a node has
-    died just before, or boots just then, or half of the nodes do not hear the others."""
+    """Draw ten clients per node that all roam to three nodes, sometimes during a crash, reboot or partition."""
     rng = random.Random(f"{seed}/roam")
     nodes = chosen(fixed, "nodes", rng.choice((5, 10, 20, 30)))
     clients = chosen(fixed, "clients", 10 * nodes)
@@ -82,9 +81,7 @@ def draw_roam(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_lend(seed: int, fixed: Fixed) -> Setup:
-    """Clients come to all nodes, which then own the whole pool. As many more as there are addresses left come to one or
-    two of them, which have to borrow those of the others. Meanwhile one of the nodes crashes, or the busy ones and the
-    others do not hear each other for a while. At last half of the clients are replaced."""
+    """Draw a fully claimed pool in which busy nodes must borrow addresses during a crash or partition."""
     rng = random.Random(f"{seed}/lend")
     nodes = chosen(fixed, "nodes", rng.choice((2, 3, 3, 4, 6)))
     block_bits = rng.choice((2, 3))
@@ -118,7 +115,7 @@ def draw_lend(seed: int, fixed: Fixed) -> Setup:
 
 
 def _served(fixed: Fixed, nodes: int, clients: int, rng: random.Random) -> Setup:
-    """A swarm on fast disks, whose clients come when the script says so and then only renew."""
+    """Return a setup with fast disks and scripted clients that only renew."""
     return Setup(
         nodes=nodes, clients=clients, lease_s=chosen(fixed, "lease_s", 300),
         is_lively=False, join_s=float("inf"), loss=rng.choice((0.0, 0.0, 0.05)), looks_for_leaks=False,

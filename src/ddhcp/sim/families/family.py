@@ -1,4 +1,4 @@
-"""What a family of runs is."""
+"""The definition of a family, and helpers for drawing setups."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from ..setup import Setup
 
 Fixed = Mapping[str, object]  # fields of a setup, by name
 
-# What the command line may fix only where faults are drawn.
+# Options that apply only to families with random faults.
 _OF_DRAWN_FAULTS = {"safety_s": "--hours", "faults": "--faults", "fault_length": "--fault-length"}
-# Which nodes there are, whatever the family.
+# Options that apply to every family.
 _OF_EVERY_FAMILY = ("classic", "older", "older_share", "without")
 
 T = TypeVar("T")
@@ -20,8 +20,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Family:
-    """``summary``: what happens, in plain words. ``draw(seed, fixed)``: the setup of a seed. ``has_drawn_faults``: else
-    the family says itself what happens, and when."""
+    """A named generator of setups. Unless ``has_drawn_faults`` is set, it scripts its own faults."""
 
     name: str
     summary: str
@@ -29,7 +28,7 @@ class Family:
     has_drawn_faults: bool = False
 
     def setup_of(self, seed: int, fixed: Fixed) -> Setup:
-        """The setup of a seed. Raises ValueError if something is fixed that the family decides."""
+        """Draw the setup of a seed. Raises ValueError if ``fixed`` overrides what the family scripts."""
         if not self.has_drawn_faults and (
             taken := [_OF_DRAWN_FAULTS[name] for name in fixed if name in _OF_DRAWN_FAULTS]
         ):
@@ -39,12 +38,12 @@ class Family:
 
 
 def chosen(fixed: Fixed, name: str, drawn: T) -> T:
-    """A field as the command line has it, else as drawn."""
+    """Return a field's override, or else the drawn value."""
     value = fixed.get(name, drawn)
     assert isinstance(value, type(drawn))
     return value
 
 
 def prefix_len_for(addresses: float) -> int:
-    """The longest prefix of a pool with so many addresses."""
+    """Return the longest prefix length that holds this many addresses."""
     return 32 - max(0, int(addresses) - 1).bit_length()

@@ -1,5 +1,4 @@
-"""Families in which nodes stop hearing each other just as many clients want addresses: then blocks outside the nodes'
-shares are claimed on all sides."""
+"""Mesh families in which partitions coincide with demand, so that both sides claim blocks beyond their shares."""
 
 from __future__ import annotations
 
@@ -14,7 +13,7 @@ SILENCES = 3  # in a run of the family "rush"
 
 
 def draw_cuts(seed: int, fixed: Fixed) -> Setup:
-    """Drawn faults, most of them of links, more often than in an ordinary run, in swarms whose pool is tight."""
+    """Draw frequent link faults in a swarm with a tight pool."""
     rng = random.Random(f"{seed}/cuts")
     aimed: dict[str, object] = {
         "rushes": 1.0,
@@ -38,8 +37,7 @@ def draw_cuts(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_sites(seed: int, fixed: Fixed) -> Setup:
-    """Faults of every kind where no multicast gets through and blocks are claimed in a registry. Whoever is cut off may
-    be cut off from that too, and for longer than any promise holds."""
+    """Draw faults for nodes that claim blocks in a registry. Partitions may outlast every claim."""
     rng = random.Random(f"{seed}/sites")
     aimed: dict[str, object] = {"fault_length": rng.choice((0.75, 3.0, 10.0)), "faults": FAULT_KINDS}
     setup = draw_cuts(seed, {**aimed, **fixed})
@@ -47,8 +45,7 @@ def draw_sites(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_rush(seed: int, fixed: Fixed) -> Setup:
-    """Three silences, one after the other. At the beginning of each, others come in the stead of half or all clients;
-    machines crash and reboot meanwhile."""
+    """Draw three partitions, each beginning with the replacement of half or all clients."""
     rng = random.Random(f"{seed}/rush")
     nodes = chosen(fixed, "nodes", rng.choice((3, 4, 4, 5, 6, 8)))
     clients = chosen(fixed, "clients", nodes * rng.choice((2, 3, 4)))
@@ -81,7 +78,7 @@ def draw_rush(seed: int, fixed: Fixed) -> Setup:
 
 
 def _silence(setup: Setup, at: float, silence_s: float, rng: random.Random) -> list[Fault]:
-    """Some nodes do not hear others for a while, with what happens meanwhile."""
+    """Draw one partition with the client bursts and crashes during it."""
     everybody = range(setup.nodes)
     kind = rng.choice(("partition", "partition", "one-way", "link-by-link", "flapping"))
     some = tuple(sorted(rng.sample(everybody, rng.randint(1, max(1, setup.nodes // 2)))))

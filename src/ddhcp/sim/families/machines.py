@@ -1,5 +1,4 @@
-"""Families in which a machine knows less than the others, or believes what they have given up: it started anew, its
-clock stood still, or it was out of hearing."""
+"""Mesh families in which a node has stale state after a restart, a freeze or a partition."""
 
 from __future__ import annotations
 
@@ -14,9 +13,7 @@ FREEZES = 2  # in a run of the family "paused"
 
 
 def draw_paused(seed: int, fixed: Fixed) -> Setup:
-    """Machines are frozen, mostly for longer than their blocks are promised, so that others take the blocks. New
-    clients come before they go on, and just then. Some hear nobody for a while when they go on, and in some runs
-    another node dies meanwhile."""
+    """Draw machines that are frozen, mostly beyond claim expiry, and resume as new clients arrive."""
     rng = random.Random(f"{seed}/paused")
     nodes = chosen(fixed, "nodes", rng.choice((2, 3, 3, 4, 6)))
     clients = chosen(fixed, "clients", nodes * rng.choice((2, 4, 6)))
@@ -43,15 +40,14 @@ def draw_paused(seed: int, fixed: Fixed) -> Setup:
         at = back_at + 2 * setup.refresh_s + 10.0
     freeze = max((fault for fault in script if fault.kind == FREEZE), key=lambda fault: fault.at)
     awake = [number for number in range(nodes) if number not in freeze.nodes]
-    if len(awake) > len(freeze.nodes) and rng.random() < 0.5:  # enough are left that know what it had taken
+    if len(awake) > len(freeze.nodes) and rng.random() < 0.5:  # enough nodes remain that know its claims
         dies_at = rng.uniform(freeze.at, freeze.until)
         script.append(Fault("crash", dies_at, at, (rng.choice(awake),), FOR_GOOD))
     return setup.replaced(safety_s=at, script=tuple(sorted(script, key=lambda fault: fault.at)))
 
 
 def draw_update(seed: int, fixed: Fixed) -> Setup:
-    """Every node is restarted, one after the other, and forgets what it kept in memory for others; in some runs one
-    stays away. All the time clients move, and name no address."""
+    """Draw a rolling restart, which upgrades older nodes, while clients roam without requesting their addresses."""
     rng = random.Random(f"{seed}/update")
     nodes = chosen(fixed, "nodes", rng.choice((3, 4, 6, 10)))
     clients = chosen(fixed, "clients", 4 * nodes)
@@ -79,13 +75,12 @@ def draw_update(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_adoption(seed: int, fixed: Fixed) -> Setup:
-    """A client leaves, and its lease ends. Much later the owner of its block, which is empty now, is cut off and leases
-    from it. The client comes to another node and asks for its old address."""
+    """Draw a client that requests its long-expired address while the partitioned owner leases it to another."""
     rng = random.Random(f"{seed}/adoption")
     nodes = max(2, chosen(fixed, "nodes", rng.choice((3, 4, 6, 6, 8))))
     block_bits = 2
     prefix_len = prefix_len_for(8 * nodes)
-    others = round(0.55 * (1 << 32 - prefix_len))  # of the clients: less than half of the pool is free
+    others = round(0.55 * (1 << 32 - prefix_len))  # clients: less than half of the pool stays free
     newcomers = tuple(range(1, 1 + (1 << block_bits)))
     block_timeout_s = rng.choice((20, 20, 40))
     setup = Setup(
@@ -103,7 +98,7 @@ def draw_adoption(seed: int, fixed: Fixed) -> Setup:
     ]
     script.append(Fault(MOVE, at + 25.0, at + 25.0, (lonely,), clients=(0,)))
     script.append(Fault(LEAVE, at + 35.0, at + 35.0, clients=(0,)))
-    cut_at = at + 35.0 + 2.5 * setup.lease_s + 180.0  # the address is kept for its client no longer
+    cut_at = at + 35.0 + 2.5 * setup.lease_s + 180.0  # the address is no longer held for its client
     back_at = cut_at + block_timeout_s * rng.uniform(0.4, 1.6)
     healed_at = cut_at + setup.longest_fault_s
     script += [
