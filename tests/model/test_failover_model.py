@@ -1,0 +1,54 @@
+"""Verify the failover rules with SPIN, and show that each one is necessary."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+pytestmark = pytest.mark.slow
+
+MODEL = Path(__file__).parents[2] / "model"
+RULES = re.findall(r"^#define (\w+) \d+ +/\*", (MODEL / "failover.pml").read_text().partition("RULE(")[0], re.MULTILINE)
+
+PAIR = "NODES=2 MEMBERS=1 RETURNS=1 DELAY=1"
+THREE = "MOVES=1"
+THIRD_JOINS = "MEMBERS=2"
+ONE_RETURNS = "RETURNS=1"
+TWO_FAILURES = "FAILURES=2 ENDINGS=0"
+# Rules that only these configurations exercise.
+NEEDED_IN = {
+    "JOIN_NEEDS_ACTIVE": PAIR,
+    "DROP_OLD_INCARNATION": PAIR,
+    "MEMBERS_ARE_KNOWN": THIRD_JOINS,
+    "RETURNS_CONNECTED": ONE_RETURNS,
+    "TWO_LOSSES": TWO_FAILURES,
+    "REJOIN_OUTWAITS_OTHERS": TWO_FAILURES,
+}
+
+
+def check(parameters: str, cflags: str) -> subprocess.CompletedProcess[str]:
+    command = ["sh", str(MODEL / "check"), *parameters.split()]
+    return subprocess.run(command, env=os.environ | {"CFLAGS": cflags}, capture_output=True, text=True)
+
+
+@pytest.mark.parametrize("parameters", [PAIR, "NODES=2 FAILURES=2", THREE, THIRD_JOINS, ONE_RETURNS, TWO_FAILURES])
+def test_no_address_has_two_clients(parameters: str) -> None:
+    result = check(parameters, "-O1")
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_omitting_a_rule_gives_a_duplicate(rule: str) -> None:
+    result = check(f"{NEEDED_IN.get(rule, '')} WITHOUT={rule}", "-O0")
+    assert result.returncode == 1, result.stdout + result.stderr
+    assert "to client 1" in result.stdout
+    assert "to client 2" in result.stdout
+
+
+def test_a_misspelt_rule_is_an_error() -> None:
+    assert set(NEEDED_IN) < set(RULES)
+    assert check("WITHOUT=LEED_TIME", "-O0").returncode == 2
