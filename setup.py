@@ -35,7 +35,7 @@ MODULES = {
     "store": "changes committer lease_rows",
     "sim": "outbox",  # it derives from a class of the core
 }
-SIMULATOR = {"sim": "classic clock disk engine host machine network watch"}
+SIMULATOR = {"sim": "classic clock disk engine host machine network observer"}
 
 KIND = os.environ.get("DDHCP_COMPILE", "")
 KINDS = ("", "0", "1", "simulator")

@@ -30,7 +30,7 @@ def setup_for(nodes: int, clients: int) -> Setup:
     blocks = nodes + clients / BLOCK_SIZE
     prefix_len = max(9, 32 - math.ceil(math.log2(ROOM * blocks * BLOCK_SIZE)))
     return Setup(
-        nodes=nodes, clients=clients, pool_prefix_len=prefix_len, faults=(), is_lively=False, commit_s=0.002
+        nodes=nodes, clients=clients, pool_prefix_len=prefix_len, faults=(), acts_randomly=False, commit_s=0.002
     )  # fmt: skip
 
 
@@ -70,12 +70,12 @@ class Run:
         while simulation.now < began_at + seconds:
             simulation.run_for(min(STEP_S, began_at + seconds - simulation.now))
             used_s = time.process_time() - took_s
-            _say(f"{title}: {simulation.now - began_at:.0f} of {seconds:.0f} s, {used_s:.0f} s of processor time")
+            _say(f"{title}: {simulation.now - began_at:.0f} of {seconds:.0f} s, {used_s:.0f} s of CPU time")
         took_s = time.process_time() - took_s
         deliveries = network.deliveries - before
         memory = (resident_bytes() - self._empty_bytes) / simulation.setup.nodes
         print(
-            f"{title}: {seconds:.0f} s in {took_s:.1f} s of processor time, {seconds / took_s:.0f} x real time; "
+            f"{title}: {seconds:.0f} s in {took_s:.1f} s of CPU time, {seconds / took_s:.0f} x real time; "
             f"{deliveries} deliveries, {1e6 * took_s / max(1, deliveries):.2f} us each; "
             f"{simulation.allocations} acknowledgements to clients that waited; {memory / 1e3:.0f} kB for each node",
             flush=True,
@@ -102,7 +102,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if options.boot:
             run.measure("boot", options.boot)
         run.measure("then" if options.boot else "all", options.seconds)
-    print(f"violations: {len(run.simulation.watch.violations)}; trace {run.simulation.watch.trace.digest()}")
+    print(f"violations: {len(run.simulation.observer.violations)}; trace {run.simulation.observer.trace.digest()}")
     return 0
 
 

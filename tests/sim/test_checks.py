@@ -11,13 +11,13 @@ import random
 import pytest
 
 from ddhcp.core.events import SwarmReceived
-from ddhcp.sim.checks.addresses import ANYBODYS, CLAIMED_IN_USE, FORGOTTEN, LEFT_BEHIND
+from ddhcp.sim.behaviour import Behaviour
+from ddhcp.sim.checks.addresses import CLAIMED_IN_USE, FORGOTTEN, LEFT_BEHIND, WRONG_CLIENT
 from ddhcp.sim.engine import Engine, Timer
-from ddhcp.sim.fault import ENDING, FOR_GOOD, RUSH, SILENCING, Fault
-from ddhcp.sim.faults import draw_faults
-from ddhcp.sim.habits import Habits
+from ddhcp.sim.fault import ENDING, PERMANENT, RUSH, SILENCING, Fault
 from ddhcp.sim.injector import FaultInjector
 from ddhcp.sim.network import Impairment, Network
+from ddhcp.sim.random_faults import draw_faults
 from ddhcp.sim.setup import Setup
 from ddhcp.sim.shrink import Shrinker
 from ddhcp.sim.simulation import Report, Simulation, run
@@ -35,7 +35,7 @@ class Ear:
         self.number = number
         self.address = bytes(15) + bytes((number,))
         self.is_on_link = True
-        self.hears_ddhcp_group = True
+        self.joins_ddhcp_group = True
         self.heard: list[float] = []
         self._engine = engine
 
@@ -111,11 +111,11 @@ def test_a_machine_that_lost_its_disk_boots_among_others_that_can_tell_it() -> N
     found = 0
     for seed in range(10):
         faults = draw_faults(setup, random.Random(seed))
-        for wipe in (fault for fault in faults if fault.kind == "wipe" and fault.value != FOR_GOOD):
+        for wipe in (fault for fault in faults if fault.kind == "wipe" and fault.value != PERMANENT):
             found += 1
             down: set[int] = set()
             for fault in faults:
-                back_at = math.inf if fault.value == FOR_GOOD else fault.until
+                back_at = math.inf if fault.value == PERMANENT else fault.until
                 if fault.kind in ENDING and fault.at <= wipe.until and back_at >= wipe.at:
                     down.update(fault.nodes)
             assert down < {0, 1, 2}, (seed, wipe)
@@ -126,7 +126,7 @@ def test_duplicates_are_counted_in_address_seconds() -> None:
     simulation = Simulation(SETUP.replaced(clients=0), 1)
     host = simulation.hosts[0]
     for number in (1, 2):
-        simulation.add_client(number, random.Random(number), Habits())
+        simulation.add_client(number, random.Random(number), Behaviour())
     simulation.addresses.bound(1, 0x0A000005, 100.0, host, 0, "requesting")
     simulation.run_for(30)
     simulation.addresses.bound(2, 0x0A000005, 90.0, host, 0, "requesting")
@@ -140,8 +140,8 @@ def test_duplicates_are_counted_in_address_seconds() -> None:
 @pytest.mark.parametrize(
     ("first", "second", "why", "cause"),
     [
-        (1, 1, "renewing", ANYBODYS),
-        (0, 1, "rebooting", ANYBODYS),
+        (1, 1, "renewing", WRONG_CLIENT),
+        (0, 1, "rebooting", WRONG_CLIENT),
         (1, 1, "requesting", FORGOTTEN),
         (0, 1, "requesting", CLAIMED_IN_USE),
         (1, 0, "requesting", LEFT_BEHIND),
@@ -152,7 +152,7 @@ def test_what_a_classic_node_did_is_told(first: int, second: int, why: str, caus
     hosts = simulation.hosts
     assert (hosts[0].is_classic, hosts[1].is_classic) == (False, True)
     for number in (1, 2):
-        simulation.add_client(number, random.Random(number), Habits())
+        simulation.add_client(number, random.Random(number), Behaviour())
     simulation.addresses.bound(1, 0x0A000005, 100.0, hosts[first], first, "requesting")
     simulation.addresses.bound(2, 0x0A000005, 90.0, hosts[second], second, why)
     simulation.addresses.bound(1, 0x0A000005, 200.0, hosts[0], 0, "renewing")  # what comes later is no cause
@@ -179,11 +179,11 @@ def test_what_follows_a_dead_owners_promise_is_no_idle_packet(dies: bool) -> Non
     simulation = Simulation(SETUP.replaced(clients=0), 1)
     pool = simulation.setup.pool
     codec = SwarmCodec(bytes(8), pool.prefix, pool.prefix_len, pool.block_size)
-    simulation.watch.swarm_sent(0, codec.update_claim([(3, 30 if dies else 3000)]), None, 1.0)
+    simulation.observer.swarm_sent(0, codec.update_claim([(3, 30 if dies else 3000)]), None, 1.0)
     simulation.idling.begin()
     simulation.run_for(60)
     for _ in range(12):
-        simulation.watch.swarm_sent(1, codec.inquire([3]), None, 1.0)
+        simulation.observer.swarm_sent(1, codec.inquire([3]), None, 1.0)
     simulation.idling.end(check=True)
     assert simulation.report().invariants() == ([] if dies else ["I8"])
 
@@ -196,14 +196,14 @@ def test_claiming_a_block_in_quiet_time_may_take_a_few_packets(is_new: bool, rep
     simulation = Simulation(SETUP.replaced(clients=0), 1)
     pool = simulation.setup.pool
     codec = SwarmCodec(bytes(8), pool.prefix, pool.prefix_len, pool.block_size)
-    simulation.watch.swarm_sent(0, codec.update_claim([(3, 3000)]), None, 1.0)
+    simulation.observer.swarm_sent(0, codec.update_claim([(3, 3000)]), None, 1.0)
     simulation.idling.begin()
     simulation.run_for(60)
     index = 4 if is_new else 3
     for _ in range(3):
-        simulation.watch.swarm_sent(0, codec.inquire([index]), None, 1.0)
+        simulation.observer.swarm_sent(0, codec.inquire([index]), None, 1.0)
     for _ in range(1 + repetitions):
-        simulation.watch.swarm_sent(0, codec.update_claim([(index, 3000)]), None, 1.0)
+        simulation.observer.swarm_sent(0, codec.update_claim([(index, 3000)]), None, 1.0)
     simulation.idling.end(check=True)
     assert simulation.report().invariants() == ([] if is_quiet else ["I8"])
 
@@ -216,7 +216,7 @@ def test_a_lease_of_a_declined_address_may_be_refused(was_declined: bool) -> Non
     simulation.run_for(60)
     pool, host = simulation.setup.pool, simulation.hosts[0]
     index = min(host.owned_blocks())
-    client = simulation.add_client(1, random.Random(1), Habits())
+    client = simulation.add_client(1, random.Random(1), Behaviour())
     if was_declined:
         simulation.refusals.declined(pool.first_address(index))
     simulation.addresses.bound(1, pool.first_address(index), 300.0, host, 0, "requesting")
@@ -234,11 +234,11 @@ def test_a_lease_may_be_refused_whose_block_a_classic_node_claimed_since(is_sinc
     simulation.run_for(60)
     pool, index = simulation.setup.pool, min(host.owned_blocks())
     codec = SwarmCodec(bytes(8), pool.prefix, pool.prefix_len, pool.block_size)
-    client = simulation.add_client(1, random.Random(1), Habits())
+    client = simulation.add_client(1, random.Random(1), Behaviour())
     if is_since:
         simulation.addresses.bound(1, pool.first_address(index), 300.0, host, 0, "requesting")
     simulation.run_for(1)
-    simulation.watch.swarm_sent(classic, codec.update_claim([(index, 1)]), None, 1.0)
+    simulation.observer.swarm_sent(classic, codec.update_claim([(index, 1)]), None, 1.0)
     simulation.run_for(2)
     if not is_since:
         simulation.addresses.bound(1, pool.first_address(index), 300.0, host, 0, "requesting")
@@ -268,7 +268,7 @@ def test_garbage_is_survived() -> None:
         simulation.engine.at(float(at), simulation.send_garbage, (0, 1, 2))
     report = run(simulation)
     assert report.violations == []
-    for host in simulation.our_hosts():
+    for host in simulation.ddhcp_hosts():
         assert host.node is not None
         statistics = host.node.statistics()
         assert sum(count for name, count in statistics.items() if name.startswith("swarm.drop.")) > 100
@@ -281,7 +281,7 @@ def test_while_a_disk_fails_nobody_new_is_acknowledged_and_nobody_loses_an_addre
     simulation.run_for(60)
 
     def come(number: int) -> None:
-        simulation.add_client(number, random.Random(number), Habits()).join(host)
+        simulation.add_client(number, random.Random(number), Behaviour()).join(host)
 
     come(1)
     simulation.run_for(10)
@@ -306,7 +306,7 @@ def test_mixed_swarms_serve_their_clients() -> None:
 def test_the_shrinker_leaves_out_what_does_not_matter() -> None:
     """Without a durable store a crash is enough; of the other faults and of most clients nothing is left."""
     setup = SETUP.replaced(
-        nodes=1, clients=20, pool_prefix_len=27, is_lively=False, join_s=300.0,
+        nodes=1, clients=20, pool_prefix_len=27, acts_randomly=False, join_s=300.0,
         without=frozenset({"durable-store", "probing"}),
         faults=("crash", "loss", "duplication", "delay"), fault_rate=120.0, fault_length=0.05,
     )  # fmt: skip
@@ -340,14 +340,14 @@ def test_whoever_waits_at_a_classic_node_whose_clock_was_set_back_is_not_counted
         simulation.hosts[0].step_wall_clock(seconds)
         simulation.offers.stable_at = 0.0
         simulation.offers.still_waiting(client)
-        reported.append([violation.invariant for violation in simulation.watch.violations])
+        reported.append([violation.invariant for violation in simulation.observer.violations])
     assert reported == [["I5"], []]
 
 
 def test_clients_of_a_rush_do_not_come_to_a_machine_that_is_gone_for_good() -> None:
     """It was there as the rush began; nobody would ever answer them, and that was reported (I5)."""
-    faults = [Fault(RUSH, 100.0, 200.0, value=1.0), Fault("crash", 100.1, 400.0, (1,), FOR_GOOD)]
-    setup = dataclasses.replace(SETUP, nodes=2, clients=20, is_lively=False)
+    faults = [Fault(RUSH, 100.0, 200.0, value=1.0), Fault("crash", 100.1, 400.0, (1,), PERMANENT)]
+    setup = dataclasses.replace(SETUP, nodes=2, clients=20, acts_randomly=False)
     simulation = Simulation(setup, 3, faults=faults)
     simulation.start_all(10.0)
     FaultInjector(simulation).schedule(simulation.faults)

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from ddhcp.sim.draw import draw_setup
 from ddhcp.sim.families import FAMILIES, draw
+from ddhcp.sim.families.ordinary import draw_setup
 from ddhcp.sim.fault import FREEZE, LEAVE, MOVE, RUSH
 from ddhcp.sim.injector import FaultInjector
 from ddhcp.sim.main import main
@@ -63,7 +63,7 @@ def test_nodes_with_more_clients_than_addresses_borrow_others() -> None:
     for seed in range(5):
         crowd = max(fault.at for fault in draw("lend", seed, {"nodes": 3}).script or () if fault.kind == MOVE)
         simulation = played("lend", seed, crowd + 20.0, nodes=3)
-        statistics = [host.node.statistics() for host in simulation.our_hosts() if host.node is not None]
+        statistics = [host.node.statistics() for host in simulation.ddhcp_hosts() if host.node is not None]
         lent += sum(found.get("dhcp.addresses_lent", 0) for found in statistics)
     assert lent > 10
 
@@ -71,7 +71,7 @@ def test_nodes_with_more_clients_than_addresses_borrow_others() -> None:
 def test_at_an_update_every_node_is_down_once_and_most_clients_keep_their_addresses() -> None:
     simulation = played("update", 2, nodes=4)
     assert {host.incarnation > 0 for host in simulation.hosts.values()} == {True}
-    figures = simulation.gauge.figures(simulation.clients.values())
+    figures = simulation.recorder.figures(simulation.clients.values())
     assert figures.kept > 0.8 * figures.moved > 0
 
 
@@ -106,8 +106,8 @@ def test_the_command_tells_how_to_see_a_failure_again(capsys: pytest.CaptureFixt
     arguments = "--family full --nodes 2 --without durable-store --without promise --seed 3 --json /dev/null --quiet"
     assert main(arguments.split()) == 1
     told = capsys.readouterr().out
-    (line,) = (line for line in told.splitlines() if "to see it again: " in line)
-    again = line.partition("to see it again: ddhcp-sim ")[2]
+    (line,) = (line for line in told.splitlines() if "to reproduce: " in line)
+    again = line.partition("to reproduce: ddhcp-sim ")[2]
     assert again == "--family full --nodes 2 --without durable-store --without promise --seed 3 --trace -"
     assert main(again.split()) == 1
     violation = next(line for line in told.splitlines() if " I2 " in line)

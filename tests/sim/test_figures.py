@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from ddhcp.sim.behaviour import Behaviour
 from ddhcp.sim.fault import MOVE, Fault
-from ddhcp.sim.habits import Habits
 from ddhcp.sim.main import main
 from ddhcp.sim.setup import Setup
 from ddhcp.sim.simulation import Simulation, run
@@ -21,7 +21,8 @@ def test_figures_are_of_those_clients_that_come_within_the_window() -> None:
         Fault(MOVE, 200.0, 210.0, (1,), clients=(0, 1, 5, 6)),
     )
     setup = Setup(
-        nodes=2, clients=7, is_lively=False, habits=Habits(), join_s=float("inf"), safety_s=300.0, script=script,
+        nodes=2, clients=7, acts_randomly=False, behaviour=Behaviour(), join_s=float("inf"),
+        safety_s=300.0, script=script,
         window=(150.0, 250.0), looks_for_leaks=False,
     )  # fmt: skip
     simulation = Simulation(setup, 1)
@@ -66,4 +67,4 @@ def test_what_people_read_does_not_mix_with_json(capsys: pytest.CaptureFixture[s
     assert main(arguments.split()) == 1
     told = capsys.readouterr()
     assert json.loads(told.out)["seed"] == 3
-    assert "to see it again" in told.err
+    assert "to reproduce" in told.err

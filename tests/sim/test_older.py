@@ -20,7 +20,7 @@ def test_nodes_loaded_from_a_directory_take_part_like_any_other() -> None:
         setup = draw(family, seed, {"nodes": 3})
         mixed = Simulation(setup.replaced(older=str(PACKAGE), older_share=0.4), seed)
         report = run(mixed)
-        nodes = {host.number: type(host.node).__module__ for host in mixed.our_hosts()}
+        nodes = {host.number: type(host.node).__module__ for host in mixed.ddhcp_hosts()}
         strangers = {number for number, module in nodes.items() if module != "ddhcp.core.node"}
         assert strangers == mixed.older
         assert len(strangers) == 2

@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from ddhcp.sim.fault import FOR_GOOD, Fault
+from ddhcp.sim.fault import PERMANENT, Fault
 from ddhcp.sim.main import main
 from ddhcp.sim.setup import Setup
 from ddhcp.sim.simulation import Simulation, run
@@ -17,7 +17,7 @@ from ddhcp.sim.simulation import Simulation, run
 SMALL = Setup(nodes=4, clients=8, safety_s=300.0, lease_s=60, block_timeout_s=20, tentative_timeout_s=3, block_bits=3)
 
 PROGRAM = """
-from ddhcp.sim.draw import draw_setup
+from ddhcp.sim.families.ordinary import draw_setup
 from ddhcp.sim.simulation import Simulation, run
 for classic in (0.0, 0.5):
     setup = draw_setup(7, {"nodes": 6, "clients": 12, "classic": classic, "safety_s": 300.0})
@@ -43,7 +43,7 @@ def test_same_seed_same_trace_whatever_the_hash_seed() -> None:
 
 def test_clients_leave_a_machine_that_stops_for_good_while_the_faults_end() -> None:
     """It still is up then, giving its blocks away; nobody could serve them there."""
-    stop = Fault("stop", SMALL.safety_s - 0.001, SMALL.safety_s, (2,), FOR_GOOD)
+    stop = Fault("stop", SMALL.safety_s - 0.001, SMALL.safety_s, (2,), PERMANENT)
     simulation = Simulation(SMALL, 1, faults=[stop])
     report = run(simulation)
     assert report.invariants() == []

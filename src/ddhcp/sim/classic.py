@@ -47,8 +47,8 @@ from ..swarm import (
 from .engine import Engine, Timer
 from .machine import Host, Realm
 from .network import Network
+from .observer import Observer
 from .setup import Setup
-from .watch import Watch
 
 FREE, TENTATIVE, CLAIMED, CLAIMING, OURS = range(5)
 OFFER_S = 12
@@ -110,14 +110,14 @@ class ClassicHost(Host):
         number: int,
         engine: Engine,
         network: Network,
-        watch: Watch,
+        observer: Observer,
         realm: Realm,
         setup: Setup,
         *,
         node_id: bytes | None = None,
         order: AddressOrder = AddressOrder.LITTLE,
     ) -> None:
-        super().__init__(number, engine, network, watch, realm, setup)
+        super().__init__(number, engine, network, observer, realm, setup)
         self.node_id = self.mac + b"\0\0" if node_id is None else node_id
         self._order = order
         pool = setup.pool
@@ -140,7 +140,7 @@ class ClassicHost(Host):
         if self.setup.learning:
             self._memory.learning_until = now + self.setup.block_timeout_s
         self._timer = Timer(self.engine, self._on_timer)
-        self.watch.trace.log(f"n{self.number} starts (classic)")
+        self.observer.trace.log(f"n{self.number} starts (classic)")
         self._on_timer()
 
     def after_resume(self) -> None:
@@ -315,7 +315,7 @@ class ClassicHost(Host):
 
     def receive_swarm(self, event: SwarmReceived) -> None:
         if self.is_paused:
-            self.later(lambda: self._on_swarm(event))
+            self.defer(lambda: self._on_swarm(event))
         else:
             self._on_swarm(event)
 
@@ -415,7 +415,7 @@ class ClassicHost(Host):
         if not self.is_up:
             return
         if self.is_paused:
-            self.later(lambda: self._on_dhcp(data))
+            self.defer(lambda: self._on_dhcp(data))
         else:
             self._on_dhcp(data)
 

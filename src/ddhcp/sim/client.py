@@ -12,11 +12,11 @@ from typing import Protocol
 from ..client import ClientState, LeaseClient
 from ..dhcp import Message
 from ..dhcp import constants as c
+from .behaviour import Behaviour
 from .engine import Engine, Timer
-from .habits import Habits
 from .machine import Host
+from .observer import Observer
 from .topology import client_chaddr
-from .watch import Watch
 
 CLIENT_DELAY_S = 0.001
 
@@ -25,7 +25,7 @@ class World(Protocol):
     """The client's interface to the simulation. ``gone`` holds the nodes that have failed permanently."""
 
     engine: Engine
-    watch: Watch
+    observer: Observer
     gone: set[int]
 
     def random_host(self, rng: random.Random, other_than: Host | None) -> Host:
@@ -71,21 +71,21 @@ class Client(LeaseClient[Answer]):
     ``waiting_since`` is when it began to need an ACK, ``discovered_at`` when it began to wait for an OFFER.
     """
 
-    def __init__(self, world: World, number: int, rng: random.Random, habits: Habits) -> None:
+    def __init__(self, world: World, number: int, rng: random.Random, behaviour: Behaviour) -> None:
         self.number = number
         super().__init__(client_chaddr(number), rng)
         self.world = world
         self.engine = world.engine
-        self.habits = habits
-        self.counts_from_request = habits.counts_from_request
+        self.behaviour = behaviour
+        self.counts_from_request = behaviour.counts_from_request
         self.host: Host | None = None
-        self.is_lively = True
+        self.acts_randomly = True
         self.waiting_since: float | None = None
         self.discovered_at: float | None = None
         self._macs = 0
         self._other_xid = 0
         self._timer = Timer(self.engine, lambda: self.wake(self.engine.now))
-        self._whim = Timer(self.engine, self._on_whim)
+        self._action_timer = Timer(self.engine, self._act)
 
     @property
     def holds_address(self) -> bool:
@@ -101,11 +101,11 @@ class Client(LeaseClient[Answer]):
             self.world.moved(self)
         self.host = host
         self.waiting_since = now
-        if self.is_lively:
-            self._whim.set(self._next_whim())
+        if self.acts_randomly:
+            self._action_timer.set(self._next_action_at())
         if self.address and not self.holds_address:
             self.drop()
-        if (self.address or self.old_address) and self.rng.random() >= self.habits.restart_share:
+        if (self.address or self.old_address) and self.rng.random() >= self.behaviour.restart_share:
             self.begin(ClientState.REBOOTING, now)
         else:
             self.discover(now)
@@ -116,21 +116,21 @@ class Client(LeaseClient[Answer]):
 
     def forget(self) -> None:
         """Restart with a DISCOVER, as after a reinstallation, without releasing the lease."""
-        self.world.watch.trace.log(f"c{self.number} forgets")
+        self.world.observer.trace.log(f"c{self.number} forgets")
         self.old_address = 0
-        if self.habits.new_mac:
-            self._come_as_another()
+        if self.behaviour.new_mac:
+            self._change_mac()
         if self.host is not None:
             self.waiting_since = self.engine.now
             self.discover(self.engine.now)
 
-    def give_way(self, host: Host) -> None:
+    def replace_device(self, host: Host) -> None:
         """Become a new device in the realm of ``host``, without releasing the lease."""
-        self._come_as_another()
+        self._change_mac()
         self.old_address = 0
         self.join(host)
 
-    def _come_as_another(self) -> None:
+    def _change_mac(self) -> None:
         self.drop()
         self._macs += 1
         self.world.rename(self, client_chaddr(self.number, self._macs))
@@ -150,12 +150,12 @@ class Client(LeaseClient[Answer]):
         if self.state is ClientState.SELECTING and self.discovered_at is None:
             self.discovered_at = now
         super().ask(now)
-        if self.habits.asks_twice and self.state is ClientState.SELECTING and self.attempts == 1:
+        if self.behaviour.asks_twice and self.state is ClientState.SELECTING and self.attempts == 1:
             self._other_xid = self.rng.getrandbits(32)
             self.send(self.message(c.DISCOVER, now, xid=self._other_xid), is_unicast=False)
 
     def wished_address(self) -> int:
-        return super().wished_address() if self.habits.asks_for_old else 0
+        return super().wished_address() if self.behaviour.asks_for_old else 0
 
     def waited_s(self, now: float) -> int:
         return int(now - self.waiting_since) & 0xFFFF if self.waiting_since is not None else 0
@@ -183,8 +183,8 @@ class Client(LeaseClient[Answer]):
     def bound(self, was: ClientState, now: float, source: Answer) -> None:
         self.world.acknowledged(self, *source, was.lower())
         self.waiting_since = None
-        share = self.habits.decline_share
-        if share and self.is_lively and self.rng.random() < share:
+        share = self.behaviour.decline_share
+        if share and self.acts_randomly and self.rng.random() < share:
             self.world.declined(self)
             self.waiting_since = now
             self.decline(now)
@@ -201,46 +201,53 @@ class Client(LeaseClient[Answer]):
 
     # --- random actions ---------------------------------------------------------------------------
 
-    def _next_whim(self) -> float:
-        habits = self.habits
+    def _next_action_at(self) -> float:
+        behaviour = self.behaviour
         rates = [
             1 / mean
-            for mean in (habits.roam_s, habits.sleep_s, habits.leave_s, habits.release_s, habits.forget_s)
+            for mean in (
+                behaviour.roam_s,
+                behaviour.sleep_s,
+                behaviour.leave_s,
+                behaviour.release_s,
+                behaviour.forget_s,
+            )
             if mean < math.inf
         ]
         return self.engine.now + self.rng.expovariate(sum(rates)) if rates else math.inf
 
-    def _on_whim(self) -> None:
+    def _act(self) -> None:
         """Perform one random action."""
-        if not self.is_lively:
+        if not self.acts_randomly:
             return
-        habits, rng = self.habits, self.rng
+        behaviour, rng = self.behaviour, self.rng
         choices = {
-            "roam": habits.roam_s, "sleep": habits.sleep_s, "leave": habits.leave_s, "release": habits.release_s,
-            "forget": habits.forget_s,
+            "roam": behaviour.roam_s, "sleep": behaviour.sleep_s, "leave": behaviour.leave_s,
+            "release": behaviour.release_s,
+            "forget": behaviour.forget_s,
         }  # fmt: skip
         names = [name for name, mean in choices.items() if mean < math.inf]
         (what,) = rng.choices(names, [1 / choices[name] for name in names])
-        self.world.watch.trace.log(f"c{self.number} . {what}")
+        self.world.observer.trace.log(f"c{self.number} . {what}")
         if what == "roam":
             self.join(self.world.random_host(rng, self.host))
             return
         if what == "forget":
             self.forget()
-            self._whim.set(self._next_whim())
+            self._action_timer.set(self._next_action_at())
             return
-        away_s = rng.expovariate(1 / (habits.asleep_s if what == "sleep" else habits.away_s))
+        away_s = rng.expovariate(1 / (behaviour.asleep_s if what == "sleep" else behaviour.away_s))
         if what == "release":
             self.release(self.engine.now)
         else:
             self.go_off()
-        self._whim.set(math.inf)
+        self._action_timer.set(math.inf)
         self.engine.after(away_s, self._come_back, what == "sleep")
 
     def sleep(self, seconds: float) -> None:
         """Go offline and return to the same place later."""
         self.go_off()
-        self._whim.set(math.inf)
+        self._action_timer.set(math.inf)
         self.engine.after(seconds, self._come_back, True)
 
     def _come_back(self, is_same_place: bool) -> None:
@@ -251,7 +258,7 @@ class Client(LeaseClient[Answer]):
             host = self.world.random_host(self.rng, host)
         self.join(host)
 
-    def calm_down(self) -> None:
+    def stop_random_actions(self) -> None:
         """Stop random actions and only renew from now on."""
-        self.is_lively = False
-        self._whim.set(math.inf)
+        self.acts_randomly = False
+        self._action_timer.set(math.inf)

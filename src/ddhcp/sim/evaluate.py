@@ -11,8 +11,8 @@ from dataclasses import asdict
 from pathlib import Path
 
 from .evaluation.document import LOSSES, SIZES, campaign_lines, mixed_lines, write
+from .evaluation.measurement import CLIENTS_PER_NODE, KINDS, Measurement, measure
 from .evaluation.plots import plot_all
-from .evaluation.story import CLIENTS_PER_NODE, KINDS, Measurement, measure
 
 _Cell = tuple[str, int, float, int, int]
 

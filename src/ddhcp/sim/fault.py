@@ -30,7 +30,7 @@ SILENCING = frozenset(
 ENDING = frozenset(("crash", "stop", "wipe", "reboot-all"))  # a machine is down
 STOP_S = 6.0  # the longest that a clean stop takes
 
-FOR_GOOD = 1.0  # the value of a crash, stop or wipe after which the machine stays down
+PERMANENT = 1.0  # the value of a crash, stop or wipe after which the machine stays down
 
 
 @dataclass(frozen=True, slots=True)

@@ -34,7 +34,7 @@ class Figures:
         }  # fmt: skip
 
 
-class Gauge:
+class Recorder:
     """Measures the clients that arrive within ``window`` (start, end)."""
 
     def __init__(self, engine: Engine, network: Network, window: tuple[float, float]) -> None:

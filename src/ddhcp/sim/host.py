@@ -16,12 +16,12 @@ from .disk import Disk
 from .engine import Engine, Timer
 from .machine import Host, Realm
 from .network import Network
+from .observer import Observer
 from .older import OlderRelease
 from .outbox import HostOutbox
 from .registry import Registry
 from .setup import DURABLE_STORE, MONOTONIC_TIME, Setup
 from .trace import describe
-from .watch import Watch
 
 CLIENT_LINK = "client0"
 ARP_DELAY_S = 0.002
@@ -37,7 +37,7 @@ class Core(Protocol):
     def block_views(self, now: float) -> list[BlockView]: ...
 
 
-class OurHost(Host):
+class DdhcpHost(Host):
     """A machine that runs a ddhcp node. Store effects are committed in batches before durable messages are sent."""
 
     def __init__(
@@ -45,13 +45,13 @@ class OurHost(Host):
         number: int,
         engine: Engine,
         network: Network,
-        watch: Watch,
+        observer: Observer,
         realm: Realm,
         setup: Setup,
         config: NodeConfig,
         rng: random.Random,
     ) -> None:
-        super().__init__(number, engine, network, watch, realm, setup)
+        super().__init__(number, engine, network, observer, realm, setup)
         self.config = config
         self.node: Core | None = None
         self.installed: OlderRelease | None = None  # the release for the next start; None for the current one
@@ -83,13 +83,13 @@ class OurHost(Host):
         release = self.release = self.installed
         rng = random.Random(self._rng.getrandbits(64))
         self.node = Node(self.config, rng) if release is None else release.node(self.config, rng)
-        self.hears_ddhcp_group = release is None or release.joins_ddhcp_group
+        self.joins_ddhcp_group = release is None or release.joins_ddhcp_group
         self.network.attach(self)
         self._timer = Timer(self.engine, self._wake)
         self._armed_for = -math.inf
         self._outbox = HostOutbox(self)
         self._is_committing, self._unwritten = False, []
-        self.watch.trace.log(f"### n{self.number} starts{' an older release' if release else ''}")
+        self.observer.trace.log(f"### n{self.number} starts{' an older release' if release else ''}")
         if DURABLE_STORE in self.setup.without:
             self.disk = Disk()
         for link in self._client_links():
@@ -135,7 +135,7 @@ class OurHost(Host):
             return
         event = e.ServerLinkUp(self.mac_in_id, self.address) if up else e.ServerLinkDown()
         if self.is_paused:
-            self.later(lambda: self.feed(event))
+            self.defer(lambda: self.feed(event))
         else:
             self.feed(event)
 
@@ -180,7 +180,7 @@ class OurHost(Host):
     def _read_later(self, read: Callable[[float], e.Event]) -> None:
         """Queue a datagram of a paused process. ``read`` builds the event from the time spent in the queue."""
         came_at = self.engine.now
-        self.later(lambda: self.feed(read(self.engine.now - came_at)))
+        self.defer(lambda: self.feed(read(self.engine.now - came_at)))
 
     def feed(self, event: e.Event) -> None:
         """Pass an event to the node, preceded by any clock jump, then run its effects and set the timer."""
@@ -197,7 +197,7 @@ class OurHost(Host):
             now = self.now()
             effects = node.handle(event, now)
         except Exception:
-            self.watch.violation("I10", f"n{self.number} raised on {event}", traceback.format_exc().splitlines())
+            self.observer.violation("I10", f"n{self.number} raised on {event}", traceback.format_exc().splitlines())
             self._armed_for = -math.inf
             self._timer.set(self.engine.now + 1.0)
             return
@@ -239,9 +239,9 @@ class OurHost(Host):
 
     def tell(self, effect: f.Log) -> None:
         """Write a log event to the trace."""
-        if self.watch.trace.is_text:
+        if self.observer.trace.is_text:
             fields = " ".join(f"{key}={value}" for key, value in effect.fields.items())
-            self.watch.trace.log(f"n{self.number} . {effect.event} {fields}")
+            self.observer.trace.log(f"n{self.number} . {effect.event} {fields}")
 
     def node_stopped(self) -> None:
         """Schedule the exit of the process."""
@@ -303,9 +303,9 @@ class OurHost(Host):
         else:
             for row in rows:
                 self.disk.apply(row)
-                if self.watch.trace.is_text:
+                if self.observer.trace.is_text:
                     offset_s = self.now() - self.engine.now
-                    self.watch.trace.log(f"n{self.number} commits {describe(row, clock_offset_s=offset_s)}")
+                    self.observer.trace.log(f"n{self.number} commits {describe(row, clock_offset_s=offset_s)}")
             if self.kill_at_commit == "after":
                 self._kill()
                 return
@@ -322,7 +322,7 @@ class OurHost(Host):
 
     def _kill(self) -> None:
         self.kill_at_commit = None
-        self.watch.trace.log(f"n{self.number} is killed at a commit")
+        self.observer.trace.log(f"n{self.number} is killed at a commit")
         self.crash()
 
     def _probed(self, incarnation: int, event: e.AddressProbed) -> None:
@@ -344,13 +344,13 @@ class OurHost(Host):
                 self._claims_unsent()
                 return
             if self.sends_fail:
-                self.watch.swarm_lost(self.number, effect.data, self.clock.rate)
+                self.observer.swarm_lost(self.number, effect.data, self.clock.rate)
                 self._claims_unsent()
                 return
             if self.registry is None:
                 self.multicast(effect.data, for_ddhcp=effect.for_ddhcp)
             else:
-                self.tell_each(effect.data, effect.destinations)
+                self.unicast_to_all(effect.data, effect.destinations)
         elif isinstance(effect, f.AskRegistry):
             if self.registry is not None:
                 self.registry.ask(self, effect)

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from .client import Client
 from .disk import Disk
-from .fault import FOR_GOOD, FREEZE, LEAVE, MOVE, PEER_DOWN, ROLLBACK, RUSH, SNAPSHOT, SPLIT, STOP_S, UPGRADE, Fault
+from .fault import FREEZE, LEAVE, MOVE, PEER_DOWN, PERMANENT, ROLLBACK, RUSH, SNAPSHOT, SPLIT, STOP_S, UPGRADE, Fault
 from .machine import Host
 from .world import World
 
@@ -43,18 +43,18 @@ class FaultInjector:
 
     def _begin(self, fault: Fault, number: int) -> None:
         simulation = self._simulation
-        simulation.watch.trace.log(f"### {fault}")
-        simulation.watch.trace.add(number, str(fault).encode())
+        simulation.observer.trace.log(f"### {fault}")
+        simulation.observer.trace.add(number, str(fault).encode())
         if fault.until > fault.at:
-            simulation.watch.active_faults[number] = str(fault)
+            simulation.observer.active_faults[number] = str(fault)
         self._appliers[fault.kind](fault, number)
         simulation.connectivity_changed()
         if fault.until > fault.at:
             simulation.engine.at(fault.until, self._over, fault, number)
 
     def _over(self, fault: Fault, number: int) -> None:
-        self._simulation.watch.active_faults.pop(number, None)
-        self._simulation.watch.trace.log(f"### over: {fault}")
+        self._simulation.observer.active_faults.pop(number, None)
+        self._simulation.observer.trace.log(f"### over: {fault}")
         self._simulation.connectivity_changed()
 
     # --- the network ----------------------------------------------------------------------------
@@ -128,7 +128,7 @@ class FaultInjector:
             simulation.kill_at_commit(node, how)
         else:
             simulation.crash(node, wipe=fault.kind == "wipe")
-        if fault.value != FOR_GOOD:
+        if fault.value != PERMANENT:
             simulation.engine.at(fault.until, simulation.restart, node)
         else:
             simulation.gone.add(node)
@@ -136,13 +136,13 @@ class FaultInjector:
     def _stop(self, fault: Fault, number: int) -> None:
         (node,) = fault.nodes
         self._simulation.stop(node)
-        if fault.value != FOR_GOOD:
+        if fault.value != PERMANENT:
             self._simulation.engine.at(fault.until + STOP_S, self._simulation.restart, node)
         else:
             self._simulation.gone.add(node)
 
     def _snapshot(self, fault: Fault, number: int) -> None:
-        for host in self._simulation.our_hosts():
+        for host in self._simulation.ddhcp_hosts():
             if host.number in fault.nodes:
                 self._snapshots[host.number] = host.disk.copy()
 
@@ -152,7 +152,7 @@ class FaultInjector:
         self._simulation.replace_disk(node, self._snapshots.pop(node, Disk()))
 
     def _upgrade(self, fault: Fault, number: int) -> None:
-        for host in self._simulation.our_hosts():
+        for host in self._simulation.ddhcp_hosts():
             if host.number in fault.nodes:
                 host.installed = None
 
@@ -215,7 +215,7 @@ class FaultInjector:
 
     def _replace(self, client: Client, host: Host) -> None:
         """Replace one client with a new device."""
-        client.give_way(self._still_there(host))
+        client.replace_device(self._still_there(host))
 
     def _move(self, fault: Fault, number: int) -> None:
         """Move each client to one of the named nodes, or else to any."""

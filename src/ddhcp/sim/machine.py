@@ -11,8 +11,8 @@ from ..dhcp import Message
 from .clock import HostClock
 from .engine import Engine
 from .network import Network
+from .observer import Observer
 from .setup import Setup
-from .watch import Watch
 
 SOCKET_QUEUE = 256  # datagrams queued for a paused process; the rest are dropped
 
@@ -42,17 +42,19 @@ class Host:
 
     is_classic = False
 
-    def __init__(self, number: int, engine: Engine, network: Network, watch: Watch, realm: Realm, setup: Setup) -> None:
+    def __init__(
+        self, number: int, engine: Engine, network: Network, observer: Observer, realm: Realm, setup: Setup
+    ) -> None:
         self.number = number
         self.engine = engine
         self.network = network
-        self.watch = watch
+        self.observer = observer
         self.realm = realm
         self.setup = setup
         self.mac = b"\x02\x01" + number.to_bytes(4, "big")
         self.address = b"\xfe\x80" + bytes(10) + (number + 1).to_bytes(4, "big")
         self.clock = HostClock()
-        self.hears_ddhcp_group = False
+        self.joins_ddhcp_group = False
         self.is_up = False
         self.is_paused = False
         self.link_is_up = True
@@ -132,7 +134,7 @@ class Host:
 
     # --- output -----------------------------------------------------------------------------------
 
-    def later(self, action: Callable[[], None]) -> None:
+    def defer(self, action: Callable[[], None]) -> None:
         """Queue an action until the process resumes."""
         if len(self._queue) < SOCKET_QUEUE:
             self._queue.append(action)
@@ -143,22 +145,22 @@ class Host:
 
     def multicast(self, data: bytes, *, for_ddhcp: bool = False) -> None:
         """Send to the swarm, or only to the ddhcp nodes of this version."""
-        self.watch.swarm_sent(self.number, data, None, self.clock.rate)
+        self.observer.swarm_sent(self.number, data, None, self.clock.rate)
         self.network.multicast(self.number, data, self.address, for_ddhcp=for_ddhcp)
 
-    def tell_each(self, data: bytes, destinations: Iterable[bytes]) -> None:
+    def unicast_to_all(self, data: bytes, destinations: Iterable[bytes]) -> None:
         """Emulate a multicast with unicasts."""
-        self.watch.swarm_sent(self.number, data, None, self.clock.rate)
+        self.observer.swarm_sent(self.number, data, None, self.clock.rate)
         for destination in sorted(destinations):
             self.network.unicast(self.number, data, self.address, destination, is_to_all=True)
 
     def unicast(self, data: bytes, destination: bytes) -> None:
         """Send to one peer."""
-        self.watch.swarm_sent(self.number, data, destination, self.clock.rate)
+        self.observer.swarm_sent(self.number, data, destination, self.clock.rate)
         self.network.unicast(self.number, data, self.address, destination)
 
     def reply(self, payload: bytes) -> None:
         """Send to a client."""
         message = Message.decode(payload)
-        granter = self.watch.dhcp_sent(self.number, message)
+        granter = self.observer.dhcp_sent(self.number, message)
         self.realm.answer(self, message, granter)

@@ -184,7 +184,7 @@ class _Runner:
         if self._trace is None:
             address = report.violations[0].address
             only = f" --address {dotted(address)}" if address is not None else ""
-            lines.append(f"  to see it again: {again(self._options, report.seed)}{only}")
+            lines.append(f"  to reproduce: {again(self._options, report.seed)}{only}")
         self._say(*lines)
         if self._options.shrink:
             shrunk = Shrinker(setup, report.seed, report.violations[0].invariant, self._progress.tell).shrink()

@@ -23,7 +23,7 @@ class Receiver(Protocol):
     number: int
     address: bytes
     is_on_link: bool
-    hears_ddhcp_group: bool
+    joins_ddhcp_group: bool
 
     def receive_swarm(self, event: SwarmReceived) -> None:
         """Receive a datagram."""
@@ -104,7 +104,7 @@ class Network:
         """Return the receivers that a multicast reaches."""
         receivers = self._others.get((sender, for_ddhcp))
         if receivers is None:
-            members = (r for r in self._receivers.values() if r.hears_ddhcp_group or not for_ddhcp)
+            members = (r for r in self._receivers.values() if r.joins_ddhcp_group or not for_ddhcp)
             receivers = self._others[sender, for_ddhcp] = [r for r in members if r.number != sender]
         if self.cuts:
             receivers = [r for r in receivers if not self.is_cut(sender, r.number)]

@@ -47,9 +47,9 @@ families, each aimed at one kind of weakness:
 
 exit status:
   {EXIT_GOOD}  every invariant held
-  {EXIT_SAFETY}  an address had two clients (I1), or a lease outlasted its promise (I2)
-  {EXIT_USAGE}  the command line makes no sense
-  {EXIT_SERVICE}  clients or the network were served badly (I3 to I8, I12 to I16)
+  {EXIT_SAFETY}  an address had two clients (I1), or a lease outlasted its claim (I2)
+  {EXIT_USAGE}  invalid arguments
+  {EXIT_SERVICE}  a service or traffic invariant failed (I3 to I8, I12 to I16)
   {EXIT_EXCEPTION}  a node raised an exception (I10)
   {EXIT_TRACE}  the same seed gave two different traces (I11, with --twice)
 
@@ -66,28 +66,28 @@ def build_parser() -> argparse.ArgumentParser:
     )
     add = parser.add_argument
     add("--family", choices=FAMILIES, default=ORDINARY, metavar="NAME",
-        help="what the runs aim at; see below (default ordinary)")  # fmt: skip
+        help="the kind of run; see below (default ordinary)")  # fmt: skip
     add("--seed", type=int, default=0, metavar="N", help="the first seed (default 0)")
     add("--seeds", type=_positive, default=1, metavar="N", help="how many seeds to run, one after the other")
     add("--jobs", type=_positive, default=1, metavar="N", help="how many to run at a time")
     add("--nodes", type=_positive, metavar="N", help="nodes in the swarm (else 2 to 100)")
     add("--clients", type=_natural, metavar="N", help="clients")
     add("--classic", type=float, default=0.0, metavar="SHARE", help="share of classic nodes, 0 to 1 (default 0)")
-    add("--older", metavar="DIR", help="nodes of an older ddhcp take part; DIR holds a checkout of it")
+    add("--older", metavar="DIR", help="include nodes of the older release checked out in DIR")
     add("--older-share", type=float, metavar="SHARE",
         help="share of older nodes among those that are not classic (default 0.5; 1 on a LAN)")  # fmt: skip
     add("--hours", type=float, metavar="H", help="virtual time with faults, in hours")
     add("--lease", type=_positive, metavar="S", help="lease time, in seconds")
     add("--faults", metavar="KINDS", help="which kinds of faults happen, with commas; 'none' for none")
     add("--fault-length", type=float, metavar="F",
-        help="the longest silence that a fault makes, as a share of what the promise of a block survives")  # fmt: skip
-    add("--without", action="append", default=[], metavar="REMEDY", help="switch a remedy off (may be given again)")
+        help="the longest partition, as a share of what a claim survives")  # fmt: skip
+    add("--without", action="append", default=[], metavar="REMEDY", help="disable a safety mechanism (repeatable)")
     add("--trace", metavar="FILE", help="write what happens to FILE ('-' for standard output); with one seed")
     add("--address", type=ipaddress.IPv4Address, metavar="IP", help="trace only this address, faults and peer events")
     add("--json", metavar="FILE", help="write a line of JSON for each seed to FILE ('-' for standard output)")
     add("--compare", metavar="FILE",
-        help="set the figures beside those of earlier runs of the same seeds, which --json wrote to FILE")  # fmt: skip
-    add("--shrink", action="store_true", help="look for the smallest part of a failing run that fails still")
+        help="compare with earlier runs of the same seeds, written by --json")  # fmt: skip
+    add("--shrink", action="store_true", help="minimise the faults and clients of a failing run")
     add("--twice", action="store_true", help="run every seed twice and compare the traces (I11)")
     add("--scenario", metavar="NAME",
         help="play the scripted failures of that name ('all': all) with and without their remedy")  # fmt: skip
@@ -119,7 +119,7 @@ def fixed_by(options: argparse.Namespace) -> dict[str, object]:
         if getattr(options, name) is not None:
             fixed[name] = getattr(options, name)
     if not 0 <= fixed.get("fault_length", 0.0) < math.inf:
-        raise ValueError(f"a fault length of {options.fault_length} is none; give 0 or more")
+        raise ValueError(f"a fault length of {options.fault_length} is invalid; give 0 or more")
     if options.trace is not None and options.seeds > 1:
         raise ValueError(f"a trace of {options.seeds} seeds would mix them; leave out --seeds or --trace")
     if options.address is not None and options.trace is None:
@@ -128,7 +128,7 @@ def fixed_by(options: argparse.Namespace) -> dict[str, object]:
         fixed["lease_s"] = options.lease
     if options.hours is not None:
         if not 0 < options.hours < math.inf:
-            raise ValueError(f"{options.hours} hours are no time; give more than 0")
+            raise ValueError(f"{options.hours} hours is not a valid duration; give more than 0")
         fixed["safety_s"] = options.hours * 3600
     if options.faults is not None:
         fixed["faults"] = () if options.faults == "none" else tuple(options.faults.split(","))

@@ -20,7 +20,7 @@ GIVE_UP_S: Final = 10.0  # the request timeout
 QUICKEST_S, USUAL_S = 0.002, 0.05
 
 
-class Asking(Protocol):
+class Requester(Protocol):
     """A machine that uses the registry."""
 
     number: int
@@ -29,7 +29,7 @@ class Asking(Protocol):
     mac_in_id: bytes
     is_paused: bool
 
-    def later(self, action: Callable[[], None]) -> None:
+    def defer(self, action: Callable[[], None]) -> None:
         """Queue an action until the process resumes."""
 
     def feed(self, event: Event) -> None:
@@ -37,7 +37,7 @@ class Asking(Protocol):
 
 
 @dataclass(slots=True)
-class _Life:
+class _Session:
     """The etcd lease of one incarnation of a node; its entries expire together."""
 
     node_id: bytes
@@ -52,16 +52,16 @@ class Registry:
         self._engine = engine
         self._network = network
         self._rng = rng
-        self._entries: dict[int, _Life] = {}
-        self._lives: dict[tuple[int, int], _Life] = {}  # by host and incarnation
+        self._entries: dict[int, _Session] = {}
+        self._sessions: dict[tuple[int, int], _Session] = {}  # by host and incarnation
 
-    def ask(self, host: Asking, question: AskRegistry) -> None:
+    def ask(self, host: Requester, question: AskRegistry) -> None:
         """Send a node's request to the registry."""
         incarnation = host.incarnation
         failure = RegistryAnswered(question.number, "no answer in time")
         self._engine.after(GIVE_UP_S, self._answer, host, incarnation, failure)
         if self._arrives(host.number, NUMBER):
-            self._engine.after(self._delay_s(), self._heed, host, incarnation, question)
+            self._engine.after(self._delay_s(), self._serve, host, incarnation, question)
 
     def _arrives(self, sender: int, receiver: int) -> bool:
         return not self._network.is_cut(sender, receiver) and self._rng.random() >= self._network.unicast_faults.loss
@@ -69,33 +69,33 @@ class Registry:
     def _delay_s(self) -> float:
         return self._rng.uniform(QUICKEST_S, USUAL_S) + self._rng.random() * self._network.unicast_faults.delay_s
 
-    def _heed(self, host: Asking, incarnation: int, question: AskRegistry) -> None:
+    def _serve(self, host: Requester, incarnation: int, question: AskRegistry) -> None:
         now = self._engine.now
-        self._lives = {run: life for run, life in self._lives.items() if life.ends_at > now}
-        self._entries = {index: life for index, life in self._entries.items() if life.ends_at > now}
-        asking = self._lives.setdefault((host.number, incarnation), _Life(host.mac_in_id + b"\0\0", host.address))
+        self._sessions = {run: session for run, session in self._sessions.items() if session.ends_at > now}
+        self._entries = {index: session for index, session in self._entries.items() if session.ends_at > now}
+        asking = self._sessions.setdefault((host.number, incarnation), _Session(host.mac_in_id + b"\0\0", host.address))
         asking.ends_at = now + question.ttl_s
         refused = []
         for index, giver in question.wanted:
-            life = self._entries.get(index, asking)
-            if life is asking or life.address == giver:
+            session = self._entries.get(index, asking)
+            if session is asking or session.address == giver:
                 self._entries[index] = asking
             else:
-                refused.append((index, life.node_id, life.address))
+                refused.append((index, session.node_id, session.address))
         for index in question.unwanted:
             if self._entries.get(index) is asking:
                 del self._entries[index]
         if self._arrives(NUMBER, host.number):
-            standing = tuple(index for index, life in self._entries.items() if life is asking)
-            nodes = tuple(life.address for life in self._lives.values())
+            standing = tuple(index for index, session in self._entries.items() if session is asking)
+            nodes = tuple(session.address for session in self._sessions.values())
             answer = RegistryAnswered(question.number, "", question.ttl_s, standing, tuple(refused), nodes)
             self._engine.after(self._delay_s(), self._answer, host, incarnation, answer)
 
     @staticmethod
-    def _answer(host: Asking, incarnation: int, answer: RegistryAnswered) -> None:
+    def _answer(host: Requester, incarnation: int, answer: RegistryAnswered) -> None:
         if host.incarnation != incarnation:
             return
         if host.is_paused:
-            host.later(lambda: host.feed(answer))
+            host.defer(lambda: host.feed(answer))
         else:
             host.feed(answer)

@@ -5,11 +5,11 @@ from __future__ import annotations
 import statistics
 from dataclasses import dataclass, field
 
-from .checks.ownership import Idleness
+from .checks.ownership import IdleTraffic
 from .fault import Fault
 from .figures import Figures
+from .observer import Violation
 from .setup import Setup
-from .watch import Violation
 
 
 @dataclass
@@ -35,7 +35,7 @@ class Report:
     deliveries: int = 0
     steps: int = 0
     converged_s: float | None = None
-    idle: Idleness | None = None
+    idle: IdleTraffic | None = None
     faults: list[Fault] = field(default_factory=list)
     figures: Figures = field(default_factory=Figures)
 

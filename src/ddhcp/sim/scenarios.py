@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from ..core.events import SwarmReceived
 from ..core.remedies import Remedy
 from ..swarm import SwarmCodec
-from .habits import FORGETFUL
+from .behaviour import FORGETFUL
 from .setup import DURABLE_STORE, MONOTONIC_TIME, Setup
 from .stage import Stage
 
@@ -19,7 +19,8 @@ LEASE_S = 300
 # A pool of four blocks of four addresses; of those in the first and the last some are reserved.
 TINY = Setup(
     nodes=2, clients=0, pool_prefix_len=28, block_bits=2, block_timeout_s=20, tentative_timeout_s=3, spare_leases=1,
-    lease_s=LEASE_S, learning=False, staggered=False, faults=(), is_lively=False, commit_s=0.0, needless_timeout_s=3600,
+    lease_s=LEASE_S, learning=False, staggered=False, faults=(), acts_randomly=False, commit_s=0.0,
+    needless_timeout_s=3600,
 )  # fmt: skip
 ONE_BLOCK = TINY.replaced(pool_prefix_len=29, block_bits=3)
 ROOMY = TINY.replaced(pool_prefix_len=24, block_bits=2)
@@ -143,8 +144,8 @@ def rush_in_a_partition(stage: Stage) -> bool:
 @_scenario("death in a partition", Remedy.MISSING_PEERS, TINY.replaced(nodes=3))
 def death_in_a_partition(stage: Stage) -> bool:
     """A dead owner's claim expires while the survivors are partitioned, and both sides adopt its block."""
-    stage.bereave(2)
-    stage.run(stage.simulation.setup.promise_s - 100)
+    stage.crash_owner_of(2)
+    stage.run(stage.simulation.setup.claim_lifetime_s - 100)
     stage.split(1, 2)
     stage.join(1, 20)
     stage.join(2, 20)
@@ -218,8 +219,8 @@ def inquiry_weakens_a_claim(stage: Stage) -> bool:
     stage.join(0, 2)
     stage.run(5)
     stage.cut((0, 2))
-    blocks = simulation.watch.blocks
-    taken = sorted(index for index, witness in blocks.items() if 0 in witness.claimants(simulation.now))
+    blocks = simulation.observer.blocks
+    taken = sorted(index for index, record in blocks.items() if 0 in record.claimants(simulation.now))
     pool = simulation.setup.pool
     newcomer = simulation.hosts[3]
     data = SwarmCodec(newcomer.mac + b"\0\0", pool.prefix, pool.prefix_len, pool.block_size).inquire(taken)
@@ -238,7 +239,7 @@ def owner_without_link(stage: Stage) -> bool:
     stage.join(0, 2)
     stage.run(5)
     stage.simulation.hosts[0].set_link(False)
-    stage.run(stage.simulation.setup.promise_s + 60)
+    stage.run(stage.simulation.setup.claim_lifetime_s + 60)
     stage.join(1, 12)
     stage.run(60)
     stage.join(0, 4)
@@ -309,7 +310,7 @@ def paused_owner(stage: Stage) -> bool:
     stage.run(5)
     host = stage.simulation.hosts[0]
     host.pause(hears=False)
-    stage.run(stage.simulation.setup.promise_s + 60)
+    stage.run(stage.simulation.setup.claim_lifetime_s + 60)
     stage.join(1, 12)
     stage.run(60)
     stage.split(0, 1)  # the first messages after that get lost
@@ -344,7 +345,7 @@ def same_choice(stage: Stage) -> bool:
             for index in indices:
                 wanted.setdefault(index, set()).add(sender)
 
-    simulation.watch.on_inquire.append(listen)
+    simulation.observer.on_inquire.append(listen)
     simulation.start_all()
     stage.run(60)
     return sum(len(nodes) - 1 for nodes in wanted.values()) >= simulation.setup.nodes // 2
@@ -353,7 +354,7 @@ def same_choice(stage: Stage) -> bool:
 @_scenario("owner's death", Remedy.REPLICATION, ROOMY.replaced(nodes=3), aside=())
 def clients_of_a_dead_owner(stage: Stage) -> bool:
     """An owner fails permanently, and its client renews at another node."""
-    (client,), (address,) = stage.bereave(1)
+    (client,), (address,) = stage.crash_owner_of(1)
     stage.run(30)
     stage.move(client, 1)
     stage.run(60)
@@ -363,7 +364,7 @@ def clients_of_a_dead_owner(stage: Stage) -> bool:
 @_scenario("dead owner from afar", Remedy.REPLICATION, ROOMY.replaced(nodes=8), aside=())
 def clients_of_a_dead_owner_afar(stage: Stage) -> bool:
     """A dead owner's clients roam to nodes that must first find a replica."""
-    clients, addresses = stage.bereave(2)
+    clients, addresses = stage.crash_owner_of(2)
     failed = False
     for host in range(1, 8):
         for client in clients:
@@ -377,7 +378,7 @@ def clients_of_a_dead_owner_afar(stage: Stage) -> bool:
 def clients_that_say_nothing(stage: Stage) -> bool:
     """Clients roam and send DISCOVERs without option 50."""
     stage.start(*range(8))
-    clients = stage.join(0, 7, habits=FORGETFUL)
+    clients = stage.join(0, 7, behaviour=FORGETFUL)
     stage.run(LEASE_S)
     addresses = [client.address for client in clients]
     for node, client in enumerate(clients, 1):
@@ -405,10 +406,10 @@ def lease_that_a_replica_prolonged(stage: Stage) -> bool:
 @_scenario("long after a death", Remedy.GUARDIAN, ROOMY.replaced(nodes=8))
 def clients_of_a_dead_owner_for_long(stage: Stage) -> bool:
     """A dead owner's clients keep renewing long after its claim has expired."""
-    clients, addresses = stage.bereave(2)
+    clients, addresses = stage.crash_owner_of(2)
     for client, host in zip(clients, (1, 5), strict=True):
         stage.move(client, host)
-    stage.run(2.0 * stage.simulation.setup.promise_s)
+    stage.run(2.0 * stage.simulation.setup.claim_lifetime_s)
     return [client.address for client in clients] != addresses
 
 
@@ -456,5 +457,5 @@ def ignorant_newcomer(stage: Stage) -> bool:
     stage.start(4)
     stage.run(10)
     known = stage.known_to(host.number)
-    owned = [i for i, witness in stage.simulation.watch.blocks.items() if witness.claimants(stage.simulation.now)]
+    owned = [i for i, record in stage.simulation.observer.blocks.items() if record.claimants(stage.simulation.now)]
     return not set(owned) <= known

@@ -10,8 +10,8 @@ from ..core import NodeConfig, Pool
 from ..core.config import DEFAULT_HEARTBEAT_S, NEVER
 from ..core.policy import Policy
 from ..core.remedies import Remedy
+from .behaviour import Behaviour
 from .fault import FAULT_KINDS, Fault
-from .habits import Habits
 from .topology import Lan
 
 # Remedies that the driver implements.
@@ -30,8 +30,8 @@ class Setup:
     maximum relative clock error. ``commit_s``: disk latency. ``without``: disabled remedies. ``has_registry``: blocks
     are claimed in etcd, without multicast. ``lan``: shared client networks; None for a mesh.
 
-    Clients. ``join_s``: the period over which they arrive; infinite if scripted. ``is_lively``: whether they act at
-    random or only renew. ``habits``: one for all; otherwise drawn per client. ``window``: the measured period.
+    Clients. ``join_s``: the period over which they arrive; infinite if scripted. ``acts_randomly``: whether they act at
+    random or only renew. ``behaviour``: one for all; otherwise drawn per client. ``window``: the measured period.
 
     Faults. ``safety_s``: the length of the phase with faults. ``script``: fixed faults; otherwise ``fault_rate`` per
     hour are drawn from the kinds in ``faults``. ``fault_length``: the longest partition, as a share of what a claim
@@ -59,8 +59,8 @@ class Setup:
     drift: float = 0.0
     commit_s: float = 0.005
     join_s: float = 120.0
-    is_lively: bool = True
-    habits: Habits | None = None
+    acts_randomly: bool = True
+    behaviour: Behaviour | None = None
     loss: float = 0.0
     foreign_nodes: int = 0
     same_ids: bool = False
@@ -107,19 +107,19 @@ class Setup:
         return self.boot_spread_s + learning_s + 2 * self.tentative_timeout_s + self.block_timeout_s / 2
 
     @property
-    def promise_s(self) -> int:
+    def claim_lifetime_s(self) -> int:
         """The claim lifetime of a block with leases."""
         return max(self.block_timeout_s, 2 * self.lease_s + 100)
 
     @property
     def refresh_s(self) -> float:
         """The longest interval between two announcements of a block with leases."""
-        return (self.promise_s - self.lease_s) / 3
+        return (self.claim_lifetime_s - self.lease_s) / 3
 
     @property
     def longest_fault_s(self) -> float:
         """The longest partition, allowing for one refresh interval before and after it."""
-        return self.fault_length * (self.promise_s - 2 * self.refresh_s)
+        return self.fault_length * (self.claim_lifetime_s - 2 * self.refresh_s)
 
     def node_config(self) -> NodeConfig:
         """Return the configuration of the ddhcp nodes. Raises :class:`~ddhcp.core.ConfigError`."""

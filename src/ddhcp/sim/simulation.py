@@ -7,9 +7,9 @@ from collections.abc import Callable, Sequence
 
 from ..client import ClientState
 from ..dhcp import Message
+from .checks.claims import ClaimChecker
 from .checks.ownership import HealChecker, IdleChecker, LeakChecker, OwnerChecker
-from .checks.promises import PromiseChecker
-from .checks.service import OfferChecker, RefusalChecker
+from .checks.service import NakChecker, OfferChecker
 from .client import CLIENT_DELAY_S, Client
 from .fault import Fault
 from .injector import FaultInjector
@@ -42,13 +42,13 @@ class Simulation(World):
         client_numbers: Sequence[int] | None = None,
     ) -> None:
         super().__init__(setup, seed, trace=trace, faults=faults, client_numbers=client_numbers)
-        self.promises = PromiseChecker(self.watch, self._classic)
-        self.owners = OwnerChecker(self.watch, self._classic)
-        self.healing = HealChecker(self.watch, setup.nodes)
-        self.idling = IdleChecker(self.watch)
-        self.leaks = LeakChecker(self.watch, setup.promise_s + setup.refresh_s)
-        self.offers = OfferChecker(self.watch, setup.nodes, 3.0 * setup.tentative_timeout_s + 75.0)
-        self.refusals = RefusalChecker(self.watch, self.network, self.addresses, self.hosts)
+        self.claims = ClaimChecker(self.observer, self._classic)
+        self.owners = OwnerChecker(self.observer, self._classic)
+        self.healing = HealChecker(self.observer, setup.nodes)
+        self.idling = IdleChecker(self.observer)
+        self.leaks = LeakChecker(self.observer, setup.claim_lifetime_s + setup.refresh_s)
+        self.offers = OfferChecker(self.observer, setup.nodes, 3.0 * setup.tentative_timeout_s + 75.0)
+        self.refusals = NakChecker(self.observer, self.network, self.addresses, self.hosts)
 
     def schedule(self) -> None:
         self.start_all(self.setup.boot_spread_s)
@@ -66,7 +66,7 @@ class Simulation(World):
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
         if (host := client.host) is not None:
-            self.watch.client_sent(client.number, [host.number], message)
+            self.observer.client_sent(client.number, [host.number], message)
             self.engine.after(CLIENT_DELAY_S, host.receive_dhcp, message.encode(), message.ciaddr, destination)
 
     def offered(self, client: Client) -> None:
@@ -104,13 +104,13 @@ def run(simulation: World, *, progress: Progress | None = None, stop_at_violatio
             simulation.engine.run_until(min(end, simulation.now + step_s))
             if progress is not None:
                 progress(phase, simulation.now, end)
-            if stop_at_violation and simulation.watch.violations:
+            if stop_at_violation and simulation.observer.violations:
                 return False
         return True
 
     if not advance("safety", setup.safety_s):
         return simulation.report()
-    simulation.gauge.end(simulation.clients.values())
+    simulation.recorder.end(simulation.clients.values())
     simulation.recover(advance)
     return simulation.report()
 
@@ -152,8 +152,8 @@ class Liveness:
     def _heal(self) -> None:
         simulation = self._simulation
         setup = simulation.setup
-        simulation.watch.trace.log("### liveness phase")
-        simulation.watch.active_faults.clear()
+        simulation.observer.trace.log("### liveness phase")
+        simulation.observer.active_faults.clear()
         network = simulation.network
         network.cuts.clear()
         network.deaf_until.clear()
@@ -167,11 +167,13 @@ class Liveness:
         alive = [
             host
             for host in simulation.hosts.values()
-            if host.is_up and host.number < setup.nodes and host.number not in simulation.gone  # it may still be stopping
+            if host.is_up
+            and host.number < setup.nodes
+            and host.number not in simulation.gone  # it may still be stopping
         ]
         rng = simulation.stream("healing")
         for client in simulation.clients.values():
-            client.calm_down()
+            client.stop_random_actions()
             if client.host not in alive:
                 client.join(rng.choice(alive))
             waiting += not client.is_served and client.state is not ClientState.OFF
@@ -192,10 +194,10 @@ class Liveness:
     def _disputed(self, since: float) -> bool:
         """Return whether two nodes have recently claimed one block after ``since``."""
         simulation = self._simulation
-        for witness in simulation.watch.blocks.values():
-            if len(witness.claims) < 2:
+        for record in simulation.observer.blocks.values():
+            if len(record.claims) < 2:
                 continue
-            recent = [at for at, until in witness.claims.values() if until > simulation.now and at >= since]
+            recent = [at for at, until in record.claims.values() if until > simulation.now and at >= since]
             if len(recent) > 1 and simulation.now - sorted(recent)[-2] < 2 * simulation.setup.refresh_s:
                 return True
         return False
@@ -212,7 +214,7 @@ class Liveness:
     def _check_leaks(self) -> None:
         simulation = self._simulation
         alive = frozenset(number for number, host in simulation.hosts.items() if host.is_up)
-        for host in simulation.our_hosts():
+        for host in simulation.ddhcp_hosts():
             if host.node is None:
                 continue
             views = host.node.block_views(host.now())

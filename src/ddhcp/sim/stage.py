@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from .behaviour import ORDERLY, Behaviour
 from .client import Client
-from .habits import ORDERLY, Habits
-from .host import OurHost
+from .host import DdhcpHost
 from .setup import Setup
 from .simulation import NODE_STATE_OURS, Simulation
 
@@ -27,15 +27,15 @@ class Stage:
         """Advance virtual time."""
         self.simulation.run_for(seconds)
 
-    def join(self, host: int, count: int = 1, *, old_address: int = 0, habits: Habits = ORDERLY) -> list[Client]:
+    def join(self, host: int, count: int = 1, *, old_address: int = 0, behaviour: Behaviour = ORDERLY) -> list[Client]:
         """Add clients to a node's realm. ``old_address`` is the address that they request."""
         simulation = self.simulation
         clients = []
         for _ in range(count):
             number = self._joined
             self._joined += 1
-            client = simulation.add_client(number, simulation.stream(f"client {number}"), habits)
-            client.calm_down()
+            client = simulation.add_client(number, simulation.stream(f"client {number}"), behaviour)
+            client.stop_random_actions()
             client.old_address = old_address
             client.join(simulation.hosts[host])
             clients.append(client)
@@ -45,7 +45,7 @@ class Stage:
         """Move a client to another realm."""
         client.join(self.simulation.hosts[host])
 
-    def bereave(self, count: int) -> tuple[list[Client], list[int]]:
+    def crash_owner_of(self, count: int) -> tuple[list[Client], list[int]]:
         """Boot all nodes, add clients to node 0 and crash it. Return the clients and their addresses."""
         self.start(*range(self.simulation.setup.nodes))
         clients = self.join(0, count)
@@ -69,14 +69,14 @@ class Stage:
     def known_to(self, number: int) -> set[int]:
         """Return the blocks that a ddhcp node regards as owned."""
         host = self.simulation.hosts[number]
-        if not isinstance(host, OurHost) or host.node is None:
+        if not isinstance(host, DdhcpHost) or host.node is None:
             return set()
         return {view.index for view in host.node.block_views(host.now()) if view.state in (2, NODE_STATE_OURS)}
 
     def has_two_owners(self) -> bool:
         """Return whether two nodes have unexpired claims for one block."""
         now = self.simulation.now
-        return any(len(witness.claimants(now)) > 1 for witness in self.simulation.watch.blocks.values())
+        return any(len(record.claimants(now)) > 1 for record in self.simulation.observer.blocks.values())
 
     def duplicate_seconds(self) -> float:
         """Return the total duration of duplicates so far."""
@@ -84,4 +84,4 @@ class Stage:
 
     def invariants(self) -> list[str]:
         """Return the invariants violated so far."""
-        return sorted({violation.invariant for violation in self.simulation.watch.violations})
+        return sorted({violation.invariant for violation in self.simulation.observer.violations})

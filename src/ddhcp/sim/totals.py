@@ -55,11 +55,11 @@ class Totals:
         return {
             "clients that got an address": f"{len(waits):,}",
             "  their wait, median": wait(0.5),
-            "  99 % wait no longer than": wait(0.99),
+            "  99th percentile": wait(0.99),
             "  longest": wait(1.0),
             "clients still waiting": f"{self.waiting:,}",
-            "addresses kept by clients that moved": f"{self.kept:,} of {self.moved:,}",
-            "messages between nodes for a lease": f"{self.messages / self.leases:,.1f}" if self.leases else "-",
+            "addresses kept by roaming clients": f"{self.kept:,} of {self.moved:,}",
+            "messages between nodes per lease": f"{self.messages / self.leases:,.1f}" if self.leases else "-",
         }
 
 

@@ -12,25 +12,25 @@ from ..core.events import SwarmReceived
 from ..core.pool import dotted
 from ..dhcp import Message
 from ..swarm import AddressOrder, SwarmCodec
+from .behaviour import Behaviour, draw_behaviour
 from .checks.addresses import AddressChecker
-from .checks.ownership import Idleness
+from .checks.ownership import IdleTraffic
 from .classic import ClassicHost
 from .client import Client
 from .disk import Disk
 from .engine import Engine
 from .fault import Fault
-from .faults import draw_faults
-from .figures import Gauge
-from .habits import Habits, draw_habits
-from .host import OurHost
+from .figures import Recorder
+from .host import DdhcpHost
 from .machine import Host
 from .network import Network
+from .observer import Observer
 from .older import older_release
+from .random_faults import draw_faults
 from .registry import Registry
 from .report import Report
 from .setup import Setup
 from .trace import Sink
-from .watch import Watch
 
 FOREIGN_BLOCK_BITS = 3  # of the other swarm on the link, unless ours has that
 
@@ -56,7 +56,7 @@ class World:
         self.setup = setup
         self.seed = seed
         self.engine = Engine()
-        self.watch = Watch(self.engine, setup, trace)
+        self.observer = Observer(self.engine, setup, trace)
         self.network = Network(self.engine, self.stream("network"))
         self.network.multicast_faults.loss = setup.loss
         self.hosts: dict[int, Host] = {}
@@ -71,21 +71,21 @@ class World:
         if faults is None:
             faults = draw_faults(setup, self.stream("faults"), self._classic)
         self.faults = list(faults)
-        self.gauge = Gauge(self.engine, self.network, setup.window)
+        self.recorder = Recorder(self.engine, self.network, setup.window)
         self._by_chaddr: dict[bytes, Client] = {}
         self._make_hosts()
-        self.addresses = AddressChecker(self.watch)
+        self.addresses = AddressChecker(self.observer)
         self.split_off: frozenset[int] = frozenset()  # the nodes on the far side of a split LAN
         self.naks = 0  # for unexpired leases
         self.unserved = 0
         self.converged_s: float | None = None
-        self.idle: Idleness | None = None
+        self.idle: IdleTraffic | None = None
         self._garbage_rng = self.stream("garbage")
         numbers = range(setup.clients) if client_numbers is None else client_numbers
         for number in numbers:
             rng = self.stream(f"client {number}")
-            drawn = draw_habits(rng, setup.lease_s) if setup.is_lively else Habits()
-            self.add_client(number, rng, setup.habits or drawn)
+            drawn = draw_behaviour(rng, setup.lease_s) if setup.acts_randomly else Behaviour()
+            self.add_client(number, rng, setup.behaviour or drawn)
 
     def schedule(self) -> None:
         """Schedule the boots, client arrivals and faults."""
@@ -124,12 +124,12 @@ class World:
                 node_id = bytes(8) if setup.same_ids or rng.random() < 0.2 else None
                 order = rng.choice((AddressOrder.LITTLE, AddressOrder.LITTLE, AddressOrder.BIG))
                 host = ClassicHost(
-                    number, self.engine, self.network, self.watch, self, setup, node_id=node_id, order=order
+                    number, self.engine, self.network, self.observer, self, setup, node_id=node_id, order=order
                 )
             else:
                 its = foreign if is_foreign else setup
                 its_config = foreign.node_config() if is_foreign else config
-                host = OurHost(number, self.engine, self.network, self.watch, self, its, its_config, rng)
+                host = DdhcpHost(number, self.engine, self.network, self.observer, self, its, its_config, rng)
                 host.registry = registry
                 if number in self.older and setup.older is not None:
                     host.installed = older_release(setup.older)
@@ -145,9 +145,9 @@ class World:
         """Return whether a node is a classic one."""
         return number in self._classic
 
-    def add_client(self, number: int, rng: random.Random, habits: Habits) -> Client:
+    def add_client(self, number: int, rng: random.Random, behaviour: Behaviour) -> Client:
         """Create a client that is not yet connected."""
-        client = self.clients[number] = Client(self, number, rng, habits)
+        client = self.clients[number] = Client(self, number, rng, behaviour)
         self._by_chaddr[client.chaddr] = client
         return client
 
@@ -157,9 +157,9 @@ class World:
         client.chaddr = chaddr
         self._by_chaddr[chaddr] = client
 
-    def our_hosts(self) -> list[OurHost]:
+    def ddhcp_hosts(self) -> list[DdhcpHost]:
         """Return the swarm's machines that run ddhcp, of any release."""
-        return [host for host in self.hosts.values() if isinstance(host, OurHost) and host.number < self.setup.nodes]
+        return [host for host in self.hosts.values() if isinstance(host, DdhcpHost) and host.number < self.setup.nodes]
 
     def random_host(self, rng: random.Random, other_than: Host | None) -> Host:
         """Choose a host that has not failed permanently, other than the given one if possible."""
@@ -201,7 +201,7 @@ class World:
 
     def moved(self, client: Client) -> None:
         """Record that a client with a lease roamed."""
-        self.gauge.came(client.number, client.address)
+        self.recorder.came(client.number, client.address)
 
     def offered(self, client: Client) -> None:
         """Record an OFFER."""
@@ -212,7 +212,7 @@ class World:
         if client.waiting_since is not None:
             self.allocations += 1
             self.latencies_s.append(self.engine.now - client.waiting_since)
-            self.gauge.served(client, client.waiting_since)
+            self.recorder.served(client, client.waiting_since)
 
     def gave_up(self, client: Client) -> None:
         """Record that a client stopped using its address."""
@@ -223,7 +223,7 @@ class World:
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
         """Record a NAK. ``is_valid`` is true if the lease had not expired."""
-        self.watch.trace.log(f"c{client.number} . NAK for {dotted(address)} from n{host.number}")
+        self.observer.trace.log(f"c{client.number} . NAK for {dotted(address)} from n{host.number}")
         self.naks += is_valid
 
     # --- machine faults ---------------------------------------------------------------------------
@@ -249,7 +249,7 @@ class World:
     def replace_disk(self, number: int, disk: Disk) -> None:
         """Give a machine that is down an empty disk or a snapshot."""
         host = self.hosts[number]
-        if isinstance(host, OurHost):
+        if isinstance(host, DdhcpHost):
             host.disk = disk
         self.disk_lost(number)
 
@@ -265,7 +265,7 @@ class World:
     def kill_at_commit(self, number: int, how: str) -> None:
         """Kill a node ``"before"`` or ``"after"`` its next commit."""
         host = self.hosts[number]
-        if isinstance(host, OurHost):
+        if isinstance(host, DdhcpHost):
             host.kill_at_commit = how
         else:
             host.crash()
@@ -277,7 +277,7 @@ class World:
     def restart(self, number: int) -> None:
         """Start a node unless it has failed permanently."""
         host = self.hosts[number]
-        if isinstance(host, OurHost):
+        if isinstance(host, DdhcpHost):
             host.kill_at_commit = None
         if number not in self.gone:
             self._boot(host)
@@ -315,12 +315,12 @@ class World:
         by_classic = sum(duplicate.seconds for duplicate in addresses.duplicates if duplicate.is_by_classic)
         return Report(
             seed=self.seed, setup=self.setup, older=sorted(self.older), ended_at=self.now,
-            digest=self.watch.trace.digest(), violations=list(self.watch.violations),
+            digest=self.observer.trace.digest(), violations=list(self.observer.violations),
             duplicates=[duplicate.as_dict() for duplicate in addresses.duplicates],
             duplicate_seconds=total - by_classic, duplicate_seconds_by_classic=by_classic,
             refusals=self.naks, allocations=self.allocations, latencies_s=self.latencies_s,
-            sent=dict(self.watch.sent), multicasts=self.network.multicasts, unicasts=self.network.unicasts,
+            sent=dict(self.observer.sent), multicasts=self.network.multicasts, unicasts=self.network.unicasts,
             deliveries=self.network.deliveries, steps=self.engine.steps, faults=list(self.faults),
-            figures=self.gauge.figures(self.clients.values()), converged_s=self.converged_s, idle=self.idle,
+            figures=self.recorder.figures(self.clients.values()), converged_s=self.converged_s, idle=self.idle,
             unserved=self.unserved,
         )  # fmt: skip

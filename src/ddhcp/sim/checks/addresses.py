@@ -6,11 +6,11 @@ from dataclasses import dataclass, field, replace
 
 from ...core.pool import dotted
 from ..machine import Host
-from ..watch import Watch
+from ..observer import Observer
 
 # Causes of duplicates that involve a classic node.
-ANYBODYS = "acknowledged a client that was not the holder"
-FORGOTTEN = "leased an address anew whose lease it had forgotten or not heard of"
+WRONG_CLIENT = "acknowledged a client that was not the holder"
+FORGOTTEN = "reused an address whose lease it had lost or never received"
 CLAIMED_IN_USE = "claimed a block in use and leased its addresses"
 LEFT_BEHIND = "left a lease behind that nobody else knew"
 
@@ -30,7 +30,7 @@ class Binding:
 
     def text(self) -> str:
         """Format the lease for a violation report."""
-        by = f"n{self.host}" if self.host == self.granter else f"n{self.host} on the word of n{self.granter}"
+        by = f"n{self.host}" if self.host == self.granter else f"n{self.host} approved by n{self.granter}"
         kind = "classic " if self.is_by_classic else ""
         return f"c{self.client} ({self.why}) by {kind}{by} at {self.since:.1f}, until {self.until:.1f}"
 
@@ -63,7 +63,7 @@ class Duplicate:
         if not second.is_by_classic:
             return LEFT_BEHIND if first.is_by_classic else ""
         if second.why != "requesting":
-            return ANYBODYS
+            return WRONG_CLIENT
         return FORGOTTEN if first.granter == second.granter else CLAIMED_IN_USE
 
     def as_dict(self) -> dict[str, object]:
@@ -78,8 +78,8 @@ class Duplicate:
 class AddressChecker:
     """Tracks the holders of every address from the ACKs that clients accept."""
 
-    def __init__(self, watch: Watch) -> None:
-        self._watch = watch
+    def __init__(self, observer: Observer) -> None:
+        self._observer = observer
         self._holders: dict[int, dict[int, Binding]] = {}
         self._open: dict[int, list[Duplicate]] = {}
         self.duplicates: list[Duplicate] = []
@@ -93,13 +93,13 @@ class AddressChecker:
 
     def holders(self, address: int) -> list[Binding]:
         """Return the unexpired leases of an address."""
-        now = self._watch.engine.now
+        now = self._observer.engine.now
         return [binding for binding in self._holders.get(address, {}).values() if binding.until > now]
 
     def bound(self, client: int, address: int, until: float, host: Host, granter: int, why: str) -> None:
         """Record that a client accepted an ACK."""
-        watch = self._watch
-        now = watch.engine.now
+        observer = self._observer
+        now = observer.engine.now
         if address in self._open:
             self._settle(address)
         holders = self._holders.setdefault(address, {})
@@ -130,21 +130,21 @@ class AddressChecker:
         self._holders.get(address, {}).pop(client, None)
 
     def _begin(self, duplicate: Duplicate) -> None:
-        watch = self._watch
+        observer = self._observer
         duplicate.context = [f"first: {duplicate.first.text()}", f"second: {duplicate.second.text()}"]
-        if watch.setup.lan is None:
-            duplicate.context += watch.story_of(watch.setup.pool.index_of(duplicate.address))
+        if observer.setup.lan is None:
+            duplicate.context += observer.claim_history(observer.setup.pool.index_of(duplicate.address))
         self.duplicates.append(duplicate)
         self._open.setdefault(duplicate.address, []).append(duplicate)
         text = f"{dotted(duplicate.address)} is held by c{duplicate.first.client} and c{duplicate.second.client}"
         if duplicate.is_by_classic:
-            watch.trace.log(f"!!! (a classic node's doing) {text}")
+            observer.trace.log(f"!!! (a classic node's doing) {text}")
         else:
-            watch.violation("I1", text, duplicate.context, address=duplicate.address)
+            observer.violation("I1", text, duplicate.context, address=duplicate.address)
 
     def _settle(self, address: int) -> None:
         """Update the durations of an address's duplicates and close those that have ended."""
-        now = self._watch.engine.now
+        now = self._observer.engine.now
         still_open = []
         for duplicate in self._open[address]:
             end = min(now, duplicate.first.until, duplicate.second.until)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from ..watch import Watch
+from ..observer import Observer
 
 MESSAGES_PER_DISPUTE = 12  # three inquiries and a claim from each of two nodes, with room for losses
 MESSAGES_PER_CLAIM = 6  # three inquiries, the claim, and two more announcements in case that is lost
@@ -16,17 +16,17 @@ ADOPTION_TURNS = 10  # tentative timeouts until every survivor has had its turn 
 class OwnerChecker:
     """Checks that no two nodes alternately claim one block after ``settled_at`` (I3)."""
 
-    def __init__(self, watch: Watch, classic: frozenset[int]) -> None:
-        self._watch = watch
+    def __init__(self, observer: Observer, classic: frozenset[int]) -> None:
+        self._observer = observer
         self._classic = classic
         self.settled_at: float | None = None
         self._owners: dict[int, list[int]] = {}
         self._reported: set[int] = set()
-        watch.on_claims.append(self._on_claims)
+        observer.on_claims.append(self._on_claims)
 
     def _on_claims(self, number: int, claims: list[tuple[int, int]]) -> None:
         settled_at = self.settled_at
-        if settled_at is None or self._watch.engine.now < settled_at:
+        if settled_at is None or self._observer.engine.now < settled_at:
             return
         for index, timeout_s in claims:
             owners = self._owners.setdefault(index, [])
@@ -41,9 +41,9 @@ class OwnerChecker:
         self._reported.add(index)
         if self._classic.intersection((owners[-1], number)):
             return
-        self._watch.violation(
+        self._observer.violation(
             "I3", f"block {index} has two owners in a stable network: n{owners[-1]} and n{number}",
-            self._watch.story_of(index),
+            self._observer.claim_history(index),
         )  # fmt: skip
 
     def reset(self) -> None:
@@ -68,35 +68,35 @@ class HealChecker:
 
     WINDOW_S = 60.0
 
-    def __init__(self, watch: Watch, nodes: int) -> None:
-        self._watch = watch
+    def __init__(self, observer: Observer, nodes: int) -> None:
+        self._observer = observer
         self._nodes = nodes
         self.result: Healing | None = None
 
     def begin(self, waiting: int) -> None:
         """Start counting. ``waiting`` is the number of clients without an address."""
-        now = self._watch.engine.now
-        disputed = sum(len(witness.claimants(now)) > 1 for witness in self._watch.blocks.values())
-        self.result = Healing(disputed, waiting, self._watch.multicasts)
-        self._watch.engine.after(self.WINDOW_S, self._end)
+        now = self._observer.engine.now
+        disputed = sum(len(record.claimants(now)) > 1 for record in self._observer.blocks.values())
+        self.result = Healing(disputed, waiting, self._observer.multicasts)
+        self._observer.engine.after(self.WINDOW_S, self._end)
 
     def _end(self) -> None:
         result = self.result
         if result is None:
             return
-        setup = self._watch.setup
-        result.multicasts = self._watch.multicasts - result.began_with
+        setup = self._observer.setup
+        result.multicasts = self._observer.multicasts - result.began_with
         refreshes = self._nodes * (1 + self.WINDOW_S / (setup.block_timeout_s / 5))
         result.allowed = int(MESSAGES_PER_DISPUTE * (result.disputed + self._nodes + result.waiting) + refreshes)
         if result.multicasts > result.allowed and setup.classic == 0:
-            self._watch.violation(
+            self._observer.violation(
                 "I4", f"{result.multicasts} multicasts in {self.WINDOW_S:.0f} s after the heal, {result.allowed} are "
                 f"allowed for {result.disputed} disputed blocks, {self._nodes} nodes, {result.waiting} waiting clients",
             )  # fmt: skip
 
 
 @dataclass(slots=True)
-class Idleness:
+class IdleTraffic:
     """The multicasts sent and allowed in an idle period."""
 
     seconds: float
@@ -116,26 +116,26 @@ class IdleChecker:
     three packets per claim lifetime. Extra packets are allowed for adopted blocks, new claims and client lookups.
     """
 
-    def __init__(self, watch: Watch) -> None:
-        self._watch = watch
+    def __init__(self, observer: Observer) -> None:
+        self._observer = observer
         self._shortest: dict[int, int] | None = None
         self._began = (0.0, 0, 0)
         self._held: set[tuple[int, int]] = set()  # (node, block) claims at the start
         self._begun: set[tuple[int, int]] = set()  # claims made since
-        watch.on_claims.append(self._on_claims)
+        observer.on_claims.append(self._on_claims)
 
     def begin(self) -> None:
         """Start the idle period."""
         self._shortest = {}
-        now = self._watch.engine.now
+        now = self._observer.engine.now
         self._held = {
             (number, index)
-            for index, witness in self._watch.blocks.items()
-            for number, (_, until) in witness.claims.items()
+            for index, record in self._observer.blocks.items()
+            for number, (_, until) in record.claims.items()
             if until > now
         }
         self._begun.clear()
-        self._began = (now, self._watch.multicasts, self._watch.discovers)
+        self._began = (now, self._observer.multicasts, self._observer.discovers)
 
     def _on_claims(self, number: int, claims: list[tuple[int, int]]) -> None:
         if self._shortest is not None and claims:
@@ -143,35 +143,35 @@ class IdleChecker:
             self._shortest[number] = min(timeout_s, self._shortest.get(number, timeout_s))
             self._begun.update({(number, index) for index, _ in claims} - self._held)
 
-    def end(self, *, check: bool) -> Idleness:
+    def end(self, *, check: bool) -> IdleTraffic:
         """End the idle period and return its counts."""
         began_at, began_with, discovers_before = self._began
-        setup = self._watch.setup
-        seconds = self._watch.engine.now - began_at
+        setup = self._observer.setup
+        seconds = self._observer.engine.now - began_at
         allowed = 0.0
         for timeout_s in (self._shortest or {}).values():
             has_leases = timeout_s == MAX_CLAIM_S or (timeout_s > setup.block_timeout_s and timeout_s % 2 == 0)
             period_s = ((timeout_s - setup.lease_s if has_leases else timeout_s * 0.9) - 5) / 3
             allowed += 2 + seconds / (0.7 * max(1.0, period_s))
         owning_nothing = setup.nodes - len(self._shortest or {})
-        allowed += owning_nothing * (1 + seconds / (0.7 * setup.promise_s / 3))
+        allowed += owning_nothing * (1 + seconds / (0.7 * setup.claim_lifetime_s / 3))
         self._shortest = None
         allowed += MESSAGES_PER_CLAIM * len(self._begun)
-        allowed += self._watch.discovers - discovers_before
+        allowed += self._observer.discovers - discovers_before
         allowed += MESSAGES_PER_DISPUTE * self._orphaned(began_at - ADOPTION_TURNS * setup.tentative_timeout_s)
-        idle = Idleness(seconds, self._watch.multicasts - began_with, allowed * IDLE_TOLERANCE)
+        idle = IdleTraffic(seconds, self._observer.multicasts - began_with, allowed * IDLE_TOLERANCE)
         if check and idle.multicasts > idle.allowed:
-            self._watch.violation(
+            self._observer.violation(
                 "I8", f"{idle.multicasts} multicasts in {seconds:.0f} quiet seconds, {idle.allowed:.0f} are allowed"
             )
         return idle
 
     def _orphaned(self, since: float) -> int:
         """Count the blocks with a claim that expired after ``since`` without being released."""
-        now = self._watch.engine.now
+        now = self._observer.engine.now
         return sum(
-            any(since <= until <= now for _, until in witness.claims.values())
-            for witness in self._watch.blocks.values()
+            any(since <= until <= now for _, until in record.claims.values())
+            for record in self._observer.blocks.values()
         )
 
 
@@ -179,22 +179,22 @@ class IdleChecker:
 class LeakChecker:
     """Checks that unused blocks are released, and a dead owner's are free ``bound_s`` after claim expiry (I7)."""
 
-    watch: Watch
+    observer: Observer
     bound_s: float
     _empty: dict[int, set[int]] = field(default_factory=dict)
 
     def known(self, number: int, held: list[int], alive: frozenset[int]) -> None:
         """Check that each block that a node regards as taken has a live or recently expired claim."""
-        now = self.watch.engine.now
+        now = self.observer.engine.now
         for index in held:
-            witness = self.watch.block(index)
-            if any(owner in alive and until > now for owner, (_, until) in witness.claims.items()):
+            record = self.observer.block(index)
+            if any(owner in alive and until > now for owner, (_, until) in record.claims.items()):
                 continue
-            last = witness.last_until
+            last = record.last_until
             if last is not None and last + self.bound_s < now:
-                self.watch.violation(
-                    "I7", f"n{number} still holds block {index} taken, whose last promise ended {now - last:.0f} s ago",
-                    self.watch.story_of(index),
+                self.observer.violation(
+                    "I7", f"n{number} still holds block {index} taken, whose last claim expired {now - last:.0f} s ago",
+                    self.observer.claim_history(index),
                 )  # fmt: skip
 
     def empty(self, number: int, empty: set[int], allowed: int) -> None:
@@ -207,7 +207,7 @@ class LeakChecker:
         kept = before & empty
         if len(kept) > allowed:
             index = min(kept)
-            self.watch.violation(
+            self.observer.violation(
                 "I7", f"n{number} keeps {len(kept)} blocks that nobody needs, {allowed} would do; block {index} is one",
-                self.watch.story_of(index),
+                self.observer.claim_history(index),
             )  # fmt: skip

@@ -8,7 +8,7 @@ from ...core.pool import dotted
 from ..client import Client
 from ..machine import Host
 from ..network import Network
-from ..watch import Watch
+from ..observer import Observer
 from .addresses import AddressChecker
 
 PLENTY = 8  # free blocks per node, so that no node's share is empty
@@ -20,8 +20,8 @@ class OfferChecker:
     A classic node whose wall clock was set back is exempt: its timers stop until the clock catches up.
     """
 
-    def __init__(self, watch: Watch, nodes: int, bound_s: float) -> None:
-        self._watch = watch
+    def __init__(self, observer: Observer, nodes: int, bound_s: float) -> None:
+        self._observer = observer
         self._nodes = nodes
         self.bound_s = bound_s
         self.stable_at: float | None = None
@@ -29,45 +29,45 @@ class OfferChecker:
 
     def has_plenty(self) -> bool:
         """Return whether enough blocks are free that no client should wait."""
-        now = self._watch.engine.now
-        closed_s = self._watch.setup.promise_s  # the quarantine of an orphaned block
-        pool = self._watch.setup.pool
+        now = self._observer.engine.now
+        closed_s = self._observer.setup.claim_lifetime_s  # the quarantine of an orphaned block
+        pool = self._observer.setup.pool
         taken = sum(
-            any(until + closed_s > now for _, until in witness.claims.values())
-            for witness in self._watch.blocks.values()
+            any(until + closed_s > now for _, until in record.claims.values())
+            for record in self._observer.blocks.values()
         )
         return pool.block_count - taken >= PLENTY * self._nodes
 
     def offered(self, client: Client) -> None:
         """Check how long a client waited for its OFFER."""
-        self._look_at(client, is_still_waiting=False)
+        self._check(client, is_still_waiting=False)
 
     def still_waiting(self, client: Client) -> None:
         """Check a client that has no address at the end of the run."""
-        self._look_at(client, is_still_waiting=True)
+        self._check(client, is_still_waiting=True)
 
-    def _look_at(self, client: Client, *, is_still_waiting: bool) -> None:
+    def _check(self, client: Client, *, is_still_waiting: bool) -> None:
         stable_at, since = self.stable_at, client.discovered_at
         if stable_at is None or since is None:
             return
-        waited_s = self._watch.engine.now - max(since, stable_at)
+        waited_s = self._observer.engine.now - max(since, stable_at)
         if waited_s <= self.bound_s or not self.has_plenty():
             return
         host = client.host
         if host is not None and host.is_classic and host.clock.was_set_back:
             return
         what = "has got no offer for" if is_still_waiting else "got its offer after"
-        self._watch.violation(
+        self._observer.violation(
             "I5", f"c{client.number} at n{host.number if host else '?'} {what} {waited_s:.1f} s, {self.bound_s:.0f} s "
             "are allowed, though blocks are free",
         )  # fmt: skip
 
 
-class RefusalChecker:
+class NakChecker:
     """Checks that a valid lease gets no NAK while its block's owner is reachable (I6)."""
 
-    def __init__(self, watch: Watch, network: Network, addresses: AddressChecker, hosts: dict[int, Host]) -> None:
-        self._watch = watch
+    def __init__(self, observer: Observer, network: Network, addresses: AddressChecker, hosts: dict[int, Host]) -> None:
+        self._observer = observer
         self._network = network
         self._addresses = addresses
         self._hosts = hosts
@@ -76,23 +76,23 @@ class RefusalChecker:
 
     def declined(self, address: int) -> None:
         """Record a DECLINE, which excuses NAKs for later leases of that address."""
-        self._declined_at[address] = self._watch.engine.now
+        self._declined_at[address] = self._observer.engine.now
 
     def refused(self, client: Client, address: int, host: Host) -> None:
         """Check a NAK for an unexpired lease."""
-        if host.is_classic or address not in self._watch.setup.pool:
+        if host.is_classic or address not in self._observer.setup.pool:
             return
-        now = self._watch.engine.now
+        now = self._observer.engine.now
         holders = self._addresses.holders(address)
         if len(holders) != 1 or holders[0].is_by_classic:
             return  # a duplicate is resolved by NAKs
         if self._declined_at.get(address, math.inf) <= holders[0].since:
             return  # granted by a node that missed the DECLINE
-        index = self._watch.setup.pool.index_of(address)
-        witness = self._watch.block(index)
-        if any(self._hosts[n].is_classic and at > holders[0].since for n, (at, _) in witness.claims.items()):
+        index = self._observer.setup.pool.index_of(address)
+        record = self._observer.block(index)
+        if any(self._hosts[n].is_classic and at > holders[0].since for n, (at, _) in record.claims.items()):
             return  # a classic node has claimed the block since, and does not know the lease
-        claimants = witness.claimants(now)
+        claimants = record.claimants(now)
         if len(claimants) != 1:
             return
         owner = self._hosts[claimants[0]]
@@ -104,8 +104,8 @@ class RefusalChecker:
             self._network.is_cut(host.number, owner.number) or self._network.is_cut(owner.number, host.number)
         )
         if is_reachable:
-            self._watch.violation(
+            self._observer.violation(
                 "I6", f"n{host.number} refuses c{client.number} the address {dotted(address)}, whose lease is valid "
                 f"and whose owner n{owner.number} is there",
-                [f"lease: {holders[0].text()}", *self._watch.story_of(index)], address=address,
+                [f"lease: {holders[0].text()}", *self._observer.claim_history(index)], address=address,
             )  # fmt: skip

@@ -10,13 +10,13 @@ from pathlib import Path
 from typing import Any
 
 from ...core import node
-from .story import LARGE, LARGE_HEALING_S, LARGE_QUIET_S, Measurement
+from .measurement import LARGE, LARGE_HEALING_S, LARGE_QUIET_S, Measurement
 
 SIZES = (10, 100, 1000)  # of the whole grid
 LOSSES = (0.0, 0.1, 0.3)
 _COLUMNS = (
-    ("messages for a lease", "messages_per_allocation", "{:.1f}"),
-    ("wait for it, s", "latency_p50_s", "{:.3f}"),
+    ("messages per lease", "messages_per_allocation", "{:.1f}"),
+    ("latency, s", "latency_p50_s", "{:.3f}"),
     ("idle packets/s", "idle_packets_per_s", "{:.2f}"),
     ("addresses kept after a death", "kept_after_death", "{:.0%}"),
     ("address-seconds with two clients", "duplicate_address_seconds", "{:.0f}"),
@@ -32,12 +32,12 @@ _INTRODUCTION = f"""\
 How swarms fare in the [simulator](simulator.md): of ddhcp nodes, of classic ones, and half of each. The classic nodes
 are a model of the C daemon; the others run the code of the daemon. `make evaluation` measures it again.
 
-## One story
+## Scenario
 
 Nodes boot within a minute, and their clients come in two minutes. Five quiet minutes later the node with most
-leases dies, and its clients go to others. Then the swarm is cut in two for 150 s while a quarter of the clients move.
+leases dies, and its clients go to others. Then the swarm is partitioned for 150 s while a quarter of the clients move.
 Leases last 300 s, T is 60 s and t 12 s, and the pool is four times as large as needed. From {LARGE} nodes on it is
-quiet for {LARGE_QUIET_S:.0f} s, and watched for {LARGE_HEALING_S:.0f} s after the cut.
+quiet for {LARGE_QUIET_S:.0f} s, and watched for {LARGE_HEALING_S:.0f} s after the partition.
 """
 
 
@@ -60,7 +60,7 @@ def campaign_lines(paths: Sequence[Path]) -> list[str]:
         return []
     lines = [
         "## Random faults", "",
-        "Swarms of ddhcp nodes drawn from seeds, with faults that are shorter than the promise, by what the",
+        "Swarms of ddhcp nodes drawn from seeds, with faults that are shorter than a claim, by what the",
         "[family](simulator.md) aims at. A seed fails if any invariant does not hold.", "",
         "| family | seeds | virtual hours | faults | address-seconds with two clients | seeds that failed |",
         "| --- | --- | --- | --- | --- | --- |",
@@ -103,7 +103,7 @@ def write(results: list[Measurement], path: Path, campaign: Sequence[str]) -> No
     build = "a compiled" if str(node.__file__).endswith(".so") else "an interpreted"
     lines = [
         _INTRODUCTION,
-        f"Medians of {_seeds(results)}; {sum(m.took_s for m in results):.0f} s of processor time with Python "
+        f"Medians of {_seeds(results)}; {sum(m.took_s for m in results):.0f} s of CPU time with Python "
         f"{platform.python_version()} and {build} core.", "",
         "| nodes | clients | kind | packets lost | " + " | ".join(name for name, _, _ in _COLUMNS) + " |",
         "| --- | --- | --- | --- |" + " --- |" * len(_COLUMNS),

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from .story import Measurement
+from .measurement import Measurement
 
 _COLOURS = {"classic": "#c44e52", "mixed": "#8172b2", "ours": "#4c72b0"}
 

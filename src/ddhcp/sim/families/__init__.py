@@ -5,13 +5,13 @@ A targeted family finds within hundreds of seeds what ordinary seeds find once i
 
 from __future__ import annotations
 
-from ..draw import draw_setup
 from ..setup import Setup
 from .clients import draw_crowd, draw_full, draw_lend, draw_roam
 from .family import Family, Fixed
 from .lan import ANY, DISKS, MAINTENANCE, PARTITIONS, LanFamily
 from .links import draw_cuts, draw_rush, draw_sites
 from .machines import draw_adoption, draw_paused, draw_update
+from .ordinary import draw_setup
 from .outages import Script
 
 ORDINARY = "ordinary"
@@ -34,25 +34,24 @@ LAN_FAMILIES = {
 FAMILIES = {
     family.name: family
     for family in (
-        Family(ORDINARY, "faults of every kind, in swarms of every sort", draw_setup, has_drawn_faults=True),
+        Family(ORDINARY, "random faults in random meshes", draw_setup, has_drawn_faults=True),
         Family(
-            "cuts", "a tight pool; links part, machines reboot, new clients come just then", draw_cuts,
+            "cuts", "a tight pool, with new clients during partitions and reboots", draw_cuts,
             has_drawn_faults=True,
         ),
         Family(
-            "sites", "no multicast gets through; blocks are claimed in a registry; cuts outlast promises", draw_sites,
+            "sites", "blocks are claimed in etcd, and partitions outlast claims", draw_sites,
             has_drawn_faults=True,
         ),
-        Family("rush", "all clients are replaced just as links part, and the pool is tight", draw_rush),
-        Family("crowd", "more clients than its share holds come to each of a few nodes", draw_crowd),
+        Family("rush", "all clients are replaced as a partition begins, and the pool is tight", draw_rush),
+        Family("crowd", "a few nodes get more clients than their shares hold", draw_crowd),
         Family("full", "the pool is full; then all clients are replaced at once", draw_full),
         Family("lend", "one node has more clients than addresses, and borrows those of others, which fail", draw_lend),
         Family("roam", "all clients move to a few nodes at once and name no address", draw_roam),
         Family("update", "the nodes are restarted one after the other, and clients move meanwhile", draw_update),
-        Family("paused", "machines are saved and go on later, with a clock that stood still", draw_paused),
+        Family("paused", "virtual machines are frozen and resumed", draw_paused),
         Family(
-            "adoption", "a client wants the address it had long ago, from a block that its owner leases from out of "
-            "hearing", draw_adoption,
+            "adoption", "a client requests its old address while the owner is partitioned", draw_adoption,
         ),
         *(Family(family.name, summary, family) for family, summary in LAN_FAMILIES.items()),
     )

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import random
 
-from ..fault import FOR_GOOD, MOVE, RUSH, Fault
-from ..habits import FORGETFUL
+from ..behaviour import FORGETFUL
+from ..fault import MOVE, PERMANENT, RUSH, Fault
 from ..setup import Setup
 from .family import Fixed, chosen, prefix_len_for
 
@@ -27,7 +27,7 @@ def draw_crowd(seed: int, fixed: Fixed) -> Setup:
     crowd_at = at + 90.0
     end = crowd_at + 60.0 + 300.0
     if nodes > len(busy) and rng.random() < 0.5:
-        script.append(Fault("crash", at + 60.0, end, (nodes - 1,), FOR_GOOD))
+        script.append(Fault("crash", at + 60.0, end, (nodes - 1,), PERMANENT))
     if clients > nodes:
         script.append(Fault(MOVE, crowd_at, crowd_at + 60.0, busy, clients=tuple(range(nodes, clients))))
     return setup.replaced(safety_s=end, script=tuple(script), window=(crowd_at, crowd_at + 120.0))
@@ -50,7 +50,7 @@ def draw_full(seed: int, fixed: Fixed) -> Setup:
         Fault(MOVE, at, at + coming_s, clients=tuple(range(clients))),
         Fault(RUSH, leaving_at, leaving_at, value=1.0),
     )
-    end = leaving_at + 3 * setup.promise_s
+    end = leaving_at + 3 * setup.claim_lifetime_s
     return setup.replaced(safety_s=end, script=script, window=(leaving_at, end))
 
 
@@ -62,7 +62,7 @@ def draw_roam(seed: int, fixed: Fixed) -> Setup:
     block_bits = 5
     setup = _served(fixed, nodes, clients, rng).replaced(
         block_bits=block_bits, pool_prefix_len=prefix_len_for(max(4 * nodes << block_bits, 2 * clients)),
-        habits=FORGETFUL,
+        behaviour=FORGETFUL,
     )  # fmt: skip
     at = setup.settled_s
     moving_at = at + 60.0 + 200.0
@@ -71,7 +71,7 @@ def draw_roam(seed: int, fixed: Fixed) -> Setup:
     script = [Fault(MOVE, at, at + 60.0), Fault(MOVE, moving_at, moving_at + 10.0, busy)]
     what = rng.choice(("nothing", "nothing", "death", "reboot", "cut")) if nodes > len(busy) else "nothing"
     if what == "death":
-        script.append(Fault("crash", moving_at - 1.0, end, (nodes - 1,), FOR_GOOD))
+        script.append(Fault("crash", moving_at - 1.0, end, (nodes - 1,), PERMANENT))
     elif what == "reboot":
         script.append(Fault("crash", moving_at - 8.0, moving_at - 3.0, (nodes - 1,)))
     elif what == "cut":
@@ -118,5 +118,5 @@ def _served(fixed: Fixed, nodes: int, clients: int, rng: random.Random) -> Setup
     """Return a setup with fast disks and scripted clients that only renew."""
     return Setup(
         nodes=nodes, clients=clients, lease_s=chosen(fixed, "lease_s", 300),
-        is_lively=False, join_s=float("inf"), loss=rng.choice((0.0, 0.0, 0.05)), looks_for_leaks=False,
+        acts_randomly=False, join_s=float("inf"), loss=rng.choice((0.0, 0.0, 0.05)), looks_for_leaks=False,
     )  # fmt: skip

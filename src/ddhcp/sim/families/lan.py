@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from dataclasses import dataclass
 
-from ..habits import Habits
+from ..behaviour import Behaviour
 from ..setup import Setup
 from ..topology import FIRST_SERVER, Lan, Segment
 from .family import Fixed, chosen
@@ -16,7 +16,7 @@ LEASES_S = (HOUR_S, HOUR_S, 2 * HOUR_S, 12 * HOUR_S, DAY_S, 7 * DAY_S)
 RANGE_SIZES = {10: 30, 16: 30, 25: 25, 50: 11, 100: 3, 250: 1}  # with weights: small ranges fail alike, and faster
 HEARTBEATS_PER_LEASE = 40  # heartbeats at the default interval would be nearly all events of a run
 MAX_SERVERS = 8
-PREFIXES = (0x0A000000, 0x0A000100, 0x0A000200)
+PREFIXES = (0x0A000000, 0xC0A80100, 0xAC100500)  # 10.0.0.0, 192.168.1.0, 172.16.5.0
 
 MAINTENANCE = (Script.restart, Script.power_loss, Script.blackout)
 DISKS = (Script.empty_disk, Script.rollback, Script.full_disk)
@@ -52,6 +52,8 @@ class LanFamily:
         nodes = chosen(fixed, "nodes", rng.choice((2, 2, 3)))
         if not 2 <= nodes <= MAX_SERVERS or fixed.get("classic"):
             raise ValueError(f"the family {self.name!r} needs 2 to {MAX_SERVERS} nodes, none of them classic")
+        if self.segments > 1 and "older" in fixed:
+            raise ValueError("older releases cannot serve unrelated subnets; leave out --older")
         # Older releases cap leases at 18 hours.
         leases_s = [lease_s for lease_s in LEASES_S if lease_s < DAY_S or "older" not in fixed]
         lease_s = chosen(fixed, "lease_s", rng.choice(leases_s))
@@ -66,7 +68,7 @@ class LanFamily:
             answers_probes=rng.random() < 0.5,
             has_peer_down_timer=rng.random() >= self.never_share,
         )
-        habits = Habits(
+        behaviour = Behaviour(
             sleep_s=3.0 * lease_s,
             asleep_s=lease_s * rng.choice((0.3, 0.8)),
             release_s=20.0 * lease_s,
@@ -80,8 +82,8 @@ class LanFamily:
             lan=lan,
             lease_s=lease_s,
             heartbeat_s=max(5.0, lease_s / HEARTBEATS_PER_LEASE),
-            pool_prefix_len=24 if self.segments == 1 else 22,
-            habits=habits,
+            pool_prefix_len=24,
+            behaviour=behaviour,
             commit_s=rng.choice((0.005, 0.005, 0.05)),
             drift=rng.choice((0.0, 0.0001)),
             older_share=1.0,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import random
 
-from ..draw import draw_setup
 from ..fault import FAULT_KINDS, RUSH, Fault
 from ..setup import Setup
 from .family import Fixed, chosen, prefix_len_for
+from .ordinary import draw_setup
 
 SILENCES = 3  # in a run of the family "rush"
 

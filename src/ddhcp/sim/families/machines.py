@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import random
 
-from ..fault import FOR_GOOD, FREEZE, LEAVE, MOVE, RUSH, UPGRADE, Fault
-from ..habits import FORGETFUL
+from ..behaviour import FORGETFUL
+from ..fault import FREEZE, LEAVE, MOVE, PERMANENT, RUSH, UPGRADE, Fault
 from ..setup import Setup
 from .family import Fixed, chosen, prefix_len_for
 
@@ -21,14 +21,14 @@ def draw_paused(seed: int, fixed: Fixed) -> Setup:
         nodes=nodes, clients=clients,
         pool_prefix_len=prefix_len_for(rng.choice((1.3, 2.0, 8.0)) * clients + 4 * nodes), block_bits=2,
         block_timeout_s=20, tentative_timeout_s=3, lease_s=chosen(fixed, "lease_s", rng.choice((60, 60, 120))),
-        learning=rng.random() < 0.7, join_s=30.0, is_lively=rng.random() < 0.5, looks_for_leaks=False,
+        learning=rng.random() < 0.7, join_s=30.0, acts_randomly=rng.random() < 0.5, looks_for_leaks=False,
     )  # fmt: skip
     at = setup.settled_s + 60.0
     script: list[Fault] = []
     for _ in range(FREEZES):
         count = rng.choice((1, 1, 1, max(1, nodes // 2), nodes))
         frozen = tuple(sorted(rng.sample(range(nodes), count)))
-        until = at + setup.promise_s * rng.choice((0.2, 1.1, 1.5, 2.5))
+        until = at + setup.claim_lifetime_s * rng.choice((0.2, 1.1, 1.5, 2.5))
         script.append(Fault(FREEZE, at, until, frozen))
         while_frozen = at + (until - at) * rng.uniform(0.5, 1.0)
         script.append(Fault(RUSH, while_frozen, until, value=rng.choice((0.5, 1.0))))
@@ -42,7 +42,7 @@ def draw_paused(seed: int, fixed: Fixed) -> Setup:
     awake = [number for number in range(nodes) if number not in freeze.nodes]
     if len(awake) > len(freeze.nodes) and rng.random() < 0.5:  # enough nodes remain that know its claims
         dies_at = rng.uniform(freeze.at, freeze.until)
-        script.append(Fault("crash", dies_at, at, (rng.choice(awake),), FOR_GOOD))
+        script.append(Fault("crash", dies_at, at, (rng.choice(awake),), PERMANENT))
     return setup.replaced(safety_s=at, script=tuple(sorted(script, key=lambda fault: fault.at)))
 
 
@@ -55,7 +55,7 @@ def draw_update(seed: int, fixed: Fixed) -> Setup:
         nodes=nodes, clients=clients, pool_prefix_len=prefix_len_for(rng.choice((2, 8)) * (clients + 8 * nodes)),
         block_bits=3, block_timeout_s=20, tentative_timeout_s=3,
         lease_s=chosen(fixed, "lease_s", rng.choice((60, 120))), learning=rng.random() < 0.5,
-        loss=rng.choice((0.0, 0.0, 0.05)), habits=FORGETFUL, join_s=float("inf"), is_lively=False,
+        loss=rng.choice((0.0, 0.0, 0.05)), behaviour=FORGETFUL, join_s=float("inf"), acts_randomly=False,
         looks_for_leaks=False,
     )  # fmt: skip
     at = setup.settled_s
@@ -68,7 +68,7 @@ def draw_update(seed: int, fixed: Fixed) -> Setup:
         down_at = restarts_at + place * (pause_s + 5.0)
         kind = rng.choice(("stop", "crash"))
         script.append(Fault(UPGRADE, down_at, down_at, (node,)))
-        script.append(Fault(kind, down_at, end if node == gone else down_at + 3.0, (node,), FOR_GOOD * (node == gone)))
+        script.append(Fault(kind, down_at, end if node == gone else down_at + 3.0, (node,), PERMANENT * (node == gone)))
         script.append(Fault(MOVE, down_at + 4.0, down_at + 4.0 + pause_s))
     script.sort(key=lambda fault: fault.at)
     return setup.replaced(safety_s=end, script=tuple(script), window=(restarts_at, end))
@@ -87,7 +87,7 @@ def draw_adoption(seed: int, fixed: Fixed) -> Setup:
         nodes=nodes, clients=1 + len(newcomers) + others,
         pool_prefix_len=prefix_len, block_bits=block_bits, block_timeout_s=block_timeout_s, tentative_timeout_s=3,
         needless_timeout_s=3600, spare_leases=1, lease_s=chosen(fixed, "lease_s", rng.choice((60, 60, 120))),
-        learning=False, staggered=False, join_s=float("inf"), is_lively=False, looks_for_leaks=False,
+        learning=False, staggered=False, join_s=float("inf"), acts_randomly=False, looks_for_leaks=False,
     )  # fmt: skip
     lonely, *rest = rng.sample(range(nodes), nodes)
     at = setup.settled_s

@@ -7,7 +7,7 @@ import random
 from collections.abc import Callable
 from dataclasses import replace
 
-from ..fault import FOR_GOOD, MOVE, PEER_DOWN, ROLLBACK, RUSH, SNAPSHOT, SPLIT, STOP_S, UPGRADE, Fault
+from ..fault import MOVE, PEER_DOWN, PERMANENT, ROLLBACK, RUSH, SNAPSHOT, SPLIT, STOP_S, UPGRADE, Fault
 from ..setup import Setup
 
 LONG = (0.2, 0.6, 1.2, 3.5)  # outage lengths in lease times
@@ -112,7 +112,7 @@ class Script:
 
     def _power_off(self, server: int, length_s: float, *, is_permanent: bool = False) -> None:
         until = math.inf if is_permanent else self.at + length_s
-        self._faults.append(Fault("crash", self.at, until, (server,), FOR_GOOD if is_permanent else 0.0))
+        self._faults.append(Fault("crash", self.at, until, (server,), PERMANENT if is_permanent else 0.0))
         self._drop_peer_carrier(server, until)
         self._maybe_restart((server + 1) % self._setup.nodes, length_s)
         self._pass(length_s)

@@ -7,8 +7,8 @@ import math
 from ...core.config import DEFAULT_LEAD_TIME_S as LEAD_TIME_S
 from ...core.pool import dotted
 from ..client import Client
+from ..observer import Observer
 from ..topology import Segment
-from ..watch import Watch
 from .availability import Availability
 
 PATIENCE_S = 100.0  # five DISCOVERs
@@ -23,8 +23,8 @@ class AllocationChecker:
     until the outage is over, because a missing server may have renewed them.
     """
 
-    def __init__(self, watch: Watch, availability: Availability, segment: Segment) -> None:
-        self._watch = watch
+    def __init__(self, observer: Observer, availability: Availability, segment: Segment) -> None:
+        self._observer = observer
         self._availability = availability
         self._segment = segment
         self._reserved = dict(segment.reservations)
@@ -40,14 +40,14 @@ class AllocationChecker:
             self._free_at[address] = max(self._free_at[address], client.lease_ends_at + self._segment.lease_s)
         if reserved is None and address not in self._free_at:
             text = f"c{client.number} gets {dotted(address)}, which is reserved or outside its range"
-            self._watch.violation("I13", text, address=address)
-        elif reserved not in (None, address) and self._watch.setup.older is None:
+            self._observer.violation("I13", text, address=address)
+        elif reserved not in (None, address) and self._observer.setup.older is None:
             text = f"c{client.number} gets {dotted(address)} instead of its reserved address"
-            self._watch.violation("I13", text, address=reserved)
+            self._observer.violation("I13", text, address=reserved)
 
     def checkpoint(self) -> None:
         """Record the free addresses if no outage is under way. Call before connectivity changes."""
-        availability, now = self._availability, self._watch.engine.now
+        availability, now = self._availability, self._observer.engine.now
         if availability.is_complete and availability.stable_s >= availability.sync_s + LEAD_TIME_S:
             if not self._is_recovering():
                 self._complete_at = now - availability.sync_s
@@ -55,7 +55,7 @@ class AllocationChecker:
 
     def waiting(self, client: Client, servers: list[int]) -> None:
         """Check a client that still has no address and can reach these servers."""
-        availability, now = self._availability, self._watch.engine.now
+        availability, now = self._availability, self._observer.engine.now
         if client.waiting_since is None or now - client.waiting_since < PATIENCE_S:
             return
         if availability.stable_s < availability.sync_s + PATIENCE_S:
@@ -70,22 +70,22 @@ class AllocationChecker:
             return
         text = f"c{client.number} has waited {now - client.waiting_since:.0f} s"
         if (reserved := self._reserved.get(client.number)) is not None:
-            self._watch.violation("I13", f"{text} for its reserved address {dotted(reserved)}", address=reserved)
+            self._observer.violation("I13", f"{text} for its reserved address {dotted(reserved)}", address=reserved)
         elif (usable := self._usable(len(ready))) >= SLACK:
             example = min(self._free_at, key=self._free_at.__getitem__)
             text += f", although {usable:.0f} of {self._free(now)} free addresses should be usable"
-            self._watch.violation("I14", f"{text}; {dotted(example)} is free", address=example)
+            self._observer.violation("I14", f"{text}; {dotted(example)} is free", address=example)
 
     def _usable(self, ready: int) -> float:
         """Return how many addresses ``ready`` servers must be able to allocate now."""
-        availability, now = self._availability, self._watch.engine.now
+        availability, now = self._availability, self._observer.engine.now
         self.checkpoint()
         free = self._free(self._complete_at)
         declared = availability.declared_down_at.values()
         if ready + len(declared) == len(availability.hosts) and availability.is_connected:
             # A restart may begin the waiting periods again.
             waited_s = min(availability.stable_s, now - max(declared, default=0.0)) - availability.sync_s - PATIENCE_S
-            if waited_s > LEAD_TIME_S + self._watch.setup.lease_s and not self._is_recovering():
+            if waited_s > LEAD_TIME_S + self._observer.setup.lease_s and not self._is_recovering():
                 return self._free(now - PATIENCE_S)
             if waited_s > LEAD_TIME_S:
                 return free
@@ -94,7 +94,9 @@ class AllocationChecker:
     def _is_recovering(self) -> bool:
         """Return whether a server that lost its disk may still keep expired leases from being reused."""
         lost_at = max(self._availability.disk_lost_at.values(), default=-math.inf)
-        return self._watch.engine.now - lost_at < self._watch.setup.lease_s + LEAD_TIME_S + self._availability.sync_s
+        return (
+            self._observer.engine.now - lost_at < self._observer.setup.lease_s + LEAD_TIME_S + self._availability.sync_s
+        )
 
     def _free(self, since: float) -> int:
         return sum(at <= since for at in self._free_at.values())

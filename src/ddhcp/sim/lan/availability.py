@@ -6,7 +6,7 @@ import itertools
 import math
 
 from ..engine import Engine
-from ..host import OurHost
+from ..host import DdhcpHost
 from ..network import Network
 
 STARTUP_S = 30.0  # for a server to resume service, and for two connected servers to synchronise
@@ -19,7 +19,7 @@ class Availability:
     exchange messages. ``sync_s`` is the time that they get to notice a change and synchronise.
     """
 
-    def __init__(self, engine: Engine, network: Network, hosts: list[OurHost], heartbeat_s: float) -> None:
+    def __init__(self, engine: Engine, network: Network, hosts: list[DdhcpHost], heartbeat_s: float) -> None:
         self._engine = engine
         self._network = network
         self.hosts = hosts
@@ -45,7 +45,7 @@ class Availability:
         for host in working:
             self.declared_down_at.pop(host.number, None)
 
-    def _can_replicate(self, a: OurHost, b: OurHost) -> bool:
+    def _can_replicate(self, a: DdhcpHost, b: DdhcpHost) -> bool:
         is_cut = self._network.is_cut(a.number, b.number) or self._network.is_cut(b.number, a.number)
         return a.link_is_up and b.link_is_up and not is_cut and a.release is None and b.release is None
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from ...core.pool import dotted
 from ..client import Client
-from ..watch import Watch
+from ..observer import Observer
 from .availability import Availability
 
 IGNORED_REQUESTS = 2  # before an expiry counts; a single one may coincide with a fault
@@ -28,8 +28,8 @@ class _Grant:
 class ContinuityChecker:
     """Derives which servers must know a lease from their connectivity, so a missing replica is no excuse."""
 
-    def __init__(self, watch: Watch, availability: Availability) -> None:
-        self._watch = watch
+    def __init__(self, observer: Observer, availability: Availability) -> None:
+        self._observer = observer
         self._availability = availability
         self._grants: dict[int, _Grant] = {}
 
@@ -40,14 +40,14 @@ class ContinuityChecker:
 
     def acknowledged(self, client: Client, granter: int, servers: list[int], share: float) -> None:
         """Check and record an ACK for ``share`` of the configured lease time."""
-        now = self._watch.engine.now
+        now = self._observer.engine.now
         last = self._grants.get(client.number)
         if last is not None and last.until > now and (responsible := self._responsible(client, servers)):
             if last.address != client.address:
                 self._lost(client, f"is moved to {dotted(client.address)} by n{granter}", responsible)
             elif last.is_full_length and share < FULL_LENGTH and granter in responsible:
                 text = f"n{granter} renews {dotted(last.address)} for only {share:.1%} of the lease time"
-                self._watch.violation("I16", text, address=last.address)
+                self._observer.violation("I16", text, address=last.address)
         self._grants[client.number] = _Grant(
             client.address, client.chaddr, client.lease_ends_at, share >= FULL_LENGTH, {granter: now}
         )
@@ -79,20 +79,20 @@ class ContinuityChecker:
         hosts = self._availability.hosts
         for number, grant in self._grants.items():
             self._propagate(grant)
-            if grant.until <= self._watch.engine.now:
+            if grant.until <= self._observer.engine.now:
                 continue
             stored = [host.number for host in hosts if host.disk.has_lease(grant.address, grant.chaddr)]
             expected = [n for n in grant.known_since if self._availability.is_ready(n)]
             if len(stored) < min(len(expected), 1 + hosts[0].config.replicas):
                 text = f"the lease of {dotted(grant.address)} to c{number} is stored by {_names(stored)}"
-                self._watch.violation("I15", f"{text}, but should be by {_names(expected)}", address=grant.address)
+                self._observer.violation("I15", f"{text}, but should be by {_names(expected)}", address=grant.address)
 
     def _propagate(self, grant: _Grant) -> None:
         known = grant.known_since
         for (source, target), since in self._availability.connected_since.items():
             if source in known and target not in known:
                 at = max(since, known[source]) + self._availability.sync_s
-                if at <= self._watch.engine.now:
+                if at <= self._observer.engine.now:
                     known[target] = at
 
     def _responsible(self, client: Client, servers: list[int]) -> list[int]:
@@ -106,7 +106,7 @@ class ContinuityChecker:
     def _lost(self, client: Client, how: str, responsible: list[int]) -> None:
         address = self._grants[client.number].address
         text = f"c{client.number} holds {dotted(address)} and {how}; {_names(responsible)} should know the lease"
-        self._watch.violation("I12", text, address=address)
+        self._observer.violation("I12", text, address=address)
 
 
 def _names(servers: list[int]) -> str:

@@ -37,12 +37,12 @@ class LanSimulation(World):
         super().__init__(setup, seed, trace=trace, faults=faults, client_numbers=client_numbers)
         assert setup.lan is not None
         self._lan = setup.lan
-        self._servers = self.our_hosts()
+        self._servers = self.ddhcp_hosts()
         self._segments = {number: segment for segment in self._lan.segments for number in segment.clients}
         self._availability = Availability(self.engine, self.network, self._servers, setup.heartbeat_s)
-        self._continuity = ContinuityChecker(self.watch, self._availability)
+        self._continuity = ContinuityChecker(self.observer, self._availability)
         self._allocation = {
-            segment: AllocationChecker(self.watch, self._availability, segment) for segment in self._lan.segments
+            segment: AllocationChecker(self.observer, self._availability, segment) for segment in self._lan.segments
         }
         self._by_address = {
             segment.server_address(host.number): host for segment in self._lan.segments for host in self._servers
@@ -56,7 +56,7 @@ class LanSimulation(World):
     def recover(self, advance: Advance) -> None:
         """Run until every lease must have been renewed, then check the replicas once more."""
         for client in self.clients.values():
-            client.calm_down()
+            client.stop_random_actions()
         if advance("liveness", self.now + self.setup.lease_s + self._availability.sync_s):
             self._continuity.check_replicas()
             self.unserved = sum(client.waiting_since is not None for client in self.clients.values())
@@ -95,7 +95,7 @@ class LanSimulation(World):
     def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
         peer = self._by_address.get(datagram.address)
         if peer is not None and (peer.number in self.split_off) == (host.number in self.split_off):
-            self.watch.trace.log(f"n{host.number} > n{peer.number} beacon on {datagram.link}")
+            self.observer.trace.log(f"n{host.number} > n{peer.number} beacon on {datagram.link}")
             self.engine.after(
                 CLIENT_DELAY_S, peer.receive_on, datagram.link, datagram.payload, datagram.source, datagram.address
             )
@@ -109,7 +109,7 @@ class LanSimulation(World):
         elif segment.is_relayed:
             source = message.giaddr = segment.router
             message.hops = 1
-        self.watch.client_sent(client.number, servers, message)
+        self.observer.client_sent(client.number, servers, message)
         data = message.encode()
         for number in servers:
             target = segment.server_address(number) if message.giaddr else destination

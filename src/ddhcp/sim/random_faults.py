@@ -9,7 +9,7 @@ import math
 import random
 from dataclasses import replace
 
-from .fault import ENDING, FOR_GOOD, RUSH, SILENCING, STOP_S, Fault
+from .fault import ENDING, PERMANENT, RUSH, SILENCING, STOP_S, Fault
 from .setup import Setup
 
 
@@ -22,7 +22,7 @@ def draw_faults(setup: Setup, rng: random.Random, classic: frozenset[int] = froz
     faults = [_draw(setup, rng, rng.uniform(first_s, setup.safety_s)) for _ in range(count)]
     faults.sort(key=lambda fault: (fault.at, fault.kind, fault.nodes))
     pause_s = 2 * setup.refresh_s
-    kept = _with_witnesses(_spaced(_with_survivors(faults, setup), pause_s), setup, classic, pause_s)
+    kept = _with_recoverable_disks(_spaced(_with_survivors(faults, setup), pause_s), setup, classic, pause_s)
     return sorted(kept + _rushes(kept, setup, rng), key=lambda fault: fault.at) if setup.rushes else kept
 
 
@@ -42,7 +42,7 @@ def _with_survivors(faults: list[Fault], setup: Setup) -> list[Fault]:
     gone: set[int] = set()
     kept = []
     for fault in faults:
-        if fault.kind in ("crash", "stop", "wipe") and fault.value == FOR_GOOD:
+        if fault.kind in ("crash", "stop", "wipe") and fault.value == PERMANENT:
             if len(gone.union(fault.nodes)) > (setup.nodes - 1) // 2:
                 fault = replace(fault, until=min(setup.safety_s, fault.at + setup.longest_fault_s), value=0.0)
             else:
@@ -56,7 +56,7 @@ def _spaced(faults: list[Fault], pause_s: float) -> list[Fault]:
     kept = []
     silent_until = -pause_s
     for fault in faults:
-        if fault.kind in SILENCING or _is_amnesia(fault):
+        if fault.kind in SILENCING or _is_disk_loss(fault):
             if fault.at < silent_until + pause_s:
                 continue
             silent_until = fault.until
@@ -64,15 +64,15 @@ def _spaced(faults: list[Fault], pause_s: float) -> list[Fault]:
     return kept
 
 
-def _is_amnesia(fault: Fault) -> bool:
+def _is_disk_loss(fault: Fault) -> bool:
     """Return whether a machine restarts with an empty disk."""
-    return fault.kind == "wipe" and fault.value != FOR_GOOD
+    return fault.kind == "wipe" and fault.value != PERMANENT
 
 
-def _with_witnesses(faults: list[Fault], setup: Setup, classic: frozenset[int], pause_s: float) -> list[Fault]:
+def _with_recoverable_disks(faults: list[Fault], setup: Setup, classic: frozenset[int], pause_s: float) -> list[Fault]:
     """Drop disk losses after which no running ddhcp node could restore the data in time."""
     kept = list(faults)
-    for wipe in filter(_is_amnesia, faults):
+    for wipe in filter(_is_disk_loss, faults):
         away = {*wipe.nodes, *classic}
         is_told_late = False
         for fault in kept:
@@ -92,7 +92,7 @@ def _back_at(fault: Fault) -> float:
         return fault.until
     if fault.kind == "reboot-all":
         return fault.until + fault.value
-    return math.inf if fault.value == FOR_GOOD else fault.until + STOP_S
+    return math.inf if fault.value == PERMANENT else fault.until + STOP_S
 
 
 def _draw(setup: Setup, rng: random.Random, at: float) -> Fault:
@@ -116,9 +116,13 @@ def _draw(setup: Setup, rng: random.Random, at: float) -> Fault:
     if kind == "link-by-link":
         return Fault(kind, at, until, value=rng.choice((0.2, 0.5)))
     if kind in ("crash", "stop", "wipe"):
-        for_good = rng.random() < 0.25
+        is_permanent = rng.random() < 0.25
         return Fault(
-            kind, at, setup.safety_s if for_good else until, one, FOR_GOOD if for_good else rng.randrange(0, 3) / 4
+            kind,
+            at,
+            setup.safety_s if is_permanent else until,
+            one,
+            PERMANENT if is_permanent else rng.randrange(0, 3) / 4,
         )
     if kind == "reboot-all":
         return Fault(kind, at, min(setup.safety_s, at + rng.uniform(1, 30)), tuple(everybody), rng.choice((0.0, 20.0)))

@@ -11,7 +11,7 @@ import statistics
 import time
 from dataclasses import dataclass
 
-from ..checks.ownership import Idleness
+from ..checks.ownership import IdleTraffic
 from ..client import Client
 from ..setup import Setup
 from ..simulation import Simulation
@@ -61,7 +61,7 @@ def setup_for(kind: str, nodes: int, loss: float, clients: int) -> Setup:
     prefix_len = 32 - math.ceil(math.log2(4 * nodes * 32))
     return Setup(
         nodes=nodes, clients=clients * nodes, classic=KINDS[kind], pool_prefix_len=max(9, prefix_len),
-        loss=loss, faults=(), is_lively=False, commit_s=0.002,
+        loss=loss, faults=(), acts_randomly=False, commit_s=0.002,
     )  # fmt: skip
 
 
@@ -95,13 +95,13 @@ def _arrive(simulation: Simulation) -> None:
     simulation.run_for(BOOT_S + simulation.setup.block_timeout_s + 2 * simulation.setup.tentative_timeout_s)
     rng = simulation.stream("arrivals")
     for client in simulation.clients.values():
-        client.calm_down()
+        client.stop_random_actions()
         host = simulation.random_host(rng, None)
         simulation.engine.after(rng.random() * ARRIVAL_S, client.join, host)
     simulation.run_for(ARRIVAL_S + SETTLE_S)
 
 
-def _be_quiet(simulation: Simulation) -> Idleness:
+def _be_quiet(simulation: Simulation) -> IdleTraffic:
     simulation.idling.begin()
     simulation.run_for(QUIET_S if simulation.setup.nodes < LARGE else LARGE_QUIET_S)
     return simulation.idling.end(check=False)

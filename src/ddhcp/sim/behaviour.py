@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
-class Habits:
+class Behaviour:
     """The behaviour of one client. Times are means of exponential distributions; infinity means never.
 
     ``roam_s``, ``sleep_s``, ``leave_s``, ``release_s``, ``forget_s``: the intervals between those actions.
@@ -33,18 +33,18 @@ class Habits:
     counts_from_request: bool = True
 
 
-ORDERLY = Habits()  # stays in place and renews
+ORDERLY = Behaviour()  # stays in place and renews
 # Always starts with a DISCOVER without option 50.
-FORGETFUL = Habits(restart_share=1.0, asks_for_old=False)
+FORGETFUL = Behaviour(restart_share=1.0, asks_for_old=False)
 
 
-def draw_habits(rng: random.Random, lease_s: float) -> Habits:
+def draw_behaviour(rng: random.Random, lease_s: float) -> Behaviour:
     """Draw a behaviour whose actions each occur within a few lease times."""
 
     def mean(share: float, leases: float) -> float:
         return lease_s * leases * (0.5 + rng.random()) if rng.random() < share else math.inf
 
-    return Habits(
+    return Behaviour(
         roam_s=mean(0.6, 2.0),
         sleep_s=mean(0.3, 4.0),
         asleep_s=lease_s * rng.choice((0.2, 0.7, 1.5)),

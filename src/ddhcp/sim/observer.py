@@ -57,7 +57,7 @@ class Violation:
         return {"invariant": self.invariant, "at": round(self.at, 3), "text": self.text, "context": self.context}
 
 
-class BlockWitness:
+class BlockHistory:
     """The claims announced for one block.
 
     ``claims``: (announced at, expires at) per node, in virtual time. ``last_until``: the latest expiry ever announced;
@@ -76,7 +76,7 @@ class BlockWitness:
         return [number for number, (_, until) in self.claims.items() if until > now]
 
 
-class Watch:
+class Observer:
     """Records packets and violations. Checkers subscribe by appending to the callback lists.
 
     The callbacks are ``on_inquire(node, blocks)``, ``on_claims(node, [(block, timeout_s)])``, ``on_ack(node, message,
@@ -88,7 +88,7 @@ class Watch:
         self.setup = setup
         self.trace = Trace(engine, file)
         self.violations: list[Violation] = []
-        self.blocks: dict[int, BlockWitness] = {}
+        self.blocks: dict[int, BlockHistory] = {}
         self.sent: dict[str, int] = {}
         self.multicasts = 0  # of our swarm
         self.discovers = 0
@@ -114,12 +114,12 @@ class Watch:
         lines += [f"active fault: {fault}" for fault in self.active_faults.values()]
         self.violations.append(Violation(invariant, self.engine.now, text, lines, address))
 
-    def block(self, index: int) -> BlockWitness:
+    def block(self, index: int) -> BlockHistory:
         """Return the claim history of a block."""
-        witness = self.blocks.get(index)
-        if witness is None:
-            witness = self.blocks[index] = BlockWitness()
-        return witness
+        record = self.blocks.get(index)
+        if record is None:
+            record = self.blocks[index] = BlockHistory()
+        return record
 
     # --- between nodes --------------------------------------------------------------------------
 
@@ -151,16 +151,16 @@ class Watch:
     def _claims(self, number: int, claims: list[tuple[int, int]], rate: float, *, has_left: bool = True) -> None:
         now = self.engine.now
         for index, timeout_s in claims:
-            witness = self.block(index)
-            witness.history.append((now, number, timeout_s))
+            record = self.block(index)
+            record.history.append((now, number, timeout_s))
             if timeout_s == 0:
-                witness.claims.pop(number, None)
+                record.claims.pop(number, None)
                 continue
             until = now + timeout_s / rate
-            if not has_left and number in witness.claims:
-                until = max(until, witness.claims[number][1])
-            witness.claims[number] = (now, until)  # the latest announcement counts
-            witness.last_until = max(witness.last_until or 0.0, until)
+            if not has_left and number in record.claims:
+                until = max(until, record.claims[number][1])
+            record.claims[number] = (now, until)  # the latest announcement counts
+            record.last_until = max(record.last_until or 0.0, until)
         for callback in self.on_claims:
             callback(number, claims)
 
@@ -221,12 +221,12 @@ class Watch:
 
     # --- reports --------------------------------------------------------------------------------
 
-    def story_of(self, index: int) -> list[str]:
+    def claim_history(self, index: int) -> list[str]:
         """Format the latest claims of a block."""
-        witness = self.blocks.get(index)
-        if witness is None:
+        record = self.blocks.get(index)
+        if record is None:
             return [f"block {index}: never claimed"]
-        return [f"block {index}: {at:.1f} n{number} claims {timeout_s} s" for at, number, timeout_s in witness.history]
+        return [f"block {index}: {at:.1f} n{number} claims {timeout_s} s" for at, number, timeout_s in record.history]
 
 
 def _read_claims(data: bytes) -> Iterator[tuple[int, int]]:
