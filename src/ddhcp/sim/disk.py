@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..core import effects as f
 from ..core.events import Start
-from ..core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
+from ..core.records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer, StoredReplicaSet
 
 
 class Disk:
@@ -15,11 +15,19 @@ class Disk:
         self.leases: dict[int, StoredLease] = {}
         self.claims: dict[int, StoredClaim] = {}
         self.peers: dict[bytes, StoredPeer] = {}
+        self.replica_sets: dict[int, StoredReplicaSet] = {}
+        self.node: StoredNode | None = None
 
     def apply(self, effect: f.StoreEffect) -> None:
         """Apply one store effect."""
         if isinstance(effect, f.SaveLease):
             self.leases[effect.lease.address] = effect.lease
+        elif isinstance(effect, f.SaveNode):
+            self.node = effect.node
+        elif isinstance(effect, f.SaveReplicaSet):
+            self.replica_sets[effect.replica_set.index] = effect.replica_set
+        elif isinstance(effect, f.ForgetReplicaSet):
+            self.replica_sets.pop(effect.index, None)
         elif isinstance(effect, f.SaveBlock):
             self.blocks[effect.block.index] = effect.block
         elif isinstance(effect, f.ForgetLease):
@@ -47,6 +55,8 @@ class Disk:
             tuple(lease for _, lease in sorted(self.leases.items())),
             tuple(claim for _, claim in sorted(self.claims.items())),
             tuple(peer for _, peer in sorted(self.peers.items())),
+            tuple(replica_set for _, replica_set in sorted(self.replica_sets.items())),
+            self.node,
         )
 
     def copy(self) -> Disk:
@@ -54,4 +64,5 @@ class Disk:
         disk = Disk()
         disk.blocks, disk.leases = dict(self.blocks), dict(self.leases)
         disk.claims, disk.peers = dict(self.claims), dict(self.peers)
+        disk.replica_sets, disk.node = dict(self.replica_sets), self.node
         return disk

@@ -66,6 +66,7 @@ class DdhcpHost(Host):
         self._outbox: HostOutbox | None = None
         self._is_committing = False
         self._unwritten: list[f.StoreEffect] = []  # rows of failed commits
+        self._is_writable = True  # as last reported to the node
         self._is_monotonic = MONOTONIC_TIME not in setup.without
         self._latest = -math.inf
         self._step_s = 0.0  # the wall clock's offset at the last event
@@ -88,7 +89,7 @@ class DdhcpHost(Host):
         self._timer = Timer(self.engine, self._wake)
         self._armed_for = -math.inf
         self._outbox = HostOutbox(self)
-        self._is_committing, self._unwritten = False, []
+        self._is_committing, self._unwritten, self._is_writable = False, [], True
         self.observer.trace.log(f"### n{self.number} starts{' an older release' if release else ''}")
         if DURABLE_STORE in self.setup.without:
             self.disk = Disk()
@@ -294,7 +295,7 @@ class DdhcpHost(Host):
     def _committed(self, incarnation: int, rows: list[f.StoreEffect], waiting: list[f.Effect]) -> None:
         if incarnation != self.incarnation or self._outbox is None:
             return
-        if self.disk_fails:
+        if self.disk_fails and rows:
             self._unwritten = rows
             self._is_committing = False
             _, event = self._outbox.failed(waiting)
@@ -312,6 +313,9 @@ class DdhcpHost(Host):
             self._is_committing = False
             self._outbox.saved(rows)
             self._outbox.written(waiting, self.engine.now)
+        if self._is_writable == self.disk_fails and rows:
+            self._is_writable = not self.disk_fails
+            self.feed(e.StoreHealth(self._is_writable))
         self._commit(incarnation)
 
     def _claims_unsent(self, event: e.SendFailed = e.SendFailed()) -> None:  # noqa: B008 - it is a value

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 
 from ..client import ClientState
 from ..core.effects import SendDhcp
-from ..core.events import SwarmReceived
+from ..core.events import DeclarePeerDown, SwarmReceived
 from ..core.pool import dotted
 from ..dhcp import Message
 from ..swarm import AddressOrder, SwarmCodec
@@ -261,6 +261,9 @@ class World:
 
     def declare_down(self, number: int) -> None:
         """Run the operator's peer-down command for a node on all others."""
+        for host in self.ddhcp_hosts():
+            if host.number != number:
+                host.feed(DeclarePeerDown(self.hosts[number].address))
 
     def kill_at_commit(self, number: int, how: str) -> None:
         """Kill a node ``"before"`` or ``"after"`` its next commit."""
