@@ -175,6 +175,13 @@ def test_a_corrected_domain_clears_the_error(dns: FakeDns) -> None:
     assert reconciler.status == DdnsStatus(registered=1)
 
 
+def test_a_new_client_does_not_wait_for_the_backlog(dns: FakeDns) -> None:
+    reconciler = dns.start(*(name(f"pc{number}") for number in range(3 * module.BATCH_SIZE)))
+    reconciler.publish({9999: name("new")}, is_complete=True)
+    reconciler.step(1)
+    assert "new.lan" in dns.names()
+
+
 def test_lost_records_are_restored(dns: FakeDns) -> None:
     reconciler = dns.start(name("pc"))
     dns.records.clear()

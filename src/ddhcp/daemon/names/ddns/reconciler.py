@@ -149,7 +149,9 @@ class Reconciler:
 
     def _due(self, now: float) -> list[Registration]:
         """Select a batch: first attempts before retries, removals before additions, and verification last."""
-        due = (each for each, retry in self._pending.items() if retry.due_at <= now and each in self._journalled)
+        # Newest first, so that a new client does not wait for all the names that a restart checks again.
+        pending = reversed(self._pending.items())
+        due = (each for each, retry in pending if retry.due_at <= now and each in self._journalled)
         batch = heapq.nsmallest(BATCH_SIZE, due, key=lambda each: (self._pending[each].due_at, self._is_desired(each)))
         stale_at = now - max(MIN_VERIFY_INTERVAL_S, len(self._verified_at) / VERIFIED_PER_S)
         for registration, verified_at in self._verified_at.items():
