@@ -275,11 +275,11 @@ def test_classes_that_make_no_sense(make: object) -> None:
         make()  # type: ignore[operator]
 
 
-def test_two_classes_cannot_share_a_block() -> None:
+def test_two_classes_may_share_a_block_but_no_address() -> None:
     def one(name: str, first: int, last: int) -> ClientClass:
         ranges = (AddressRange(FIRST.prefix + first, FIRST.prefix + last),)
         return ClientClass(name, vendor_prefixes=(name.encode(),), ranges=ranges)
 
-    Policy(classes=(one("a", 64, 95), one("b", 96, 127))).check_against(POOL)
-    with pytest.raises(ConfigError, match=r"10\.0\.0\.96 with class a; blocks have 32 addresses, use smaller ones"):
-        Policy(classes=(one("a", 64, 100), one("b", 101, 127))).check_against(POOL)
+    Policy(classes=(one("a", 64, 99), one("b", 100, 127))).check_against(POOL)
+    with pytest.raises(ConfigError, match="overlaps a range of class a"):
+        Policy(classes=(one("a", 64, 100), one("b", 100, 127))).check_against(POOL)

@@ -36,6 +36,7 @@ from ddhcp.swarm import (
     ReplicateAck,
     Section,
     ServedLink,
+    Subnets,
     Surrender,
     SurrenderAck,
     SwarmCodec,
@@ -152,6 +153,7 @@ CASES: dict[str, Callable[[World], ExtensionMessage | bytes]] = {
     "Challenge": lambda w: Challenge(b"n" * 16, bytes(16), 0),
     "Hearsay": lambda w: Hearsay(tuple(HeardClaim(i, 600, STRANGER_ID, STRANGER) for i in (w.block, w.others_block))),
     "Hearsay of a third": lambda w: Hearsay((HeardClaim(w.block, 600, b"t" * 8, STRANGER[:-1] + b"\x98"),)),
+    "Subnets": lambda w: Subnets(b"d" * 8, usage=((w.free_address, 4000),)),
     "Memo": lambda w: Memo(b"\1" + bytes(8)),
     "Hearsay promise": lambda w: Hearsay(
         (HeardClaim(w.others_block, 60_000, b"x" * 8, w.swarm.addresses[1]),), is_promise=True

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from ddhcp.core import ConfigError, NodeConfig, Pool
+from ddhcp.core import ConfigError, Pool
 from ddhcp.core import policy as p
 
 POOL = Pool(0x0A000000, 24, 32)
@@ -35,7 +35,7 @@ HOST = p.Reservation((MAC,), address=0x0A000005)
         (lambda: p.ClientClass("all"), "class all: give a criterion"),
         (lambda: p.ClientClass("all", vendor_prefixes=(b"",)), "empty value"),
         (lambda: p.ClientClass("all", mac_prefixes=(bytes(7),)), "at most 6"),
-        (lambda: p.Subnet(p.Network(0x0A000000, 25), routers=(0x0A0000FE,)), "router 10.0.0.254 is not inside"),
+        (lambda: p.Profile(renewal_time_s=60, rebinding_time_s=60), "not shorter than rebinding time"),
         (lambda: p.Subnet(p.Network(0x0A000000, 25), ranges=(p.AddressRange(1, 2),)), "range 0.0.0.1-0.0.0.2"),
         (lambda: p.Conflicts(probe_timeout_s=5), "probe timeout 5 s"),
         (lambda: p.Conflicts(probation_s=0), "probation 0 s"),
@@ -56,7 +56,7 @@ def test_what_cannot_work_is_refused_in_one_line(make: Callable[[], object], wor
 @pytest.mark.parametrize(
     ("policy", "words"),
     [
-        (p.Policy(reservations=(p.Reservation((MAC,), address=0x0B000001),)), "11.0.0.1 is not an address of the pool"),
+        (p.Policy(reservations=(p.Reservation((MAC,), address=0x0B000001),)), "11.0.0.1 is in no subnet"),
         (p.Policy(reservations=(p.Reservation((MAC,), address=0x0A0000FF),)), "10.0.0.255"),
         (p.Policy(subnets=(p.Subnet(p.Network(0xE0000100, 25)),)), "224.0.1.0/25 has no addresses"),
         (p.Policy(subnets=(p.Subnet(p.Network(0x0A000000, 7)),)), "larger than a /8"),
@@ -67,9 +67,8 @@ def test_what_cannot_work_is_refused_in_one_line(make: Callable[[], object], wor
     ],
 )
 def test_a_policy_must_fit_the_pool(policy: p.Policy, words: str) -> None:
-    with pytest.raises(ConfigError) as error:
-        NodeConfig(POOL, policy=policy)
-    assert words in str(error.value)
+    ((_, _, reason),) = policy.misfits(POOL, links=())
+    assert words in reason
 
 
 def test_networks_and_ranges_know_what_they_hold() -> None:

@@ -6,12 +6,11 @@ from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 
-from ddhcp.daemon.assemble import misfits, node_config
+from ddhcp.daemon.assemble import misfits, network_warnings, node_config
 from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.daemon.links.ipv6 import lack_of_address
 from ddhcp.daemon.main import main
-from ddhcp.errors import StartError
-from ddhcp.settings import load, parse
+from ddhcp.settings import load, parse, tell
 from ddhcp.settings.document import effective, example
 
 ALONE = 'network = "10.0.0.0/16"\nclient-interfaces = []\n'
@@ -66,16 +65,12 @@ def test_a_check_makes_no_files(check, tmp_path):
     assert [path.name for path in tmp_path.iterdir()] == ["f.toml"]
 
 
-def test_what_is_capped_is_told(check):
+def test_long_leases_cause_no_warning(check):
     status, said = check(
         f'{ALONE}[dhcp]\nlease-time = "1 day"\n[[reservation]]\nmac = "02:00:00:00:00:01"\nmax-lease-time = "1w"\n'
     )
     assert status == 0
-    assert said == (
-        "ddhcp: warning: f.toml:4: dhcp.lease-time: no lease can run for 86400 s; clients get 65530 s at most\n"
-        "ddhcp: warning: f.toml:7: reservation[1].max-lease-time: no lease can run for 604800 s; clients get 65530 s "
-        "at most\n"
-    )
+    assert said == ""
 
 
 def test_an_http_interface_that_answers_nobody_is_told(check):
@@ -116,14 +111,11 @@ ENTRY = '[[reservation]]\nmac = "02:00:00:00:00:01"\naddress = "10.0.1.5"\noptio
         ('[[class]]\nname = "a"\nvendor-class = "a"\noptions = { 3 = "10.9.0.1" }', "router 10.9.0.1 is not in"),
     ],
 )
-def test_a_router_outside_its_clients_network_is_refused(text, says):
+def test_a_router_outside_its_clients_network_is_a_warning(text, says):
     settings = parse(text.encode(), "f.toml")
     clients = [interface("client0", "10.0.0.1/24"), interface("client1", "10.0.1.1/24")]
-    told = ""
-    try:
-        node_config(settings, IPv4Network("10.0.0.0/22"), clients)
-    except StartError as refusal:
-        told = str(refusal)
+    config = node_config(settings, IPv4Network("10.0.0.0/22"), clients)
+    told = "\n".join(tell(settings, network_warnings(settings, config, clients)))
     assert says in told
     assert bool(says) is bool(told)
 
@@ -131,8 +123,9 @@ def test_a_router_outside_its_clients_network_is_refused(text, says):
 def test_a_router_beyond_the_pool_is_right_in_a_wider_network():
     """Two servers on an ordinary LAN lease a part of it; and an interface may have an address without a network."""
     settings = parse(b'[options]\nrouters = "192.168.1.1"', "f.toml")
-    node_config(settings, IPv4Network("192.168.1.128/25"), [interface("eth0", "192.168.1.2/24")])
-    node_config(settings, IPv4Network("192.168.0.0/16"), [interface("eth0", "192.168.9.2/32")])
+    for network, address in (("192.168.1.128/25", "192.168.1.2/24"), ("192.168.0.0/16", "192.168.9.2/32")):
+        clients = [interface("eth0", address)]
+        assert not network_warnings(settings, node_config(settings, IPv4Network(network), clients), clients)
 
 
 def test_an_interface_that_is_not_here_is_told_and_its_network_not_made_up(check):
@@ -141,7 +134,7 @@ def test_an_interface_that_is_not_here_is_told_and_its_network_not_made_up(check
     )
     assert status == 0, "the file is right on the machine that has the interface"
     assert "ddhcp: warning: f.toml:1: client-interfaces: none0 is not on this machine" in said
-    assert "network: is that of a client interface which is not here" in said
+    assert "192.168.1.9" not in said
 
 
 @pytest.mark.parametrize("arguments", [(), ("-d",), ("-S", "-v", "-o43:3:1.2.0", "-o3:0:", "-o67:2:65.10")])
@@ -189,10 +182,10 @@ def test_why_an_interface_has_no_ipv6(tmp_path):
     ("pool", "addresses", "told"),
     [
         ("10.0.0.0/24", ["10.0.0.1/24"], []),
-        ("10.0.0.0/24", ["10.0.0.1/24", "10.0.1.1/24"], ['network = "10.0.0.0/23" has both']),
-        ("10.0.0.0/24", ["192.168.0.1/24"], ["which has no address of the pool 10.0.0.0/24"]),
+        ("10.0.0.0/24", ["10.0.0.1/24", "10.0.1.1/24"], ["add a [[subnet]] for it"]),
+        ("10.0.0.0/24", ["192.168.0.1/24"], ["which has no address of the pool 10.0.0.0/24; add a [[subnet]] for it"]),
         ("10.0.0.0/24", ["10.0.0.1/28"], ["smaller than a block, so its clients get addresses of 10.0.0.0/24; "
-                                          "set block-bits = 4"]),
+                                          "add a [[subnet]] for it"]),
         ("10.0.0.0/24", ["10.0.0.1/32"], []),
         ("10.0.0.0/24", ["192.168.0.1/24 10.0.0.1/24"], []),
     ],
@@ -200,6 +193,6 @@ def test_why_an_interface_has_no_ipv6(tmp_path):
 def test_client_interfaces_that_do_not_fit_the_pool(pool, addresses, told):
     clients = [interface(f"client{number}", *text.split()) for number, text in enumerate(addresses)]
     config = node_config(parse(f'network = "{pool}"'.encode(), "f.toml"), IPv4Network(pool))
-    found = misfits(config, clients)
+    found = misfits(config, clients, len(clients))
     assert len(found) == len(told)
     assert all(found[at].text.endswith(text) for at, text in enumerate(told))

@@ -128,7 +128,7 @@ def test_the_help_names_every_option(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_the_store_is_named_by_interface_and_pool(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     pool = Pool(0x0A000000, 20, 8)
     monkeypatch.setenv("DDHCP_RUNTIME_DIR", str(tmp_path))
-    assert default_store_path("server0", pool) == tmp_path / "server0-10.0.0.0-20-8.sqlite"
+    assert default_store_path("server0", pool) == tmp_path / "server0.sqlite"
     monkeypatch.delenv("DDHCP_RUNTIME_DIR")
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     assert default_store_path("server0", pool).parent == Path("/var/lib/ddhcp")
@@ -154,21 +154,21 @@ def test_the_configuration_can_be_checked_without_running(tmp_path: Path, capsys
 def test_what_does_not_fit_the_pool_is_found_by_a_check(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "ddhcp.toml"
     path.write_text('network = "10.0.0.0/16"\n[[reservation]]\nmac = "02:00:00:00:00:01"\naddress = "10.1.0.1"\n')
-    assert main(["--check-config", str(path)]) == 2
-    assert f"{path}:2: reservation[1]: host 02:00:00:00:00:01: 10.1.0.1" in capsys.readouterr().err
+    assert main(["--check-config", str(path)]) == 0, "the network of the absent interface may contain it"
+    assert f"warning: {path}:2: reservation[1]: host 02:00:00:00:00:01: 10.1.0.1" in capsys.readouterr().err
 
 
 def test_what_the_machine_does_not_have_is_told_at_its_key(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "ddhcp.toml"
     path.write_text(
         'network = "10.0.0.0/16"\n[swarm]\nkey-file = "/no/key"\n[hook]\ncommand = "/no/hook"\n'
-        '[[subnet]]\nnetwork = "10.1.0.0/24"\n'
+        '[[subnet]]\nnetwork = "127.1.0.0/24"\n'
     )
     assert main(["--check-config", str(path)]) == 2
     assert [line.replace(str(path), "f.toml")[:60] for line in capsys.readouterr().err.splitlines()] == [
         "ddhcp: f.toml:5: hook.command: hook command '/no/hook' is not an executable"[:60],
         "ddhcp: f.toml:3: swarm.key-file: key file /no/key does not exist; make one"[:60],
-        "ddhcp: f.toml:6: subnet[1]: subnet 10.1.0.0/24: 10.1.0.0/24 is not inside"[:60],
+        "ddhcp: f.toml:6: subnet[1]: subnet 127.1.0.0/24: 127.1.0.0/24 has no"[:60],
     ]
     assert main(["--check-config", str(path), "-H", "/no/other"]) == 2
     assert "ddhcp: -H: hook command '/no/other' is not an executable file" in capsys.readouterr().err

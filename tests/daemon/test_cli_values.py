@@ -52,10 +52,10 @@ def test_values_that_do_not_fit_together_stop_the_start(
     assert "/none" not in told.err
 
 
-def test_stores_of_different_pools_and_interfaces_differ(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_default_store_depends_on_the_interface_but_not_on_the_pool(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DDHCP_RUNTIME_DIR", "/run/x")
     pools = [Pool(0x0A000000, 24, 32), Pool(0x0A000000, 16, 32), Pool(0x0A000000, 24, 16)]
-    assert len({default_store_path(interface, pool) for interface in ("a", "b") for pool in pools}) == 6
+    assert len({default_store_path(interface, pool) for interface in ("a", "b") for pool in pools}) == 2
 
 
 def test_help_and_version_end_with_success(capsys: pytest.CaptureFixture[str]) -> None:

@@ -309,7 +309,7 @@ def test_what_is_no_text_is_refused() -> None:
         ("[[subnet]]\nnetwork = '10.0.5.0/24'\nranges = ['10.0.5.9-10.0.5.1']", "f.toml:1: subnet[1]: range"),
         (
             "[[reservation]]\ncalled = 'a'\naddress = '10.0.0.9'\n[[reservation]]\ncalled = 'b'\naddress = '10.9.0.9'",
-            "f.toml:4: reservation[2]: host 10.9.0.9: 10.9.0.9 is not an address of the pool",
+            "f.toml:4: reservation[2]: host 10.9.0.9: 10.9.0.9 is in no subnet",
         ),
         ("[[subnet]]\nnetwork = '127.9.0.0/24'", "f.toml:1: subnet[1]: subnet 127.9.0.0/24"),
         (

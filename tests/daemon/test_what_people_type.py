@@ -72,8 +72,9 @@ def test_what_is_no_time(text):
     assert 'give a whole number of seconds, or text such as "5m"' in refusal(f'[dhcp]\nlease-time = "{text}"')
 
 
-def test_for_ever_is_refused_with_the_longest_time():
-    assert "the longest time is 4294967294 seconds" in refusal('[dhcp]\nlease-time = "infinite"')
+def test_only_leases_may_last_for_ever():
+    assert parse(b'[dhcp]\nlease-time = "Infinite"', "f.toml").given["dhcp.lease-time"] == 0xFFFFFFFF
+    assert "the longest time is 86400 seconds" in refusal('[conflicts]\nprobation = "infinite"')
 
 
 @pytest.mark.parametrize(
@@ -209,7 +210,7 @@ def test_what_is_not_toml_is_told_with_the_cure(line, says):
             "[[reservation]]\nmac = '02:00:00:00:00:01'\naddress = 'küche\u202e'",
             '"küche\\U0000202e" is not an IPv4 address',
         ),
-        ("[dhcp]\nranges = 'a'", "ranges belongs in a [[class]] or in a [[subnet]]"),
+        ("[dhcp]\nsubnets = 'a'", "subnets belongs in a [[reservation]] or in a [[class]]"),
         ("[dhcp]\ndns-servers = '10.0.0.1'", "dns-servers is an option; write it in [options]"),
         (
             "[[subnet]]\nnetwork = '10.0.0.0/24'\ndns-servers = '10.0.0.1'",

@@ -94,7 +94,7 @@ class SendDhcp:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class ProbeAddress:
-    """Send an ARP probe (RFC 5227) for ``address`` on client interface ``link``.
+    """Send an ARP probe (RFC 5227) for ``address`` on client interface ``link``; if that is "", an ICMP echo request.
 
     A reply within ``timeout_s`` is reported as :class:`~ddhcp.core.events.AddressProbed`; a timeout need not be.
     """

@@ -20,6 +20,7 @@ from ..swarm import (
     Redirect,
     Replicate,
     ReplicateAck,
+    Subnets,
     Surrender,
     SurrenderAck,
     read_extension,
@@ -53,6 +54,7 @@ class ExtensionDispatcher:
             Challenge: self._on_unsealed_challenge,
             Hearsay: self._on_hearsay,
             Memo: self._on_memo,
+            Subnets: self._on_subnets,
         }
         components.context.authenticator.on_trusted = self._on_trusted
 
@@ -91,6 +93,7 @@ class ExtensionDispatcher:
         is_new = components.discovery.on_hello(message, peer, now, consents, is_to_all=is_to_all)
         if not peer.is_ours:
             return
+        components.subnet_exchange.on_hello(message, peer, now)
         if message.owns_nothing:
             components.foreign_claims.note_owns_nothing(peer, now)
         components.load_balancer.heard(peer, message.served)
@@ -99,7 +102,17 @@ class ExtensionDispatcher:
         components.channels.on_hello(peer, now)
         if is_new and not peer.has_left:
             components.directory.on_started_anew()
+            components.usage.repeat()
         if is_new or described != _description(peer):
+            components.supervisor.on_candidate(peer, now)
+
+    def _on_subnets(self, message: Subnets, peer: Peer, now: float) -> None:
+        components, described = self._components, _description(peer)
+        if message.usage:
+            components.usage.on_report(message, peer)
+        components.subnet_exchange.on_message(message, peer, now)
+        if peer.is_ours and described != _description(peer):
+            components.detector.on_subnets(peer, now)
             components.supervisor.on_candidate(peer, now)
 
     def _on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
@@ -140,4 +153,4 @@ class ExtensionDispatcher:
 
 def _description(peer: Peer) -> tuple[object, ...]:
     """Return what decides whether a peer is a candidate for replica sets."""
-    return peer.capabilities, peer.plans[1], peer.served.spans if peer.served is not None else ()
+    return peer.capabilities, peer.plans[1], [each.spans for each in (peer.pool, peer.served) if each is not None]

@@ -32,6 +32,7 @@ from .state.blocks import UNKNOWN_ADDRESS, BlockState
 from .state.decisions import Decisions
 from .state.internal_events import AddressesFree, PeerChanged
 from .state.lease import LeaseState
+from .subnet_inspection import SubnetInspection
 from .views import BlockView, NetworkView, NodeView
 from .wiring import Components
 
@@ -56,6 +57,7 @@ class Node:
         self._own_blocks = components.own_blocks
         self._server = components.server
         self.inspect = Inspection(components)
+        self.subnets = SubnetInspection(components)
         self._held: dict[int, None] = {}
         self._deadline = math.inf
         self._is_deadline_known = False
@@ -139,6 +141,8 @@ class Node:
         at = min(at, components.detector.deadline())
         at = min(at, components.balancer.deadline())
         at = min(at, components.discovery.deadline())
+        at = min(at, components.subnet_exchange.deadline())
+        at = min(at, components.usage.deadline())
         at = min(at, components.lookup.questions.deadline())
         at = min(at, components.lending.questions.deadline())
         at = min(at, components.persisted_peers.deadline())
@@ -207,6 +211,8 @@ class Node:
         components.detector.run(now)
         components.balancer.run(now)
         components.discovery.run(now)
+        components.subnet_exchange.run(now)
+        components.usage.run(now)
         components.lookup.questions.run(now)
         components.lending.questions.run(now)
         components.surrenders.questions.run(now)
@@ -284,9 +290,10 @@ class Node:
         self._tell_of_links(now)
 
     def _tell_of_links(self, now: float) -> None:
+        has_other_subnets = self._components.subnet_exchange.update(self._components.policies.places.served(), now)
         self._components.detector.set_links(self._components.policies.links, now)
         self._components.supervisor.review_all()
-        if self._components.load_balancer.update_served():
+        if self._components.load_balancer.update_served() or has_other_subnets:
             self._components.discovery.tell_news(now)
 
     # --- the operator ---------------------------------------------------------------------------
@@ -319,6 +326,7 @@ class Node:
         elif config.name != before.name:
             self._components.discovery.tell_news(now)
         self._components.inquirer.ensure_supply(now)
+        self._components.served_links.ensure_supply(now)
 
     def _on_hold_address(self, event: e.HoldAddress, now: float) -> None:
         if event.held:

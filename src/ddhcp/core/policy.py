@@ -1,6 +1,6 @@
-"""Which clients get what, and what they may do: validated values, no parsing.
+"""DHCP policy as validated values: subnets, classes, reservations and limits.
 
-Every node of a swarm is given the same policy (rule C6), since any of them may answer any client. Addresses and
+Nodes that serve the same clients need the same policy, since any of them may answer. Addresses and
 prefixes are integers, hardware addresses 6 bytes, option values the bytes that go on the wire. Errors are
 :class:`ConfigError`, one line each.
 """
@@ -16,13 +16,13 @@ from .address_set import Span
 from .errors import ConfigError
 from .pool import MIN_PREFIX_LEN, Pool, dotted, is_host_address
 
-DEFAULT_MIN_LEASE_S = 60  # clients exist that refuse shorter ones (rule C9)
-DEFAULT_DECLINE_PROBATION_S = 600  # minutes, not a day: a client that declines in a loop must not empty the pool (F4)
+DEFAULT_MIN_LEASE_S = 60  # clients exist that refuse shorter ones
+DEFAULT_DECLINE_PROBATION_S = 600  # minutes, not a day: a client that declines in a loop must not empty the pool
 DEFAULT_PROBE_TIMEOUT_S = 0.2
-MAX_PROBE_TIMEOUT_S = 1.0  # clients ask again after that, and some give up (B8)
+MAX_PROBE_TIMEOUT_S = 1.0  # clients ask again after that, and some give up
 INFINITE_LEASE_S = 0xFFFFFFFF  # RFC 2131 3.3
 MAX_LEASE_S = INFINITE_LEASE_S
-LONGEST_GRANT_S = 65530  # that is given: a claim promises a block for 65535 s at most, of which 5 s are margin
+LONGEST_GRANT_S = 65530  # beside classic and older nodes: a claim lasts 65535 s at most, of which 5 s are margin
 MAX_CLIENT_ID = 255
 _MAC_SIZE = 6
 _ETHERNET = b"\1"  # a client identifier of this and the hardware address says no more than the latter
@@ -33,7 +33,7 @@ OWN_OPTIONS = frozenset((0, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 61, 82, 255)
 
 
 class Broadcast(enum.Enum):
-    """How a client that has no address yet is answered (rule E4, E5, E10)."""
+    """How a client that has no address yet is answered (RFC 2131 4.1)."""
 
     AS_ASKED = "as-asked"
     ALWAYS = "always"
@@ -41,10 +41,10 @@ class Broadcast(enum.Enum):
 
 
 class Probe(enum.Enum):
-    """Which addresses a client waits for until it is known by ARP that nobody uses them (rule B8).
+    """Which addresses are probed, by ARP or ICMP echo, before they are offered (RFC 2131 3.1).
 
-    ALWAYS: each that it did not have before. REUSED: those that another client had before, or whose block came from
-    another node. A few free addresses are asked for ahead, so that hardly anybody waits; NEVER: not even that.
+    ALWAYS: any that is new to the client. REUSED: those that another client had, or whose block came from another
+    node. On client links a few free addresses are probed in advance, unless this is NEVER.
     """
 
     NEVER = "never"
@@ -114,7 +114,7 @@ class Profile:
     bounds for those that do, in seconds.
     ``next_server`` (siaddr), ``boot_file`` and ``server_name``: for booting over the network. ``broadcast``: overrules
     the client's broadcast flag. ``v6only_wait_s``: tell clients that request option 108 to do without IPv4 for so long
-    (RFC 8925); 0 is a value, None sends none.
+    (RFC 8925); 0 is a value, None sends none. ``renewal_time_s``, ``rebinding_time_s``: T1 and T2.
     """
 
     options: Mapping[int, bytes] = field(default_factory=dict)
@@ -127,12 +127,14 @@ class Profile:
     server_name: bytes | None = None
     broadcast: Broadcast | None = None
     v6only_wait_s: int | None = None
+    renewal_time_s: int | None = None
+    rebinding_time_s: int | None = None
 
     def __post_init__(self) -> None:
         for code in (*self.options, *self.forced):
             if code in OWN_OPTIONS or not 0 < code < 255:
                 raise ConfigError(f"option {code} is set by the server itself; leave it out")
-        for name in ("lease_time_s", "min_lease_s", "max_lease_s"):
+        for name in ("lease_time_s", "min_lease_s", "max_lease_s", "renewal_time_s", "rebinding_time_s"):
             seconds = getattr(self, name)
             if seconds is not None and not 1 <= seconds <= MAX_LEASE_S:
                 raise ConfigError(f"{name.removesuffix('_s').replace('_', ' ')} {seconds} s is not a lease time")
@@ -141,6 +143,9 @@ class Profile:
             raise ConfigError(f"min lease {low} s is longer than max lease {high} s")
         if default is not None and ((low is not None and default < low) or (high is not None and default > high)):
             raise ConfigError(f"lease time {default} s is not between min lease and max lease")
+        t1_s, t2_s = self.renewal_time_s, self.rebinding_time_s
+        if t1_s is not None and t2_s is not None and t1_s >= t2_s:
+            raise ConfigError(f"renewal time {t1_s} s is not shorter than rebinding time {t2_s} s")
         if self.boot_file is not None and len(self.boot_file) > _BOOT_FILE_MAX:
             raise ConfigError(f"boot file name is longer than {_BOOT_FILE_MAX} bytes")
         if self.server_name is not None and len(self.server_name) > _SERVER_NAME_MAX:
@@ -156,7 +161,9 @@ class Reservation:
 
     ``address``: it alone gets this one; None: any. ``hostname``: sent as option 12, and shown. ``deny``: it is not
     served at all. ``name``: for people; the hostname or first hardware address if left empty. ``is_shared``: it is of
-    the list that all nodes keep, not of this one's configuration.
+    the list that all nodes keep, not of this one's configuration. ``circuit_ids``, ``remote_ids``: it is also
+    recognised by these sub-options of option 82; if both are given, both must match. ``subnets``: the only ones in
+    which it applies; empty for all. ``classes``: the classes that it is a member of in any case.
     """
 
     hardware_addresses: tuple[bytes, ...] = ()
@@ -169,12 +176,18 @@ class Reservation:
     deny: bool = False
     name: str = ""
     is_shared: bool = False
+    circuit_ids: tuple[bytes, ...] = ()
+    remote_ids: tuple[bytes, ...] = ()
+    subnets: tuple[Network, ...] = ()
+    classes: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if not self.name:
             object.__setattr__(self, "name", self._derived_name())
-        if not (self.hardware_addresses or self.client_ids or self.duids or self.hostnames):
-            raise ConfigError(f"host {self.name}: give a hardware address, client identifier, DUID or host name")
+        if not (self.hardware_addresses or self.client_ids or self.duids or self.hostnames or self.ports):
+            raise ConfigError(
+                f"host {self.name}: give a hardware address, client identifier, DUID, host name or circuit id"
+            )
         for mac in self.hardware_addresses:
             if len(mac) != _MAC_SIZE or mac[0] & 1 or not any(mac):
                 raise ConfigError(f"host {self.name}: {mac.hex(':') or 'nothing'} is no device's hardware address")
@@ -186,12 +199,26 @@ class Reservation:
         if len(self.hostname) > 255 or any(byte < 33 or byte == 127 for byte in self.hostname):
             raise ConfigError(f"host {self.name}: its hostname has spaces or control characters, or is too long")
 
+    @property
+    def ports(self) -> list[bytes]:
+        """The :func:`port_key` of each combination of circuit and remote id."""
+        if not self.circuit_ids and not self.remote_ids:
+            return []
+        return [port_key(x, y) for x in self.circuit_ids or (b"",) for y in self.remote_ids or (b"",)]
+
+    def fingerprint(self) -> bytes:
+        """The address and identifiers in a canonical form, for comparison between nodes."""
+        names = sorted(name.lower() for name in self.hostnames)
+        ids = (sorted(self.hardware_addresses), sorted(self.client_ids), sorted(self.duids), names, self.deny)
+        return repr((self.address, ids)).encode() + b"".join(sorted(self.ports))
+
     def recognises(self, identity: bytes, chaddr: bytes) -> bool:
         """Whether this host is the client with that key (see :func:`ddhcp.dhcp.identity`) and chaddr (16 bytes).
 
-        A host known by its name alone is not told apart here: whoever saw its request has looked at the name.
+        A host known by name or relay port cannot be identified here; the node that saw its request has done that.
         """
-        return self.lists(identity, chaddr) or not (self.hardware_addresses or self.client_ids or self.duids)
+        has_identifiers = bool(self.hardware_addresses or self.client_ids or self.duids)
+        return self.lists(identity, chaddr) or not has_identifiers or bool(self.circuit_ids or self.remote_ids)
 
     def lists(self, identity: bytes, chaddr: bytes) -> bool:
         """Whether one of the hardware addresses, client identifiers and DUIDs given here is that client's."""
@@ -211,17 +238,22 @@ class Reservation:
         return dotted(self.address) if self.address is not None else "without name"
 
 
+def port_key(circuit_id: bytes, remote_id: bytes) -> bytes:
+    """Combine the circuit and remote id of option 82 into one identifier; b"" stands for any."""
+    return len(circuit_id).to_bytes(2, "big") + circuit_id + remote_id
+
+
 KNOWN = "known"  # the class of all hosts that have a reservation
 
 
 @dataclass(frozen=True, slots=True)
 class Sent:
-    """An option that a client sends: it is one of ``values``, or begins with one of ``beginnings``; b"" among those: it
-    is there, whatever it says."""
+    """An option that equals one of ``values``, starts with one of ``beginnings`` or contains one of ``parts``."""
 
     code: int
     values: tuple[bytes, ...] = ()
     beginnings: tuple[bytes, ...] = ()
+    parts: tuple[bytes, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,7 +264,8 @@ class ClientClass:
     bytes the hardware address begins with. ``circuit_ids``, ``remote_ids``: sub-options 1 and 2 of option 82, exact.
     ``sent``: any other options. ``any_of``, ``all_of``, ``none_of``: other classes, ``KNOWN`` or such that stand before
     this one. ``ranges``: addresses that only these clients get, and before all others.
-    ``deny``: such clients are not served. No pattern is ever run over what a client sent (I23).
+    ``deny``: such clients are not served. ``subnets``: the only ones in which ``profile`` and ``deny`` apply; empty for
+    all. ``is_assigned``: reservations name this class, so it needs no criterion.
     """
 
     name: str
@@ -248,10 +281,18 @@ class ClientClass:
     all_of: tuple[str, ...] = ()
     none_of: tuple[str, ...] = ()
     ranges: tuple[AddressRange, ...] = ()
+    subnets: tuple[Network, ...] = ()
+    is_assigned: bool = False
+
+    @property
+    def has_criteria(self) -> bool:
+        """Whether a client can be a member without a reservation that says so."""
+        sent = (self.vendor_prefixes, self.user_classes, self.mac_prefixes, self.circuit_ids, self.remote_ids)
+        return any((*sent, self.sent, self.any_of, self.all_of, self.none_of))
 
     def __post_init__(self) -> None:
         criteria = (self.vendor_prefixes, self.user_classes, self.mac_prefixes, self.circuit_ids, self.remote_ids)
-        if not any((*criteria, self.sent, self.any_of, self.all_of, self.none_of)):
+        if not self.has_criteria and not self.is_assigned:
             raise ConfigError(f"class {self.name}: give a criterion, else it would be everyone")
         if not all(value for values in criteria for value in values):
             raise ConfigError(f"class {self.name}: an empty value matches nobody or everybody; leave it out")
@@ -288,9 +329,8 @@ class Subnet:
         for each in self.ranges:
             if each.first not in self.network or each.last not in self.network:
                 raise ConfigError(f"subnet {self.name}: range {each} is not inside {self.network}")
-        for router in self.routers:
-            if router not in self.network:
-                raise ConfigError(f"subnet {self.name}: router {dotted(router)} is not inside {self.network}")
+        if self.ranges and not self.is_dynamic:
+            raise ConfigError(f"subnet {self.name}: reservations-only excludes ranges; remove one of them")
 
 
 @dataclass(frozen=True, slots=True)
@@ -300,7 +340,7 @@ class Conflicts:
     ``probe``, ``probe_timeout_s``: ARP before an OFFER, and how long to listen for an answer. ``probation_s``: how long
     a declined address, or one found in use, is left alone. A client's declines beyond ``declines_per_client`` in
     ``probation_s`` are ignored, and so are all while more than ``max_declined_share`` (0 to 1) of this node's addresses
-    are on probation (F4).
+    are on probation.
     """
 
     probe: Probe = Probe.ALWAYS
@@ -349,17 +389,18 @@ class Limits:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """All of it.
+    """The complete policy of a node.
 
     ``everyone``: but for options and lease time, which are ``NodeConfig``'s. ``denied``: hardware addresses not
-    served. ``relays``: accepted for any subnet; others' requests are dropped (I27). ``ignore_client_id``: go by
-    hardware address alone (G4). ``echo_client_id``: return option 61, as RFC 6842 wants (C4). ``authoritative``: the
+    served. ``relays``: accepted for any subnet; others' requests are dropped. ``ignore_client_id``: go by
+    hardware address alone. ``echo_client_id``: return option 61, as RFC 6842 wants. ``authoritative``: the
     swarm is the only server of its networks: a client that asks to keep an address of another network is refused at
-    once, and one that nobody remembers may keep a free address (D5, D7). ``rapid_commit``: RFC 4039 (C17).
-    ``leasequery_sources``: who may ask DHCPLEASEQUERY (F8). ``subnet_selection``: any host may name the subnet that it
+    once, and one that nobody remembers may keep a free address. ``rapid_commit``: RFC 4039.
+    ``leasequery_sources``: who may ask DHCPLEASEQUERY. ``subnet_selection``: any host may name the subnet that it
     wants an address of (RFC 3011). ``serves_prefix``: the addresses of the pool's prefix that are in no subnet are
     leased too. ``serves_links``: a client link that is in no subnet and outside that prefix is served from its own
-    network.
+    network. ``ranges``: the dynamic addresses of networks that have no ranges of their own. ``relay_interfaces``: where
+    configured relays are accepted regardless of routes.
     """
 
     everyone: Profile = field(default_factory=Profile)
@@ -378,6 +419,8 @@ class Policy:
     subnet_selection: bool = False
     serves_prefix: bool = True
     serves_links: bool = False
+    ranges: tuple[AddressRange, ...] = ()
+    relay_interfaces: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if self.everyone.options or self.everyone.lease_time_s is not None:
@@ -393,12 +436,15 @@ class Policy:
             known.add(each.name)
         for subnet in self.subnets:
             _require_known(f"subnet {subnet.name}", subnet.only, known)
+        for host in self.reservations:
+            _require_known(f"host {host.name}", host.classes, known)
         _require_unique("reserved address", (dotted(r.address) for r in self.reservations if r.address is not None))
         places = self._places()
         for what, field_name in (
             ("hardware address", "hardware_addresses"),
             ("client identifier", "client_ids"),
             ("DUID", "duids"),
+            ("circuit and remote id", "ports"),
         ):
             values = (value.hex(":") + where for r, where in places for value in getattr(r, field_name))
             _require_unique(f"{what} of two hosts,", values)
@@ -409,11 +455,17 @@ class Policy:
         """The reservations, each with the subnet that it is for: a host may have one in each, and one without an
         address."""
         subnet_at = finder([subnet.network for subnet in self.subnets])
-        found = []
+        found: list[tuple[Reservation, str]] = []
         for reservation in self.reservations:
             number = subnet_at(reservation.address) if reservation.address is not None else None
-            found.append((reservation, f" in subnet {self.subnets[number].name}" if number is not None else ""))
+            networks = (self.subnets[number].network,) if number is not None else reservation.subnets
+            found += [(reservation, f" in subnet {network}") for network in networks] or [(reservation, "")]
         return found
+
+    @property
+    def has_relays(self) -> bool:
+        """Whether any relay agent is configured."""
+        return bool(self.relays) or any(subnet.relays for subnet in self.subnets)
 
     def spans(self) -> list[Span]:
         """The addresses of all subnets and reservations."""
@@ -425,17 +477,44 @@ class Policy:
         for _, _, reason in self.misfits(pool):
             raise ConfigError(reason)
 
-    def misfits(self, pool: Pool) -> Iterator[tuple[str, int, str]]:
-        """What does not fit the pool: the field, the position in it, and why."""
+    def misfits(self, pool: Pool, links: Sequence[Network] | None = None) -> Iterator[tuple[str, int, str]]:
+        """Yield field, position and reason for each entry that cannot be served.
+
+        ``links``: the networks of the client links. If they are not known, any address may be in one.
+        """
         subnet_at = finder([subnet.network for subnet in self.subnets])
-        for number, reservation in enumerate(self.reservations):
-            address = reservation.address
-            is_known = address is not None and (address in pool or subnet_at(address) is not None)
-            if address is not None and (not is_known or address in (pool.prefix, pool.broadcast)):
-                yield (
-                    "reservations", number, f"host {reservation.name}: {dotted(address)} is not an address of the pool "
-                    f"{pool}; only those are the swarm's to give",
-                )  # fmt: skip
+        others = [*(links or ()), *([Network(pool.prefix, pool.prefix_len)] if self.serves_prefix else [])]
+
+        def network_at(address: int) -> Network | None:
+            at = subnet_at(address)
+            if at is not None:
+                return self.subnets[at].network
+            return min((x for x in others if address in x), key=lambda x: x.prefix_len, default=None)
+
+        for number, host in enumerate(self.reservations):
+            if host.address is None:
+                continue
+            network, where = network_at(host.address), f"host {host.name}: {dotted(host.address)}"
+            if not is_host_address(host.address) or (network is None and links is not None):
+                yield "reservations", number, f"{where} is in no subnet; correct it or add a [[subnet]]"
+            elif network is not None and links is not None and host.address in (network.prefix, network.last):
+                yield "reservations", number, f"{where} is the network or broadcast address of {network}"
+        yield from self._subnet_misfits()
+        ranges = [("classes", at, f"class {x.name}: ", each) for at, x in enumerate(self.classes) for each in x.ranges]
+        for table, number, who, addresses in (*ranges, *(("ranges", 0, "", each) for each in self.ranges)):
+            network = network_at(addresses.first)
+            if network is None and links is not None:
+                yield table, number, f"{who}range {addresses} is in no subnet or network of a client interface"
+            elif network != network_at(addresses.last):
+                yield table, number, f"{who}range {addresses} is not inside one subnet"
+        end, owner = -1, 0
+        for table, number, who, addresses in sorted(ranges, key=lambda each: each[3].first):
+            if addresses.first <= end and owner != number:
+                yield table, number, f"{who}range {addresses} overlaps a range of class {self.classes[owner].name}"
+            if addresses.last > end:
+                end, owner = addresses.last, number
+
+    def _subnet_misfits(self) -> Iterator[tuple[str, int, str]]:
         outer: Subnet | None = None
         for number, subnet in sorted(enumerate(self.subnets), key=lambda each: _outer_first(each[1].network)):
             network = subnet.network
@@ -447,25 +526,6 @@ class Policy:
                 yield "subnets", number, f"subnet {subnet.name} overlaps subnet {outer.name}"
             else:
                 outer = subnet
-        yield from self._ranges_that_do_not_fit(pool.including(self.spans()))
-
-    def _ranges_that_do_not_fit(self, pool: Pool) -> Iterator[tuple[str, int, str]]:
-        """The ranges of classes take whole blocks."""
-        subnet_at = finder([subnet.network for subnet in self.subnets])
-        owners: dict[int, str] = {}
-        for number, each in enumerate(self.classes):
-            for addresses in each.ranges:
-                where = f"class {each.name}: range {addresses}"
-                if addresses.first not in pool or addresses.last not in pool:
-                    yield "classes", number, f"{where} is not inside the pool {pool}"
-                    continue
-                if subnet_at(addresses.first) != subnet_at(addresses.last):
-                    yield "classes", number, f"{where} is not inside one subnet"
-                for index in (pool.index_of(addresses.first), pool.index_of(addresses.last)):
-                    if owners.setdefault(index, each.name) != each.name:
-                        reason = f"{where} shares the block from {dotted(pool.first_address(index))} with class "
-                        size = f"blocks have {pool.block_size} addresses, use smaller ones (-b)"
-                        yield "classes", number, f"{reason}{owners[index]}; {size}"
 
 
 def network_of(address: int, prefix_len: int) -> Network:

@@ -33,6 +33,7 @@ from .failover.replica_selection import ReplicaSelector
 from .failover.restore import Restorer
 from .failover.supervisor import Supervisor
 from .failover.takeover import Takeover
+from .membership.address_usage import AddressUsage
 from .membership.claim_sync import ClaimSync
 from .membership.discovery import PeerDiscovery
 from .membership.failure_detection import FailureDetector
@@ -41,6 +42,7 @@ from .membership.peer_log import PeerLog
 from .membership.persisted_claims import PersistedClaims
 from .membership.persisted_peers import PersistedPeers
 from .membership.placement import Placement
+from .membership.subnet_exchange import SubnetExchange
 from .ownership.announcer import Announcer
 from .ownership.authority import Authority
 from .ownership.block_selection import BlockSelector
@@ -90,6 +92,8 @@ class Components(State):
 
         # membership: who is there, and what is remembered of them
         discovery = self.discovery = PeerDiscovery(self)
+        self.usage = AddressUsage(self)
+        self.subnet_exchange = SubnetExchange(self)
         placement = Placement(self)
         sync = ClaimSync(self)
         learning = self.learning = Learning(self)
@@ -152,7 +156,7 @@ class Components(State):
 
         # bindings: how an address is bound to a client, and how that ends
         termination = self.termination = Termination(self, authority, publisher, agreement)
-        granting = Granting(self, authority, publisher, ack_gate, selector, termination)
+        granting = Granting(self, authority, publisher, ack_gate, selector, termination, self.usage)
 
         # roaming: clients whose address is another node's
         directory = self.directory = ClientDirectory(self, placement)

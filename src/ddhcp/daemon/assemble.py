@@ -6,17 +6,19 @@ import ipaddress
 import re
 import socket
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
 from ..core import ConfigError, NodeConfig, Pool, PoolError
 from ..core import config as defaults
+from ..core.policy import Network, Policy
 from ..core.pool import MIN_PREFIX_LEN
 from ..errors import StartError
 from ..settings import Settings, blaming, dhcp, names, refuse, schema
 from ..settings.policy import make_policy, pool_problems
 from ..settings.routers import router_problems
+from ..settings.setting import Problem
 from ..swarm import MAX_NAME_BYTES
 from .hooks import parse_command
 from .links.interfaces import Interface
@@ -54,24 +56,77 @@ def node_name(settings: Settings) -> str:
 
 
 def pool_network(settings: Settings, clients: Sequence[Interface]) -> ipaddress.IPv4Network:
-    """The pool: as configured, else the network of the first client interface, else (without any) the classic one."""
+    """The home prefix: ``network``, else that of the first client interface that has one, else the classic default."""
     network = settings[schema.NETWORK_SETTING]
     if network is not None:
         return network
-    if clients and clients[0].ipv4 is not None:
-        return ipaddress.IPv4Network(clients[0].ipv4, strict=False)
+    for found in _link_networks(clients):
+        if MIN_PREFIX_LEN <= found.prefixlen < UNNUMBERED:
+            return found.supernet(new_prefix=min(found.prefixlen, 32 - settings[schema.BLOCK_BITS]))
+    if not settings.all_of(dhcp.SUBNET) and clients and clients[0].ipv4 is not None:
+        return ipaddress.IPv4Network(clients[0].ipv4, strict=False)  # make_pool explains why it cannot be served
     return ipaddress.IPv4Network((defaults.DEFAULT_PREFIX, defaults.DEFAULT_PREFIX_LEN))
+
+
+def _link_networks(clients: Sequence[Interface]) -> list[ipaddress.IPv4Network]:
+    return [
+        ipaddress.IPv4Network(address, strict=False)
+        for interface in clients
+        for address in ((interface.ipv4,) if interface.ipv4 is not None else ()) + interface.more_ipv4
+    ]
+
+
+def _with_implied_networks(
+    policy: Policy, settings: Settings, home: ipaddress.IPv4Network, clients: Sequence[Interface] | None
+) -> Policy:
+    """Decide what is served beside the configured subnets: ``network``, else the networks of the client interfaces."""
+    if settings[schema.NETWORK_SETTING] is not None:
+        return policy
+    prefix = Network(int(home.network_address), home.prefixlen)
+    inside = [each.network.prefix in prefix and each.network.last in prefix for each in policy.subnets]
+    if clients is None or not settings[schema.CLIENT_INTERFACES]:
+        return replace(policy, serves_prefix=all(inside))
+    is_enclosed = any(prefix.prefix in x.network and x.network.prefix_len < home.prefixlen for x in policy.subnets)
+    first = next((each for each in clients if home in _link_networks([each])), None)
+    serves_prefix = first is not None and not is_enclosed and (any(inside) or not _has_subnet(first, policy))
+    # Version 0.2 accepted relays for one prefix, and listened for them on other interfaces without leasing there.
+    is_one_relayed_prefix = policy.has_relays and serves_prefix and all(inside)
+    return replace(policy, serves_prefix=serves_prefix, serves_links=not is_one_relayed_prefix)
+
+
+def _has_subnet(interface: Interface, policy: Policy) -> bool:
+    own = [address for address, _ in filter(None, (interface.ipv4, *interface.more_ipv4))]
+    return any(x.interface == interface.name or any(address in x.network for address in own) for x in policy.subnets)
+
+
+def _are_all_ready(settings: Settings, clients: Sequence[Interface]) -> bool:
+    return sum(each.ipv4 is not None for each in clients) >= len(settings[schema.CLIENT_INTERFACES])
+
+
+def network_warnings(settings: Settings, config: NodeConfig, clients: Sequence[Interface]) -> list[Problem]:
+    """Find routers and reservations outside the networks, and uplinks to relays that would be served as client networks."""
+    policy, home = config.policy, ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
+    found = router_problems(settings, _client_networks(settings, home, clients))
+    if not _are_all_ready(settings, clients):
+        found = [problem for problem in found if problem.place[0] == dhcp.SUBNET.name]
+    if settings[schema.NETWORK_SETTING] is not None and not (clients and _are_all_ready(settings, clients)):
+        found += pool_problems(
+            settings, policy, config.pool, _link_networks(clients)
+        )  # a late interface may cure these
+    if policy.serves_links and policy.has_relays and not policy.ranges:
+        for interface in clients:
+            if interface.ipv4 is not None and interface.ipv4[1] < UNNUMBERED and not _has_subnet(interface, policy):
+                reason = f"{interface.name} has no [[subnet]], so all of {_link_networks([interface])[0]} is leased; "
+                reason += "if only relays are there, add one with reservations-only = true"
+                found.append(Problem(reason, schema.CLIENT_INTERFACES.place))
+    return found
 
 
 def _client_networks(
     settings: Settings, pool: ipaddress.IPv4Network, clients: Sequence[Interface]
 ) -> list[ipaddress.IPv4Network]:
     """All networks that clients are in: those of the interfaces, the subnets, and the pool if relays serve it whole."""
-    found = [
-        ipaddress.IPv4Network(address, strict=False)
-        for interface in clients
-        for address in ((interface.ipv4,) if interface.ipv4 is not None else ()) + interface.more_ipv4
-    ]
+    found = _link_networks(clients)
     found += [network for entry in settings.all_of(dhcp.SUBNET) if (network := entry.get(dhcp.SUBNET_NETWORK))]
     is_numbered = all(network.prefixlen < UNNUMBERED for network in found)
     return [*found, pool] if settings[dhcp.RELAYS] or not clients or not is_numbered else found
@@ -80,20 +135,25 @@ def _client_networks(
 def node_config(
     settings: Settings, network: ipaddress.IPv4Network, clients: Sequence[Interface] | None = None
 ) -> NodeConfig:
-    """What a node with the pool ``network`` is told. ``clients``: the client interfaces, None if they are not known.
-    Raises :class:`StartError`."""
+    """Build the configuration of a node with the home prefix ``network``. Raises :class:`StartError`.
+
+    ``clients``: the client interfaces that exist; None to go by the settings alone.
+    """
     pool = make_pool(network, settings[schema.BLOCK_BITS])
     try:
-        policy = make_policy(settings)
+        policy = _with_implied_networks(make_policy(settings), settings, network, clients)
     except ConfigError as error:
         raise StartError(str(error)) from None
-    problems = pool_problems(settings, policy, pool)
-    if clients is not None:
-        problems += router_problems(settings, _client_networks(settings, network, clients))
-    refuse(settings, problems)
+    links = _link_networks(clients) if clients and _are_all_ready(settings, clients) else None
+    if clients is None:
+        links = []
+    elif links is not None and not policy.serves_links:
+        ranges = [ipaddress.IPv4Address(each.first) for each in policy.ranges]
+        links = [each for each in links if each.overlaps(network) or any(first in each for first in ranges)]
+    refuse(settings, pool_problems(settings, policy, pool, links))
     try:
         return NodeConfig(
-            pool=pool,
+            pool=pool.including(policy.spans()),
             block_timeout_s=settings[schema.BLOCK_TIMEOUT],
             tentative_timeout_s=settings[schema.TENTATIVE_TIMEOUT],
             spare_leases=settings[schema.SPARE_LEASES],
@@ -124,31 +184,23 @@ class Misfit:
     text: str
 
 
-def misfits(config: NodeConfig, clients: Sequence[Interface]) -> list[Misfit]:
-    """The interfaces on which clients get no address of the network that they are in."""
+def misfits(config: NodeConfig, clients: Sequence[Interface], interface_count: int) -> list[Misfit]:
+    """Those of ``clients`` on which clients get no address of their own network."""
     policy, found = config.policy, []
     pool = ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
-    subnets = [ipaddress.IPv4Network((each.network.prefix, each.network.prefix_len)) for each in policy.subnets]
-    has_relays = bool(policy.relays) or any(subnet.relays for subnet in policy.subnets)
     for interface in clients:
-        if interface.ipv4 is None or any(subnet.interface == interface.name for subnet in policy.subnets):
+        if interface.ipv4 is None or policy.serves_links or _has_subnet(interface, policy):
             continue
-        networks = [ipaddress.IPv4Network(each, strict=False) for each in (interface.ipv4, *interface.more_ipv4)]
+        networks = _link_networks([interface])
         network = next(filter(pool.overlaps, networks), networks[0])
         fields: dict[str, object] = {"interface": interface.name, "network": str(network)}
         is_small = network.prefixlen < UNNUMBERED and network.num_addresses < config.pool.block_size
-        if not network.overlaps(pool) and not has_relays:
-            text = f"{interface.name} is in {network}, which has no address of the pool {pool}{_both(network, pool)}"
+        has_range = any(ipaddress.IPv4Address(x.first) in each for x in policy.ranges for each in networks)
+        if not network.overlaps(pool) and not policy.has_relays and not has_range:
+            text = f"{interface.name} is in {network}, which has no address of the pool {pool}; add a [[subnet]] for it"
             found.append(Misfit("pool-elsewhere", fields | {"pool": str(pool)}, text))
-        elif network.overlaps(pool) and is_small and not any(map(network.overlaps, subnets)):
+        elif network.overlaps(pool) and is_small and interface_count == 1:
             text = f"{interface.name} is in {network}, smaller than a block, so its clients get addresses of {pool}; "
-            text += f"set block-bits = {network.num_addresses.bit_length() - 1}"
+            text += "add a [[subnet]] for it"
             found.append(Misfit("network-too-small", fields | {"block_size": config.pool.block_size}, text))
     return found
-
-
-def _both(network: ipaddress.IPv4Network, pool: ipaddress.IPv4Network) -> str:
-    """The pool that has room for another network as well, if it is not too large."""
-    while not network.subnet_of(pool) and pool.prefixlen > MIN_PREFIX_LEN:
-        pool = pool.supernet()
-    return f'; network = "{pool}" has both' if network.subnet_of(pool) else ""

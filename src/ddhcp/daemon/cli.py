@@ -16,6 +16,7 @@ from ..errors import StartError
 from ..settings import DEFAULT_PATH, Setting, Settings, combine, dhcp, load, names, schema
 from ..settings.kinds import BadValue, Kind, ListOf
 from ..settings.options import parse_option
+from ..store.location import find_store
 
 _LEVELS = ("warning", "info", "debug")
 
@@ -28,6 +29,8 @@ _EXAMPLES = """\
 examples:
   the pool is the network of client0's address:
     ddhcp -i server0 -c client0
+  a range on a LAN, shared by all servers there:
+    ddhcp -i eth0 -c eth0 --range 192.168.1.100-192.168.1.199
   part of a network, router and DNS server given:
     ddhcp -i bat0 -c br-client -N 10.0.128.0/17 -b 5 -t 15 -B 60 \\
           -o router=10.0.0.1 -o dns-servers=10.0.0.53
@@ -42,7 +45,7 @@ Exit status: 0 stopped when told to, 2 could not start."""
 # The flags by group, in the order of the help: (title, the settings that have a flag there).
 _GROUPS: tuple[tuple[str, tuple[Setting[object], ...]], ...] = (
     ("interfaces", (schema.CLIENT_INTERFACES, schema.SERVER_INTERFACE)),
-    ("address pool, the same on every node", (schema.NETWORK_SETTING, schema.BLOCK_BITS)),
+    ("addresses, the same on every node", (dhcp.RANGES, schema.NETWORK_SETTING, schema.BLOCK_BITS)),
     (
         "claiming",
         (
@@ -236,13 +239,12 @@ def _take_others(given: dict[str, Any], flags: Settings) -> None:
         flags.sources.update((f"{dhcp.OPTIONS_OF_ALL.key}.{code}", "-o") for code in options)
 
 
-def default_store_path(server_interface: str, pool: Pool) -> Path:
-    """Where leases are kept unless told otherwise: a file for this interface and pool in the state directory."""
+def default_store_path(server_interface: str, pool: Pool | None = None) -> Path:
+    """The default lease store. ``pool`` chooses among the stores of earlier versions."""
     if runtime := os.environ.get(RUNTIME_DIR_VARIABLE):
         directory = Path(runtime)
     elif os.geteuid() == 0:
         directory = Path("/var/lib/ddhcp")
     else:
         directory = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state") / "ddhcp"
-    name = f"{server_interface}-{pool}-{pool.block_size}".replace("/", "-")
-    return directory / f"{name}.sqlite"
+    return find_store(directory, server_interface, pool)

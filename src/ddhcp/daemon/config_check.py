@@ -20,7 +20,7 @@ from ..settings import Settings, blaming, dhcp, names, schema, tell
 from ..settings.advice import advice
 from ..settings.listen_address import parse_listen
 from ..settings.setting import Problem
-from .assemble import hook_command, key_source, misfits, node_config, pool_network
+from .assemble import hook_command, key_source, misfits, network_warnings, node_config, pool_network
 from .http.access import HOW_TO_READ, is_private, read_token
 from .http.service import require_libraries
 from .links.client_link import client_link
@@ -51,21 +51,20 @@ def client_networks(settings: Settings) -> list[NetworkView]:
     found = [found for name in settings[schema.CLIENT_INTERFACES] if (found := _look(name)) is not None and found.ipv4]
     if not found:
         return []
-    node = Node(node_config(settings, pool_network(settings, found)), random.Random(0))
+    node = Node(node_config(settings, pool_network(settings, found), found), random.Random(0))
     for interface in found:
         around = look_around(interface) if settings.file else None
         node.handle(ClientLinkUp(replace(client_link(interface), surroundings=around)), 0.0)
     return node.client_networks()
 
 
-def _parts(settings: Settings, clients: list[Interface] | None) -> Iterable[Callable[[], object]]:
+def _parts(settings: Settings, clients: list[Interface]) -> Iterable[Callable[[], object]]:
     """What a start makes of the settings, each in a call that raises StartError if it cannot be had."""
     yield lambda: hook_command(settings)
     yield lambda: names_config(settings)
     if (keys := key_source(settings)) is not None:
         yield keys
-    if clients is not None or settings[schema.NETWORK_SETTING] is not None:
-        yield lambda: node_config(settings, pool_network(settings, clients or ()), clients)
+    yield lambda: node_config(settings, pool_network(settings, clients), clients)
     user, group = settings[schema.USER], settings[schema.GROUP]
     to_blame = schema.GROUP if user is None else schema.USER
     yield lambda: blaming(settings, to_blame, lambda: find_identity(user, group))
@@ -114,8 +113,8 @@ def _places(settings: Settings) -> Iterable[Problem]:
             yield Problem(f"you may not write to {nearest}; the daemon has to", setting.place)
 
 
-def _look_at_interfaces(settings: Settings) -> tuple[list[Interface] | None, list[Problem]]:
-    """The client interfaces, None unless all of them are here, and what to say of the others."""
+def _look_at_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem]]:
+    """The client interfaces that have an address, and a warning for each of the others."""
     found, remarks = [], []
     for name in settings[schema.CLIENT_INTERFACES]:
         interface = _look(name)
@@ -123,18 +122,16 @@ def _look_at_interfaces(settings: Settings) -> tuple[list[Interface] | None, lis
             found.append(interface)
             continue
         lack = "is not on this machine" if interface is None else "has no IPv4 address"
-        remarks.append(Problem(f"{name} {lack}; without that ddhcp does not start", schema.CLIENT_INTERFACES.place))
-    if remarks and settings[schema.NETWORK_SETTING] is None:
-        reason = "is that of a client interface which is not here, so no address was compared with it"
-        remarks.append(Problem(reason, schema.NETWORK_SETTING.place))
-    return None if remarks else found, remarks
+        remarks.append(Problem(f"{name} {lack}; it is served once it is ready", schema.CLIENT_INTERFACES.place))
+    return found, remarks
 
 
-def _misfits(settings: Settings, clients: Sequence[Interface] | None) -> Iterable[Problem]:
+def _misfits(settings: Settings, clients: Sequence[Interface]) -> Iterable[Problem]:
     """Client interfaces whose clients get no address of their network."""
-    if clients:
-        config = node_config(settings, pool_network(settings, clients))
-        yield from (Problem(misfit.text, schema.NETWORK_SETTING.place) for misfit in misfits(config, clients))
+    config = node_config(settings, pool_network(settings, clients), clients)
+    yield from network_warnings(settings, config, clients)
+    for misfit in misfits(config, clients, len(settings[schema.CLIENT_INTERFACES])):
+        yield Problem(misfit.text, schema.NETWORK_SETTING.place)
 
 
 def _lacking(settings: Settings) -> Iterable[Problem]:

@@ -19,21 +19,21 @@ from ..clock import boot_time, wall_minus_boot
 from ..core import Node, NodeConfig
 from ..core import effects as f
 from ..core import events as e
-from ..settings import Settings, schema
+from ..settings import Settings, schema, tell
 from ..store.committer import Committer
 from ..store.contents import StoreContents
 from ..store.database import Store
 from ..store.writer import Writer
 from .api.bridge import Bridge
 from .api.history import History
-from .assemble import misfits
+from .assemble import misfits, network_warnings
 from .cluster.legacy_reservations import migrate_hosts
 from .control_socket.handler import ControlHandler
 from .control_socket.server import ControlSocket
 from .effect_runner import EffectRunner
 from .hooks import Hooks
 from .links.client_link import ClientSockets
-from .links.interfaces import Interface
+from .links.interfaces import Interface, with_address
 from .links.links import Links
 from .logs.event_log import EventLog
 from .names.exchange import NameExchange
@@ -109,10 +109,12 @@ class Loop:
         self._hooks = hooks
         self._selector = selectors.DefaultSelector()
         self._timer = BootTimer()
+        self._warned: set[str] = set()
         self._links = Links(
             self._selector, log, server_interface=server_interface, client_interfaces=client_interfaces,
             counters=self._counters, look_around=look_around, is_known=lambda event: node.is_known(event),
             registry=registry, on_network=self._on_network,
+            is_routed=lambda name: name in node.config.policy.relay_interfaces,
         )  # fmt: skip
         self._effect_runner = EffectRunner(
             node, store, self._committer, log, hooks, self._counters, self._links.send, self._guard.report
@@ -198,9 +200,16 @@ class Loop:
         """Say where the options come from that clients get."""
         self._operator.api.options_read(settings.option_source)
 
+    def warn_about_networks(self, settings: Settings) -> None:
+        """Log each doubtful router or interface of the configuration once."""
+        problems = network_warnings(settings, self._node.config, with_address(settings[schema.CLIENT_INTERFACES]))
+        for line in tell(settings, [problem for problem in problems if str(problem) not in self._warned]):
+            self._log.write(logging.WARNING, "config-warning", {"warning": line})
+        self._warned = set(map(str, problems))
+
     def _on_network(self, interface: Interface) -> None:
         """A client interface has other addresses than before."""
-        for misfit in misfits(self._node.config, [interface]):
+        for misfit in misfits(self._node.config, [interface], len(self._links.client_names)):
             self._log.write(logging.WARNING, misfit.event, misfit.fields)
 
     def adopt_client(self, sockets: ClientSockets) -> None:
@@ -390,6 +399,7 @@ class Loop:
         if config.options != self._node.config.options:
             self.tell_sources(settings)
         self._effect_runner.feed(e.Reconfigure(config), now)
+        self.warn_about_networks(settings)
 
     def _take(self, change: Change, now: float) -> None:
         """Put a new configuration into force."""

@@ -19,16 +19,17 @@ from .. import __version__
 from ..control_protocol.protocol import RUNTIME_DIR_VARIABLE, default_socket_path
 from ..core import Node, NodeConfig, Pool
 from ..errors import StartError
-from ..settings import Settings, schema
+from ..settings import Settings, dhcp, schema
 from ..settings.names import publishes_names
 from ..store.database import MemoryStore, SqliteStore
+from ..store.location import pin_store, stored_pool
 from ..store.writer import make_writer
 from .assemble import hook_command, key_source, node_config, node_name, pool_network
 from .cli import Invocation, default_store_path, parse
 from .hooks import Hooks
 from .links.client_link import open_at_start
 from .links.host_network import look_around
-from .links.interfaces import Interface, look
+from .links.interfaces import Interface, look, with_address
 from .links.server_link import check_at_start
 from .logs.event_log import EventLog
 from .logs.setup import make_handler
@@ -58,10 +59,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
             return _show(invocation, settings)
         command = hook_command(settings)
         identity = find_identity(settings[schema.USER], settings[schema.GROUP])
-        clients = [_client_interface(name) for name in settings[schema.CLIENT_INTERFACES]]
-        # It may appear later; clients' interfaces may not.
+        clients = _ready_clients(settings)
+        _require_addresses(settings, clients)
         server = look(settings[schema.SERVER_INTERFACE]) if not settings[schema.REGISTRY_ENDPOINTS] else None
-        config = _with_keys(settings, _config(settings, pool_network(settings, clients), clients))
+        config = _with_keys(settings, _config(settings, _home_prefix(settings, clients), clients))
         if settings[schema.DAEMONIZE]:
             background = Background()
         return _run(settings, config, command, server, clients, background, invocation, identity)
@@ -108,9 +109,9 @@ def _run(
     open_http = _http(settings)
     # By default they are where whoever starts the daemon has such files, also if it becomes another user.
     control, store = _control_path(settings), _store_path(settings, config.pool)
-    registry = _registry(settings, config.pool, store)
     shared = ConfigManager(settings, ConfigFile(store), _builder(settings, config))
     config = replace(shared.effective.config, keys=config.keys)
+    registry = _registry(settings, config.pool, store)
     with contextlib.ExitStack() as stack:
         if identity is not None:  # before the pid file makes one of them, which would be root's
             give_directories([path.parent for path in (control, store) if path is not None], identity)
@@ -122,6 +123,9 @@ def _run(
         reloader = _reloader(invocation, settings, shared)
         loop = _make_loop(shared, config, store, hook, log, service, reloader, registry)
         stack.callback(loop.close)
+        if store is not None and not settings[schema.STORE_PATH]:
+            pin_store(store, _store_name(settings))
+        loop.warn_about_networks(shared.effective.settings)
         loop.tell_sources(shared.effective.settings)
         loop.open_control(control)
         open_http(loop)
@@ -133,6 +137,8 @@ def _run(
             log.write(logging.WARNING, "server-interface-missing", {"interface": name, "advice": advice})
             if background is not None:  # whoever mistyped the name does not look into the log
                 print(f"ddhcp: warning: there is no server interface {name!r} yet; {advice}", file=sys.stderr)
+        for name in _unready(settings, clients) if background is not None else ():
+            print(f"ddhcp: warning: client interface {name!r} is not ready yet; {_interfaces_here()}", file=sys.stderr)
         for interface in clients:
             loop.adopt_client(open_at_start(interface))
         loop.take_signals()
@@ -212,7 +218,7 @@ def _log_handler(settings: Settings) -> logging.Handler:
         raise StartError(f"cannot log to {file or 'syslog'}: {error.strerror or error}; use --log-file PATH") from None
 
 
-def _config(settings: Settings, network: ipaddress.IPv4Network, clients: list[Interface] | None) -> NodeConfig:
+def _config(settings: Settings, network: ipaddress.IPv4Network, clients: list[Interface]) -> NodeConfig:
     return replace(node_config(settings, network, clients), software=f"ddhcp {__version__}", name=node_name(settings))
 
 
@@ -225,14 +231,13 @@ def _with_keys(settings: Settings, config: NodeConfig) -> NodeConfig:
 def _builder(settings: Settings, config: NodeConfig) -> Build:
     """Return a function that builds the node's configuration. That of ``settings`` is known to be ``config``."""
     pool = config.pool
-    network = ipaddress.IPv4Network((pool.prefix, pool.prefix_len))
+    derived = None if settings[schema.NETWORK_SETTING] else ipaddress.IPv4Network((pool.prefix, pool.prefix_len))
 
     def make_config(new: Settings) -> NodeConfig:
         if new is settings:
             return config
-        clients = [look(name) for name in new[schema.CLIENT_INTERFACES]]
-        known = [interface for interface in clients if interface is not None and interface.ipv4 is not None]
-        return _config(new, network, known if len(known) == len(clients) else None)
+        clients = _ready_clients(new)
+        return _config(new, new[schema.NETWORK_SETTING] or derived or pool_network(new, clients), clients)
 
     return make_config
 
@@ -285,33 +290,53 @@ def _registry(settings: Settings, pool: Pool, store: Path | None) -> RegistryCli
     return open_registry(settings, pool, store)
 
 
-def _client_interface(name: str) -> Interface:
-    interface = _require(name)
-    if interface.ipv4 is None:
-        raise StartError(
-            f"client interface {name} has no IPv4 address, which clients need to reach the server; "
-            f"give it one, for example: ip address add 10.0.0.1/20 dev {name}"
-        )
-    return interface
+def _ready_clients(settings: Settings) -> list[Interface]:
+    return with_address(settings[schema.CLIENT_INTERFACES])
 
 
-def _require(name: str) -> Interface:
-    interface = look(name)
-    if interface is None:
-        raise StartError(f"there is no interface {name!r}; {_interfaces_here()}")
-    return interface
+def _unready(settings: Settings, clients: list[Interface]) -> list[str]:
+    ready = {interface.name for interface in clients}
+    return [name for name in settings[schema.CLIENT_INTERFACES] if name not in ready]
+
+
+def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
+    """Refuse to start if neither an interface nor a setting says which addresses to serve."""
+    names = settings[schema.CLIENT_INTERFACES]
+    is_configured = settings[schema.NETWORK_SETTING] or settings[dhcp.RANGES] or settings.all_of(dhcp.SUBNET)
+    if clients or not names or is_configured:
+        return
+    if look(names[0]) is None:
+        raise StartError(f"there is no interface {names[0]!r}; {_interfaces_here()}")
+    raise StartError(
+        f"client interface {names[0]} has no IPv4 address, which clients need to reach the server; "
+        f"give it one, for example: ip address add 10.0.0.1/20 dev {names[0]}"
+    )
+
+
+def _home_prefix(settings: Settings, clients: list[Interface]) -> ipaddress.IPv4Network:
+    """Choose the home prefix. If its interface is late, keep that of the previous run, which peers and etcd know."""
+    late = _unready(settings, clients)
+    if settings[schema.NETWORK_SETTING] is None and late and late[0] == settings[schema.CLIENT_INTERFACES][0]:
+        store = _store_path(settings, None)
+        pool = stored_pool(store) if store is not None else None
+        if pool is not None and pool.block_size == 1 << settings[schema.BLOCK_BITS]:
+            return ipaddress.IPv4Network((pool.prefix, pool.prefix_len))
+    return pool_network(settings, clients)
 
 
 def _interfaces_here() -> str:
     return f"this machine has: {', '.join(sorted(name for _, name in socket.if_nameindex()))}"
 
 
-def _store_path(settings: Settings, pool: Pool) -> Path | None:
+def _store_name(settings: Settings) -> str:
+    return "registry" if settings[schema.REGISTRY_ENDPOINTS] else settings[schema.SERVER_INTERFACE]
+
+
+def _store_path(settings: Settings, pool: Pool | None) -> Path | None:
     path = settings[schema.STORE_PATH]
     if path == "memory":
         return None
-    swarm = "registry" if settings[schema.REGISTRY_ENDPOINTS] else settings[schema.SERVER_INTERFACE]
-    return Path(path) if path else default_store_path(swarm, pool)
+    return Path(path) if path else default_store_path(_store_name(settings), pool)
 
 
 def _control_path(settings: Settings) -> Path:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from ..core.policy import LONGEST_GRANT_S
 from . import dhcp, names
 from .setting import Problem, Setting, Settings
 
@@ -14,13 +13,14 @@ OPT_IEN116_NAME_SERVERS = 5
 _NO_DNS = (
     "name-servers (5) are those of 1979 (IEN 116), which no client asks for; the servers of DNS are dns-servers (6)"
 )
-_LEASE_TIMES = (dhcp.LEASE_TIME.name, dhcp.MIN_LEASE_TIME.name, dhcp.MAX_LEASE_TIME.name)
 
 
 def advice(settings: Settings) -> list[Problem]:
     """What will be other than it is written, each at its key."""
     found = [Problem(_NO_DNS, place) for place, options in _options(settings) if OPT_IEN116_NAME_SERVERS in options]
     found += names.warnings(settings)
+    found += _empty_ranges(settings)
+    found += _late_timers(settings)
     return found + [
         Problem(told, place)
         for setting, place, value in _numbers(settings)
@@ -28,9 +28,24 @@ def advice(settings: Settings) -> list[Problem]:
     ]
 
 
+def _empty_ranges(settings: Settings) -> Iterator[Problem]:
+    for entry in settings.all_of(dhcp.SUBNET):
+        is_empty = entry.has(dhcp.SUBNET_RANGES) and not entry.get(dhcp.SUBNET_RANGES)
+        if is_empty and not entry.get(dhcp.SUBNET_RESERVATIONS_ONLY):
+            reason = "an empty list means all addresses; for none, set reservations-only = true"
+            yield Problem(reason, (*entry.place, dhcp.SUBNET_RANGES.name))
+
+
+def _late_timers(settings: Settings) -> Iterator[Problem]:
+    numbers = {place: value for _, place, value in _numbers(settings)}
+    longest_s = max((value for place, value in numbers.items() if place[-1] == dhcp.LEASE_TIME.name), default=0)
+    for place, value in numbers.items():
+        lease_s = numbers.get((*place[:-1], dhcp.LEASE_TIME.name), max(longest_s, settings[dhcp.LEASE_TIME_OF_ALL]))
+        if place[-1] in (dhcp.RENEWAL_TIME.name, dhcp.REBINDING_TIME.name) and value >= lease_s:
+            yield Problem(f"is ignored, because it is not shorter than the lease time of {lease_s} s", place)
+
+
 def _capped(name: str, value: int) -> str | None:
-    if name in _LEASE_TIMES and value > LONGEST_GRANT_S:
-        return f"no lease can run for {value} s; clients get {LONGEST_GRANT_S} s at most"
     if name == dhcp.V6ONLY_WAIT.name and value < MIN_V6ONLY_WAIT_S:
         return f"clients wait for {MIN_V6ONLY_WAIT_S} s at least, whatever they are told"
     return None

@@ -8,16 +8,18 @@ from ipaddress import IPv4Address, IPv4Network
 from ..core import config as core
 from ..core import policy
 from .addresses import ADDRESS, MAC, MAC_BEGINNING, NETWORK, OCTETS, RANGE, SOURCE, Span
-from .durations import Seconds
+from .durations import LeaseTime, Seconds
 from .kinds import INTERFACE, SWITCH, Choice, ListOf, Number, OneOrMore, Text, Whole
 from .option_match import SENT
 from .options import OPTION_NAME, OPTIONS
 from .setting import Entries, Setting
 
 MAX_RESERVATIONS = 100_000
-MAX_CLASSES = 256  # each is compared with every request
-MAX_SUBNETS = 1024
-MAX_NAMES = 64  # hardware addresses, client identifiers and so on of one host, or values of one criterion
+MAX_CLASSES = 1024  # each is compared with every request
+MAX_SUBNETS = 16384
+MAX_PORTS = 64  # circuit ids, or remote ids, of one host; every combination is indexed
+MAX_ROUTERS = 64
+MAX_NAMES = 4096  # hardware addresses, client identifiers and so on of one host, or values of one criterion
 MAX_LIST = 1024  # entries of one list
 _Names = tuple[bytes, ...]
 
@@ -27,17 +29,25 @@ _conflicts, _limits, _policy = policy.Conflicts(), policy.Limits(), policy.Polic
 # Each of these stands in [dhcp] for everyone, and in reservations, classes and subnets for those.
 
 LEASE_TIME = Setting(
-    "lease-time", Seconds(1, policy.MAX_LEASE_S), core.DEFAULT_LEASE_TIME_S,
-    f"How long a lease runs unless the client asks for another time; {policy.LONGEST_GRANT_S} s at most", example="12h",
+    "lease-time", LeaseTime(), core.DEFAULT_LEASE_TIME_S,
+    "Lease time for clients that request none", example="12h",
     reloadable=True,
 )  # fmt: skip
 MIN_LEASE_TIME: Setting[int | None] = Setting(
-    "min-lease-time", Seconds(1, policy.MAX_LEASE_S), None, "The shortest lease that a client may ask for",
+    "min-lease-time", LeaseTime(), None, "The shortest lease that a client may ask for",
     f"{policy.DEFAULT_MIN_LEASE_S} s, or the lease time if that is shorter", example=60, reloadable=True,
 )  # fmt: skip
 MAX_LEASE_TIME: Setting[int | None] = Setting(
-    "max-lease-time", Seconds(1, policy.MAX_LEASE_S), None, f"The longest lease that a client may ask for, "
-    f"{policy.LONGEST_GRANT_S} s at most", "the lease time", example="18h", reloadable=True,
+    "max-lease-time", LeaseTime(), None, "The longest lease that a client may ask for",
+    "the lease time", example="18h", reloadable=True,
+)  # fmt: skip
+RENEWAL_TIME: Setting[int | None] = Setting(
+    "renewal-time", Seconds(1, policy.MAX_LEASE_S), None, "T1 (option 58): when clients renew with their server",
+    "about half of the lease", example="1h", reloadable=True,
+)  # fmt: skip
+REBINDING_TIME: Setting[int | None] = Setting(
+    "rebinding-time", Seconds(1, policy.MAX_LEASE_S), None, "T2 (option 59): when clients turn to any server",
+    "about seven eighths of the lease", example="2h", reloadable=True,
 )  # fmt: skip
 FORCED: Setting[tuple[int, ...]] = Setting(
     "force-options", ListOf(OPTION_NAME, MAX_LIST), (), "Options sent even to clients that do not ask for them",
@@ -48,11 +58,12 @@ NEXT_SERVER: Setting[IPv4Address | None] = Setting(
     "this server, if there is a boot-file and no other server is named", example="10.0.0.2", reloadable=True,
 )  # fmt: skip
 BOOT_FILE: Setting[str | None] = Setting(
-    "boot-file", Text("the name of a file"), None, "The file that such clients load", "none", example="pxelinux.0",
-    reloadable=True,
+    "boot-file", Text("the name of a file", empty=True), None, "The file that such clients load", "none",
+    example="pxelinux.0", reloadable=True,
 )  # fmt: skip
 SERVER_NAME: Setting[str | None] = Setting(
-    "server-name", Text("a host name"), None, "The boot server's name", "none", example="boot.example", reloadable=True,
+    "server-name", Text("a host name", empty=True), None, "The boot server's name", "none",
+    example="boot.example", reloadable=True,
 )  # fmt: skip
 BROADCAST: Setting[str | None] = Setting(
     "broadcast", Choice(*(each.value for each in policy.Broadcast)), None,
@@ -65,7 +76,8 @@ V6ONLY_WAIT: Setting[int | None] = Setting(
     reloadable=True,
 )  # fmt: skip
 PROFILE: tuple[Setting[object], ...] = (
-    LEASE_TIME, MIN_LEASE_TIME, MAX_LEASE_TIME, FORCED, NEXT_SERVER, BOOT_FILE, SERVER_NAME, BROADCAST, V6ONLY_WAIT,
+    LEASE_TIME, MIN_LEASE_TIME, MAX_LEASE_TIME, RENEWAL_TIME, REBINDING_TIME, FORCED, NEXT_SERVER, BOOT_FILE,
+    SERVER_NAME, BROADCAST, V6ONLY_WAIT,
 )  # fmt: skip
 OWN_OPTIONS: Setting[Mapping[int, bytes]] = Setting(
     "options", OPTIONS, {}, "DHCP options, on top of those for everyone", "none",
@@ -115,6 +127,16 @@ RELAYS: Setting[tuple[IPv4Network, ...]] = Setting(
     "Relay agents (giaddr) that are accepted, beside those of subnets; others are dropped",
     example=["10.0.5.1"], reloadable=True,
 )  # fmt: skip
+RELAY_INTERFACES: Setting[tuple[str, ...]] = Setting(
+    "dhcp.relay-interfaces", ListOf(INTERFACE, MAX_LIST), (),
+    "Trusted client interfaces, for asymmetric routing: configured relays are accepted there even if the route back "
+    "uses another interface", example=["uplink0"], reloadable=True,
+)  # fmt: skip
+RANGES: Setting[tuple[Span, ...]] = Setting(
+    "dhcp.ranges", ListOf(RANGE, MAX_LIST), (), "The dynamic addresses in the networks of the client interfaces",
+    "all addresses", example=["10.0.0.100-10.0.0.199"], flags=("--range",), reloadable=True,
+    flag_help="lease only these addresses of a client interface's network; repeatable",
+)  # fmt: skip
 SUBNET_SELECTION = Setting(
     "dhcp.subnet-selection", SWITCH, _policy.subnet_selection,
     "Any host may name the subnet that it wants an address of (RFC 3011)", reloadable=True,
@@ -128,7 +150,7 @@ LEASEQUERY_SOURCES: Setting[tuple[IPv4Network, ...]] = Setting(
 
 PROBE = Setting(
     "conflicts.probe", Choice(*(each.value for each in policy.Probe)), _conflicts.probe.value,
-    "Which addresses ARP has to show free before they are given out: none, those that others had, or all",
+    "Which addresses are probed before an offer, by ARP or by ICMP echo behind relays: none, reused ones, or all",
     reloadable=True,
 )  # fmt: skip
 PROBE_TIMEOUT = Setting(
@@ -168,8 +190,8 @@ LIMITS: dict[str, Setting[float]] = {
 }  # fmt: skip
 
 SETTINGS: tuple[Setting[object], ...] = (
-    *_EVERYONE, IGNORE_CLIENT_ID, ECHO_CLIENT_ID, AUTHORITATIVE, RAPID_COMMIT, DENY, RELAYS, SUBNET_SELECTION,
-    LEASEQUERY_SOURCES,
+    RANGES, *_EVERYONE, IGNORE_CLIENT_ID, ECHO_CLIENT_ID, AUTHORITATIVE, RAPID_COMMIT, DENY, RELAYS, SUBNET_SELECTION,
+    RELAY_INTERFACES, LEASEQUERY_SOURCES,
     OPTIONS_OF_ALL, PROBE, PROBE_TIMEOUT, PROBATION, DECLINES_PER_CLIENT, MAX_DECLINED_SHARE, *LIMITS.values(),
 )  # fmt: skip
 
@@ -190,15 +212,31 @@ HOST_CALLED: Setting[tuple[str, ...]] = Setting(
     "The host name that it sends, upper or lower case alike; anybody can send it",
 )  # fmt: skip
 HOST_ADDRESS: Setting[IPv4Address | None] = Setting(
-    "address", ADDRESS, None, "The address that it gets, and nobody else", "any"
+    "address", ADDRESS, None, "Its fixed address, anywhere in a subnet", "any"
 )
 HOST_HOSTNAME: Setting[str | None] = Setting("hostname", Text("a host name"), None, "The name that it is given", "none")
+HOST_CIRCUIT_ID: Setting[_Names] = Setting(
+    "circuit-id", OneOrMore(OCTETS, MAX_PORTS), (), "The circuit id that its relay agent adds (option 82)"
+)
+HOST_REMOTE_ID: Setting[_Names] = Setting(
+    "remote-id",
+    OneOrMore(OCTETS, MAX_PORTS),
+    (),
+    "The remote id that its relay agent adds; with circuit-id, both match",
+)
+_CLASSES = OneOrMore(Text("the name of a class"), MAX_NAMES)
+HOST_CLASSES: Setting[tuple[str, ...]] = Setting("classes", _CLASSES, (), "Classes that it is always a member of")
+IN_SUBNETS: Setting[tuple[IPv4Network, ...]] = Setting(
+    "subnets", ListOf(NETWORK, MAX_SUBNETS), (), "The only subnets in which it applies", "all"
+)
 RESERVATION = Entries(
     "reservation",
-    "A host that gets its own address, options or none at all. It is recognised by any of mac, client-id, duid and "
-    "called.",
+    "A host that gets its own address, options or none at all. It is recognised by any of mac, client-id, duid, "
+    "called and its relay port.",
     (
-        HOST_MAC, HOST_CLIENT_ID, HOST_DUID, HOST_CALLED, HOST_ADDRESS, HOST_HOSTNAME, NAME, DENIED, OWN_OPTIONS),
+        HOST_MAC, HOST_CLIENT_ID, HOST_DUID, HOST_CALLED, HOST_CIRCUIT_ID, HOST_REMOTE_ID, HOST_ADDRESS, HOST_HOSTNAME,
+        NAME, HOST_CLASSES, IN_SUBNETS, DENIED, OWN_OPTIONS,
+    ),
     MAX_RESERVATIONS, PROFILE, reloadable=True,
     example={"mac": "02:00:5e:10:00:01", "address": "10.0.0.17", "hostname": "printer", "name": "printer"},
 )  # fmt: skip
@@ -221,7 +259,6 @@ REMOTE_ID: Setting[_Names] = Setting(
 CLASS_SENDS: Setting[Mapping[str, list[object]]] = Setting(
     "sends", SENT, {}, "Any other options that its clients send", "none", example={"client-architecture": [7, 9]}
 )
-_CLASSES = OneOrMore(Text("the name of a class"), MAX_NAMES)
 ANY_OF: Setting[tuple[str, ...]] = Setting(
     "any-of", _CLASSES, (), f'It is in one of these classes, which stand before this one; "{policy.KNOWN}" are all '
     "hosts with a [[reservation]]",
@@ -230,7 +267,7 @@ ALL_OF: Setting[tuple[str, ...]] = Setting("all-of", _CLASSES, (), "It is in all
 NONE_OF: Setting[tuple[str, ...]] = Setting("none-of", _CLASSES, (), "It is in none of these classes")
 CLASS_RANGES: Setting[tuple[Span, ...]] = Setting(
     "ranges", ListOf(RANGE, MAX_LIST), (),
-    "Addresses that only these clients get, and others when none of them is free. They take whole blocks",
+    "Addresses that only these clients get, and others when none of them is free",
     "none of their own",
 )  # fmt: skip
 CLASS_NAME = Setting("name", Text("a name"), "", "What the class is called")
@@ -239,19 +276,20 @@ CLASS = Entries(
     "Clients that have something in common: every criterion that is given must hold, by any of its values.",
     (
         CLASS_NAME, VENDOR_CLASS, USER_CLASS, MAC_PREFIX, CIRCUIT_ID, REMOTE_ID, CLASS_SENDS, ANY_OF, ALL_OF, NONE_OF,
-        CLASS_RANGES, DENIED, OWN_OPTIONS,
+        CLASS_RANGES, IN_SUBNETS, DENIED, OWN_OPTIONS,
     ),
     MAX_CLASSES, PROFILE, reloadable=True, required=("name",), example={"name": "phones", "vendor-class": "yealink"},
 )  # fmt: skip
 
-SUBNET_NETWORK: Setting[IPv4Network | None] = Setting(
-    "network", NETWORK, None, "Its addresses, a part of the pool of at least one block"
-)
+SUBNET_NETWORK: Setting[IPv4Network | None] = Setting("network", NETWORK, None, "Its network, /8 to /30")
 SUBNET_RANGES: Setting[tuple[Span, ...]] = Setting(
-    "ranges", ListOf(RANGE, MAX_LIST), (), "Where in it addresses are given out freely", "everywhere"
+    "ranges", ListOf(RANGE, MAX_LIST), (), "Its dynamic addresses", "all addresses"
+)
+SUBNET_RESERVATIONS_ONLY = Setting(
+    "reservations-only", SWITCH, False, "Serve only reserved addresses and class ranges; ignore other clients"
 )
 SUBNET_ROUTERS: Setting[tuple[IPv4Address, ...]] = Setting(
-    "routers", ListOf(ADDRESS, MAX_NAMES), (), "Its routers, which are never leased"
+    "routers", ListOf(ADDRESS, MAX_ROUTERS), (), "Its routers, which are never leased"
 )
 SUBNET_RELAYS: Setting[tuple[IPv4Network, ...]] = Setting(
     "relays", ListOf(SOURCE, MAX_LIST), (), "Relay agents (giaddr) whose clients belong to it"
@@ -264,10 +302,11 @@ SUBNET_INTERFACE: Setting[str | None] = Setting(
 )
 SUBNET = Entries(
     "subnet",
-    "A part of the pool for clients of one network: those behind its relays, or on a client interface in it. Only what "
-    "is special about a network needs one. Clients that several are for get an address from the first that has one.",
+    "An IPv4 network with clients, on a client interface or behind relays. Where several subnets share a link, a "
+    "client gets an address from the first that has one.",
     (
-        SUBNET_NETWORK, NAME, SUBNET_RANGES, SUBNET_ROUTERS, SUBNET_RELAYS, SUBNET_INTERFACE, SUBNET_ONLY, OWN_OPTIONS,
+        SUBNET_NETWORK, NAME, SUBNET_RANGES, SUBNET_RESERVATIONS_ONLY, SUBNET_ROUTERS, SUBNET_RELAYS,
+        SUBNET_INTERFACE, SUBNET_ONLY, OWN_OPTIONS,
     ),
     MAX_SUBNETS, PROFILE, reloadable=True, required=("network",),
     example={

@@ -1,7 +1,8 @@
-"""The kind of a setting that is a time."""
+"""Settings whose values are durations."""
 
 from __future__ import annotations
 
+from ..core.policy import INFINITE_LEASE_S
 from ..durations import read_seconds
 from .kinds import BadValue, shown
 
@@ -41,3 +42,18 @@ class Seconds:
     def describe(self) -> str:
         """See :class:`~.kinds.Kind`."""
         return f'{self.low} to {self.high} seconds, or text such as "5m"'
+
+
+class LeaseTime(Seconds):
+    """A duration that may be "infinite"."""
+
+    def __init__(self) -> None:
+        super().__init__(1, INFINITE_LEASE_S)
+
+    def parse(self, text: str) -> int:
+        """See :class:`~.kinds.Kind`."""
+        return INFINITE_LEASE_S if text.strip().lower() in _FOR_EVER else super().parse(text)
+
+    def describe(self) -> str:
+        """See :class:`~.kinds.Kind`."""
+        return 'seconds, or text such as "12h", "7d" or "infinite"'

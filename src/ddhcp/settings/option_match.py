@@ -34,7 +34,7 @@ class _SentOptions:
         raise BadValue(f"{shown(text)} can only stand in a file")
 
     def describe(self) -> str:
-        return "a table of option names and values; a value may end with *"
+        return "a table of option names and values; a value may be text* or *text*"
 
 
 def conditions(options: Mapping[str, list[object]]) -> tuple[Sent, ...]:
@@ -42,14 +42,17 @@ def conditions(options: Mapping[str, list[object]]) -> tuple[Sent, ...]:
     found = []
     for name, given in options.items():
         code, values, beginnings = code_of(name), list[bytes](), list[bytes]()
+        parts: list[bytes] = []
         for each in given:
-            if isinstance(each, str) and each.endswith(_ANY):
+            if isinstance(each, str) and len(each) > 2 and each[0] == each[-1] == _ANY:
+                parts.append(_beginning(each[1:-1]))
+            elif isinstance(each, str) and each.endswith(_ANY):
                 beginnings.append(_beginning(each.removesuffix(_ANY)))
             else:
                 values.append(encode_given(code, each))
         if not given or not all(values):
             raise BadValue(f'has an empty value; "{_ANY}" stands for any')
-        found.append(Sent(code, tuple(values), tuple(beginnings)))
+        found.append(Sent(code, tuple(values), tuple(beginnings), tuple(parts)))
     return tuple(found)
 
 

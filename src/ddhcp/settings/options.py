@@ -14,7 +14,7 @@ from .kinds import BadValue, shown
 
 MAX_OPTION_BYTES = 1024  # of one option: RFC 3396 splits it; more does not fit a datagram beside the rest
 _NEVER_GIVEN = OWN_OPTIONS - {LEASE_TIME_OPTION, OPT_SERVER_ID}
-_DERIVED = {51: "dhcp.lease-time", 58: "dhcp.lease-time", 59: "dhcp.lease-time"}
+_DERIVED = {51: "dhcp.lease-time", 58: "dhcp.renewal-time", 59: "dhcp.rebinding-time"}
 
 
 class _Options:

@@ -32,12 +32,14 @@ def policy_problems(settings: Settings) -> list[Problem]:
     return _read(settings)[1]
 
 
-def pool_problems(settings: Settings, policy: core.Policy, pool: Pool) -> list[Problem]:
-    """Which reservations, subnets and ranges do not fit the pool."""
+def pool_problems(
+    settings: Settings, policy: core.Policy, pool: Pool, links: Iterable[IPv4Network] | None
+) -> list[Problem]:
+    """Which reservations, subnets and ranges cannot be served. ``links``: the client networks, if all are known."""
     tables = {"reservations": dhcp.RESERVATION, "classes": dhcp.CLASS, "subnets": dhcp.SUBNET}
     return [
-        Problem(reason, settings.all_of(tables[field])[position].place)
-        for field, position, reason in policy.misfits(pool)
+        Problem(reason, settings.all_of(tables[field])[position].place if field in tables else dhcp.RANGES.place)
+        for field, position, reason in policy.misfits(pool, _networks(links) if links is not None else None)
     ]
 
 
@@ -54,7 +56,8 @@ def _read(settings: Settings) -> tuple[core.Policy | None, list[Problem]]:
         return tuple(made)
 
     reservations = all_of(dhcp.RESERVATION, _reservation)
-    classes = all_of(dhcp.CLASS, _class)
+    assigned = {name for host in reservations for name in host.classes}
+    classes = all_of(dhcp.CLASS, lambda entry: _class(entry, assigned))
     subnets = all_of(dhcp.SUBNET, _subnet)
     problems += _given_twice(settings) + _overlapping(settings) + _unknown_classes(settings)
     if problems:
@@ -67,6 +70,8 @@ def _read(settings: Settings) -> tuple[core.Policy | None, list[Problem]]:
             subnets=subnets,
             denied=frozenset(settings[dhcp.DENY]),
             relays=_networks(settings[dhcp.RELAYS]),
+            relay_interfaces=settings[dhcp.RELAY_INTERFACES],
+            ranges=_ranges(settings[dhcp.RANGES]),
             ignore_client_id=settings[dhcp.IGNORE_CLIENT_ID],
             echo_client_id=settings[dhcp.ECHO_CLIENT_ID],
             authoritative=settings[dhcp.AUTHORITATIVE],
@@ -101,7 +106,9 @@ def _given_twice(settings: Settings) -> list[Problem]:
         for entry in settings.all_of(entries):
             given = entry.get(setting)
             address = entry.get(dhcp.HOST_ADDRESS) if isinstance(given, tuple) else None
-            subnet = subnet_at(int(address)) if address is not None else None
+            subnet: object = subnet_at(int(address)) if address is not None else None
+            if subnet is None and isinstance(given, tuple):
+                subnet = entry.get(dhcp.IN_SUBNETS)
             for value in given if isinstance(given, tuple) else (given,) if given else ():
                 key = (subnet, value.lower() if isinstance(value, str) and setting is dhcp.HOST_CALLED else value)
                 other = seen.setdefault(key, entry)
@@ -129,6 +136,8 @@ def _unknown_classes(settings: Settings) -> list[Problem]:
         known.append(entry.get(dhcp.CLASS_NAME))
     for entry in settings.all_of(dhcp.SUBNET):
         require(entry, dhcp.SUBNET_ONLY)
+    for entry in settings.all_of(dhcp.RESERVATION):
+        require(entry, dhcp.HOST_CLASSES)
     return problems
 
 
@@ -179,6 +188,8 @@ def _make_profile(get: Callable[..., object], lease_s: int | None, options: obje
         lease_time_s=lease_s,
         min_lease_s=of(dhcp.MIN_LEASE_TIME),
         max_lease_s=of(dhcp.MAX_LEASE_TIME),
+        renewal_time_s=of(dhcp.RENEWAL_TIME),
+        rebinding_time_s=of(dhcp.REBINDING_TIME),
         next_server=int(next_server) if next_server is not None else None,
         boot_file=_bytes(of(dhcp.BOOT_FILE)),
         server_name=_bytes(of(dhcp.SERVER_NAME)),
@@ -197,6 +208,10 @@ def _reservation(entry: Entry) -> core.Reservation:
         client_ids=entry.get(dhcp.HOST_CLIENT_ID),
         duids=entry.get(dhcp.HOST_DUID),
         hostnames=_all_bytes(entry.get(dhcp.HOST_CALLED)),
+        circuit_ids=entry.get(dhcp.HOST_CIRCUIT_ID),
+        remote_ids=entry.get(dhcp.HOST_REMOTE_ID),
+        subnets=_networks(entry.get(dhcp.IN_SUBNETS)),
+        classes=entry.get(dhcp.HOST_CLASSES),
         address=int(address) if address is not None else None,
         hostname=_bytes(entry.get(dhcp.HOST_HOSTNAME)) or b"",
         profile=_profile(entry),
@@ -206,7 +221,7 @@ def _reservation(entry: Entry) -> core.Reservation:
     )
 
 
-def _class(entry: Entry) -> core.ClientClass:
+def _class(entry: Entry, assigned: set[str]) -> core.ClientClass:
     return core.ClientClass(
         name=entry.get(dhcp.CLASS_NAME),
         vendor_prefixes=_all_bytes(entry.get(dhcp.VENDOR_CLASS)),
@@ -215,6 +230,8 @@ def _class(entry: Entry) -> core.ClientClass:
         circuit_ids=entry.get(dhcp.CIRCUIT_ID),
         remote_ids=entry.get(dhcp.REMOTE_ID),
         sent=conditions(entry.get(dhcp.CLASS_SENDS)),
+        subnets=_networks(entry.get(dhcp.IN_SUBNETS)),
+        is_assigned=entry.get(dhcp.CLASS_NAME) in assigned,
         any_of=entry.get(dhcp.ANY_OF),
         all_of=entry.get(dhcp.ALL_OF),
         none_of=entry.get(dhcp.NONE_OF),
@@ -233,6 +250,7 @@ def _subnet(entry: Entry) -> core.Subnet:
         ranges=_ranges(entry.get(dhcp.SUBNET_RANGES)),
         routers=_addresses(entry.get(dhcp.SUBNET_ROUTERS)),
         relays=_networks(entry.get(dhcp.SUBNET_RELAYS)),
+        is_dynamic=not entry.get(dhcp.SUBNET_RESERVATIONS_ONLY),
         only=entry.get(dhcp.SUBNET_ONLY),
         interface=entry.get(dhcp.SUBNET_INTERFACE) or "",
         profile=_profile(entry),

@@ -1,5 +1,4 @@
-"""Routers that clients cannot reach: a router has to be in the network that its clients are in (RFC 1122 3.3.1.1), and
-so do the gateways of routes."""
+"""Warn about routers and gateways outside their clients' network (RFC 1122 3.3.1.1); only /32 set-ups want them."""
 
 from __future__ import annotations
 
@@ -28,11 +27,20 @@ def router_problems(settings: Settings, networks: Sequence[IPv4Network]) -> list
     for entries in dhcp.ENTRIES:
         for entry in settings.all_of(entries):
             options = entry.get(dhcp.OWN_OPTIONS)
-            if options:
+            if not _GATEWAYS.keys().isdisjoint(options):
                 subnet, address = entry.get(dhcp.SUBNET_NETWORK), entry.get(dhcp.HOST_ADDRESS)
                 at_home = _networks_of(entries, subnet, address, networks)
                 problems += _outside(settings, options, at_home, (*entry.place, dhcp.OWN_OPTIONS.name))
-    return problems
+    for entry in settings.all_of(dhcp.SUBNET):
+        if (subnet := entry.get(dhcp.SUBNET_NETWORK)) is not None:
+            outside = [router for router in entry.get(dhcp.SUBNET_ROUTERS) if router not in subnet]
+            problems += [_problem(router, [subnet], (*entry.place, dhcp.SUBNET_ROUTERS.name)) for router in outside]
+    return list({str(problem): problem for problem in reversed(problems)}.values())[::-1]
+
+
+def _problem(router: IPv4Address, networks: Sequence[IPv4Network], place: Place) -> Problem:
+    where = " or ".join(map(str, networks[:3]))
+    return Problem(f"router {router} is not in {where}, so clients there may not reach it", place)
 
 
 def _networks_of(
@@ -53,9 +61,7 @@ def _outside(
     for code, read in _GATEWAYS.items():
         for router in map(IPv4Address, read(options.get(code, b""))):
             if not any(router in network for network in networks):
-                where = " or ".join(map(str, networks[:3]))
-                reason = f"router {router} is not in {where}, so clients there cannot reach it"
-                yield Problem(reason, _place_of(settings, table, code))
+                yield _problem(router, networks, _place_of(settings, table, code))
 
 
 def _place_of(settings: Settings, table: Place, code: int) -> Place:

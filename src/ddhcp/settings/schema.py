@@ -19,7 +19,7 @@ from .policy import policy_problems
 from .setting import Check, Entries, Problem, Setting, Settings
 
 MAX_BLOCK_BITS = 7
-MAX_CLIENT_INTERFACES = 64  # each has two sockets and an entry in every wait
+MAX_CLIENT_INTERFACES = 256  # each has two sockets and an entry in every wait
 MAX_SPARE_LEASES = 65536  # what one node keeps ready; more would be most of a pool
 MAX_HTTP_NAMES = 16
 MAX_ENDPOINTS = 16  # a cluster of etcd has up to seven members
@@ -81,8 +81,9 @@ CLIENT_INTERFACES = Setting(
 )  # fmt: skip
 NETWORK_SETTING: Setting[IPv4Network | None] = Setting(
     "network", NETWORK, None,
-    "The address pool, /8 to /30, the same on every node", "the network of the first client interface's address",
-    example="10.0.0.0/16", flags=("-N", "--network"), flag_help="the pool, /8 to /30",
+    "A prefix to serve beside the subnets, /8 to /30; the only one shared with classic nodes",
+    "the networks of the client interfaces", example="10.0.0.0/16", flags=("-N", "--network"), reloadable=True,
+    flag_help="the pool, /8 to /30",
 )  # fmt: skip
 BLOCK_BITS = Setting(
     "block-bits", Whole(0, MAX_BLOCK_BITS, "BITS"), core.DEFAULT_BLOCK_BITS,

@@ -63,7 +63,7 @@ class SwarmCodec:
         )
 
     def extension(self, command: int, payload: bytes, count: int = 0) -> bytes:
-        """A command of ours (32..47); the payload is at most ``MAX_EXTENSION_PAYLOAD`` bytes."""
+        """A command of ours (32..48); the payload is at most ``MAX_EXTENSION_PAYLOAD`` bytes."""
         if not c.FIRST_EXTENSION <= command <= c.LAST_EXTENSION:
             raise ValueError(f"command {command} is not an extension")
         if len(payload) > c.MAX_EXTENSION_PAYLOAD:

@@ -51,6 +51,7 @@ from ._extensions import (
     WantedClient,
 )
 from ._messages import Extension
+from ._subnets import SUBNETS_FIXED, Subnets, read_subnets, write_subnets
 from .sync import SYNC_HEAD, Sync, read_block_section, write_block_section
 
 REMEMBERED: Final = 64  # messages to all, of at most 1.4 kB, that are not read anew when they are heard again
@@ -59,8 +60,8 @@ _ADDRESS_SIZE = 16
 # Field types.
 _SOFTWARE, _LEASE, _IDENTITY, _SECTION, _PROGRESS, _CLIENT, _CLAIM, _PLAN, _BLOCKS, _NEAR, _SERVED = range(1, 12)
 
-_NAME, _MEMO, _WANTED = 13, 14, 15
 _BLOCK_SECTION = 32
+_NAME, _MEMO, _WANTED, _SUBNETS = 13, 14, 15, 16
 
 # Flags, by command.
 _WANTS_ANSWER = 1  # HELLO
@@ -281,7 +282,8 @@ def _write_hello(m: Hello) -> _Written:
     served = [(_SERVED, _SERVED_LINK.pack(x.address, x.prefix_len, x.terms)) for x in m.served[:MAX_SERVED]]
     name = [(_NAME, m.name.encode("ascii", "replace")[:MAX_NAME_BYTES])] if m.name else []
     wanted = [(_WANTED, b"".join(m.wanted[:MAX_WANTED]))] if m.wanted else []
-    return c.HELLO, flags, fixed, [(_SOFTWARE, software), *plan, *blocks, *served, *name, *wanted]
+    subnets = [(_SUBNETS, m.subnets)] if m.subnets else []
+    return c.HELLO, flags, fixed, [(_SOFTWARE, software), *plan, *blocks, *served, *name, *wanted, *subnets]
 
 
 def _write_handover(m: HandoverMessage) -> _Written:
@@ -320,6 +322,7 @@ def _read_sync(flags: int, fixed: tuple[bytes, bytes, int, int, int, int, int], 
 _WRITERS: dict[type, Callable[..., _Written]] = {
     Hello: _write_hello,
     Sync: _write_sync,
+    Subnets: write_subnets,
     HandoverMessage: _write_handover,
     HandoverAck: lambda m: (c.HANDOVER_ACK, 0, _INDEX.pack(m.index), ()),
     LookupMessage: _write_lookup,
@@ -356,7 +359,7 @@ def _read_hello(flags: int, fixed: tuple[int, int, int, bytes], fields: Fields) 
     return Hello(
         wants_answer, capabilities, incarnation, software, lowest, highest, plan, blocks, is_leaving, owns_nothing,
         are_owned, bool(flags & _ARE_DOUBTED), _read_served(fields), _read_text(fields, _NAME, MAX_NAME_BYTES),
-        wanted,
+        wanted, next(_all(fields, _SUBNETS), b"")[:PLAN_SIZE],
     )  # fmt: skip
 
 
@@ -389,6 +392,7 @@ _NOTHING: Final = struct.Struct("")
 _READERS: dict[int, tuple[struct.Struct, Callable[..., ExtensionMessage]]] = {
     c.SYNC: (SYNC_HEAD, _read_sync),
     c.HELLO: (_HELLO, _read_hello),
+    c.SUBNETS: (SUBNETS_FIXED, read_subnets),
     c.HANDOVER: (_HANDOVER, _read_handover),
     c.HANDOVER_ACK: (_INDEX, lambda flags, f, fields: HandoverAck(f[0])),
     c.LOOKUP: (

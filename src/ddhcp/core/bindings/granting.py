@@ -9,18 +9,18 @@ from ...dhcp import Message
 from ...dhcp.constants import OPT_FQDN, OPT_RELAY_AGENT
 from ..effects import ProlongLease
 from ..failover.replica_selection import ReplicaSelector
+from ..membership.address_usage import AddressUsage
 from ..ownership.authority import Authority
 from ..replication.ack_gate import AckGate, Reply
 from ..replication.publisher import REAFFIRM, REASSIGN, Publisher
 from ..state.component import Component, State
 from ..state.lease import HELD, ITS_CLIENTS, LEASED, OFFERED, SELF, Lease, is_twin
-from ..state.leases import FEW_FREE, SHORTEST_GRANT_S
+from ..state.leases import SHORTEST_GRANT_S
 from .termination import Termination
 
 # Whoever takes addresses in made-up names has most of them back within this, while clients that are there renew.
 FIRST_LEASE_S: Final = 120
 REPEATED_S: Final = 10  # a REQUEST that comes so soon after the first one says the same again
-_SAMPLES: Final = 16  # blocks of a subnet that are looked at
 
 
 class Granting(Component):
@@ -28,7 +28,7 @@ class Granting(Component):
 
     def __init__(
         self, state: State, authority: Authority, publisher: Publisher, ack_gate: AckGate, selector: ReplicaSelector,
-        termination: Termination,
+        termination: Termination, usage: AddressUsage,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._authority = authority
@@ -36,6 +36,7 @@ class Granting(Component):
         self._ack_gate = ack_gate
         self._selector = selector
         self._termination = termination
+        self._usage = usage
 
     def bind(
         self, address: int, key: bytes, chaddr: bytes, term_s: int, now: float, request: Message | None = None,
@@ -133,17 +134,7 @@ class Granting(Component):
             return lease.granted_s or math.inf if lease.state is OFFERED or is_repeated else math.inf
         if self._leases.plan.reservation(address) is not None:
             return math.inf
-        return FIRST_LEASE_S if self._is_scarce(self._leases.plan.zone_at(address) or 0) else math.inf
-
-    def _is_scarce(self, zone: int) -> bool:
-        """Whether few addresses of a subnet are free, here and in blocks that could be claimed."""
-        if not self._leases.is_nearly_full(zone):
-            return False
-        free, count = self._table.free, self._context.pool.block_count
-        if not zone:
-            return len(free) * FEW_FREE < count
-        sampled = [i for blocks in self._leases.plan.blocks_of(zone) for i in blocks[:: 1 + len(blocks) // _SAMPLES]]
-        return sum(index in free for index in sampled) * FEW_FREE < len(sampled)
+        return FIRST_LEASE_S if self._usage.is_scarce(self._leases.plan.zone_at(address) or 0, now) else math.inf
 
     def is_crowded(self, chaddr: bytes, zone: int) -> bool:
         """Whether as many clients as may have addresses behind this hardware address."""

@@ -1,4 +1,4 @@
-"""From a decision about a client to the datagram that tells it."""
+"""Build and send the replies to clients."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from ...dhcp import FqdnPolicy, Message, build_bootp_reply, build_reply, deliver
 from ...dhcp import constants as c
 from ..effects import Log, RunHook, SendDhcp
 from ..formatting import dotted_or_none, mac_text
-from ..policy import Broadcast
+from ..policy import INFINITE_LEASE_S, Broadcast
 from ..pool import dotted
 from ..state.component import Component, State
 from ..state.limits import RateLimiter
 from .exchange import Exchange
 from .subnets.client_policy import ClientPolicy
 
-# T1 and T2 are spread by up to this share of the lease, so that clients do not renew in step (C8).
+# T1 and T2 are spread by up to this share of the lease, so that clients do not renew in step.
 TIMER_JITTER: Final = 0.05
 # The members by name, for what every reply passes (see leases.py).
 _ALWAYS: Final = Broadcast.ALWAYS
@@ -25,7 +25,7 @@ _NEVER: Final = Broadcast.NEVER
 
 
 def server_id(request: Message, terms: ClientPolicy) -> int:
-    """Option 54: what a relay wants there (RFC 5107), else the link's (rule C3)."""
+    """Option 54: what a relay wants there (RFC 5107), else the link's."""
     if request.giaddr and c.OPT_RELAY_AGENT in request.options:
         return request.server_identifier_override or terms.server_id
     return terms.server_id
@@ -57,10 +57,10 @@ class ReplySender(Component):
         self._lease(x, c.ACK, address, lease_s, is_rapid=is_rapid)
         renewal = x.renewal
         if renewal is None or renewal.find_answer(x.terms, address, lease_s) is None:
-            self._context.effects.extend(_news(x, address, lease_s))
+            self._context.effects.extend(_grant_notices(x, address, lease_s))
         else:
             if renewal.told is None:
-                renewal.told = _news(x, address, lease_s)
+                renewal.told = _grant_notices(x, address, lease_s)
             self._context.effects.extend(renewal.told)
 
     def inform(self, x: Exchange) -> None:
@@ -112,7 +112,11 @@ class ReplySender(Component):
     def _lease(self, x: Exchange, kind: int, address: int, lease_s: int, *, is_rapid: bool = False) -> None:
         jitter = self._random() * TIMER_JITTER * lease_s
         t1_s, t2_s = int(lease_s * 0.5 - jitter), int(lease_s * 0.875 - jitter)
-        if not 0 < t1_s < t2_s:  # of a lease of a second or two: the client knows better
+        if x.terms.t1_s or x.terms.t2_s:
+            t1_s, t2_s = _configured_timers(x.terms, lease_s, t1_s, t2_s)
+        elif lease_s == INFINITE_LEASE_S:
+            t1_s = 0
+        if not 0 < t1_s < t2_s < lease_s:  # omit both; the client uses its defaults
             t1_s = t2_s = 0
         renewal = x.renewal
         template = renewal.find_answer(x.terms, address, lease_s) if renewal is not None else None
@@ -127,7 +131,7 @@ class ReplySender(Component):
     ) -> bytes:
         request, terms = x.request, x.terms
         sent = request.options
-        # A client that ends its strings with NUL gets ours so (Q12).
+        # A client that ends its strings with NUL gets ours so.
         options = terms.options_with_nul if sent.get(c.OPT_HOSTNAME, b"").endswith(b"\0") else terms.options
         given: Mapping[int, bytes] = options
         forced: tuple[int, ...] = ()
@@ -159,7 +163,7 @@ class ReplySender(Component):
         tally = self._context.tally
         tally.sent += 1
         tally.sent_bytes += len(payload)
-        # Replies leave from the link's own address (E8), whatever option 54 is configured to say.
+        # Replies leave from the link's own address, whatever option 54 is configured to say.
         link = x.terms.link
         binding = address if durable else None
         self._context.effects.append(
@@ -167,8 +171,22 @@ class ReplySender(Component):
         )
 
 
-def _news(x: Exchange, address: int, lease_s: int) -> tuple[RunHook, Log]:
-    """What tells others that a lease was granted."""
+def _configured_timers(terms: ClientPolicy, lease_s: int, t1_s: int, t2_s: int) -> tuple[int, int]:
+    """Replace the default T1 and T2 with the configured ones, keeping T1 < T2 < lease time (RFC 2131 4.4.5)."""
+    # In a shortened lease a later T1 or T2 would leave too little time for renewing.
+    is_shortened = lease_s < terms.lease_s
+    has_t2 = 0 < terms.t2_s < (t2_s if is_shortened else lease_s)
+    if has_t2:
+        t2_s = terms.t2_s
+        t1_s = t1_s if t1_s < t2_s else t2_s // 2
+    if 0 < terms.t1_s < (t1_s if is_shortened else t2_s if has_t2 else lease_s):
+        t1_s = terms.t1_s
+        t2_s = t2_s if t1_s < t2_s else (t1_s + lease_s) // 2
+    return t1_s, t2_s
+
+
+def _grant_notices(x: Exchange, address: int, lease_s: int) -> tuple[RunHook, Log]:
+    """The hook call and the log line for a granted lease."""
     mac, text = mac_text(x.chaddr), dotted(address)
     fields: dict[str, object] = {"address": text, "mac": mac, "seconds": lease_s, "link": x.link}
     if x.request.giaddr:
@@ -177,7 +195,7 @@ def _news(x: Exchange, address: int, lease_s: int) -> tuple[RunHook, Log]:
 
 
 def relayed(request: Message) -> dict[str, object]:
-    """For a log line: the relay that a request came through and what that one said of it (rule C14), if any."""
+    """For a log line: the relay that a request came through and what that one said of it, if any."""
     if not request.giaddr:
         return {}
     fields: dict[str, object] = {"relay": dotted_or_none(request.giaddr)}
@@ -190,7 +208,7 @@ def relayed(request: Message) -> dict[str, object]:
 def _answers(
     request: Message, terms: ClientPolicy, fqdn_policy: FqdnPolicy, *, is_rapid: bool, has_selected: bool
 ) -> dict[int, bytes]:
-    """Options that answer the client's own: RFC 4702 4, RFC 3011 2, RFC 4039 4 (rule C17-C19)."""
+    """Options that answer the client's own: RFC 4702 4, RFC 3011 2, RFC 4039 4."""
     answers: dict[int, bytes] = {}
     fqdn = request.fqdn
     if fqdn is not None:

@@ -1,5 +1,4 @@
-"""The links on which clients are served: the subnets there, the options that clients get, and the addresses that are no
-client's."""
+"""Track the client links: their subnets, their options and the addresses that must never be leased."""
 
 from __future__ import annotations
 
@@ -9,7 +8,7 @@ from itertools import chain
 from ...dhcp import constants as c
 from ..config import NodeConfig
 from ..events import ClientLink
-from ..policy import LONGEST_GRANT_S, Network
+from ..policy import Network
 from ..roaming.client_directory import ClientDirectory
 from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
@@ -21,7 +20,7 @@ from .subnets.subnet_selection import networks_of
 
 
 class ServedLinks(Component):
-    """Those of one node."""
+    """Rebuilds the address plan when a link or the configuration changes."""
 
     def __init__(
         self, state: State, directory: ClientDirectory, policies: PolicyResolver, arp_probes: ArpProbes, offers: Offers
@@ -57,7 +56,7 @@ class ServedLinks(Component):
         the server (an address, 4 bytes): values of another size change nothing."""
         if code == c.OPT_LEASE_TIME:
             if len(value) == 4 and any(value):
-                self._context.lease_time_s = min(int.from_bytes(value, "big"), LONGEST_GRANT_S)
+                self._context.lease_time_s = int.from_bytes(value, "big")
                 self._context.cover_lease(self._context.lease_time_s)
                 self._policies.refresh()
             return
@@ -96,8 +95,8 @@ class ServedLinks(Component):
         self._reserve_own()
         plan, on_links = self._leases.plan, self._policies.places.on_links
         zones = {zone: network for network in chain(*on_links.values()) for zone in plan.zones_of(network)}
-        self._demand.is_at_home = plan.zone_count == 1 or 0 in zones
-        self._subnets_here = tuple(sorted(zones.keys() - {0}))
+        self._demand.is_at_home = (plan.zone_count == 1 and plan.size_of(0) > 0) or 0 in zones
+        self._subnets_here = tuple(sorted(zone for zone in zones if zone and plan.size_of(zone)))
         self._arp_probes.links = {
             zone: tuple(name for name, networks in on_links.items() if network in networks)
             for zone, network in zones.items()
@@ -110,15 +109,13 @@ class ServedLinks(Component):
             self._policies.replan()
 
     def _networks(self) -> tuple[Network, ...]:
-        """The networks of client links that are subnets although nobody said so. One link alone may be in a part of the
-        pool for all clients: that is what flags mean to the classic daemon."""
-        context, links, before = self._context, self._policies.links.values(), self._leases.plan.networks
-        is_wanted = before or len(links) > 1 or any(link.surroundings is not None for link in links)
-        return networks_of(links, context.pool, context.config.policy, before) if is_wanted else ()
+        config = self._context.config
+        return networks_of(list(self._policies.links.values()), config.pool, config.policy, self._leases.plan.networks)
 
     def _replan(self, networks: tuple[Network, ...]) -> None:
         context, config = self._context, self._context.config
-        context.pool = context.pool.including([*config.pool.spans, *config.policy.spans()])
+        own = [each.span for each in networks if not config.policy.serves_prefix or config.pool.prefix not in each]
+        context.pool = context.pool.including([*config.pool.spans, *config.policy.spans(), *own])
         if context.pool != self._table.pool:
             self._table.grow(context.pool)
         prefix = Network(config.pool.prefix, config.pool.prefix_len)
@@ -127,9 +124,10 @@ class ServedLinks(Component):
         self._offers.configure()
 
     def _reserve_own(self) -> None:
-        """Addresses that are no client's: network, broadcast, server, router."""
+        """Keep the addresses of this server and of routers from clients."""
         pool = self._context.pool
-        reserved = {pool.prefix, pool.broadcast}
+        plan = self._leases.plan
+        reserved = {x for x in plan.prefix.span if plan.zone_at(x) == 0 and plan.reservation(x) is None}
         reserved.update(address for link in self._policies.links.values() for address, _ in link.addresses)
         for view in self._policies.networks():
             for code in (c.OPT_BROADCAST, c.OPT_ROUTER):

@@ -22,6 +22,7 @@ from ..state.internal_events import ClientLocated
 from ..state.limits import RateLimiter
 from .admission.load_balancing import LoadBalancer
 from .admission.rate_limits import RateLimits
+from .admission.relay_filter import RelayFilter, is_on_link
 from .allocation.offers import Offers
 from .exchange import Exchange, Exchanges
 from .handlers.discover import DiscoverHandler
@@ -71,6 +72,7 @@ class Server(Component):
         self._release_decline = release_decline
         self._queries = queries
         self._renewals = RenewalCache()
+        self.relays = RelayFilter(state, policies)
         self._foreign_rate = RateLimiter(1 / FOREIGN_SERVER_LOG_S, 1)
 
     def is_known(self, event: DhcpReceived) -> bool:
@@ -81,7 +83,7 @@ class Server(Component):
         if any(ciaddr := data[_CIADDR_AT : _CIADDR_AT + 4]):
             return self._rate_limits.has_address(chaddr, int.from_bytes(ciaddr, "big"))
         giaddr = int.from_bytes(data[_CHADDR_AT - 4 : _CHADDR_AT], "big")
-        if giaddr and not self._policies.accepts_relay(giaddr):
+        if giaddr and not self._policies.places.accepts_relay(giaddr):
             return False
         zones = self._policies.places.zones_near(event.link, giaddr)
         return any(self._rate_limits.is_known(chaddr, zone) for zone in zones)
@@ -182,33 +184,24 @@ class Server(Component):
         self, request: Message, key: bytes, link: ClientLink, event: DhcpReceived, now: float
     ) -> Exchange | None:
         """Who is not served, and why."""
-        reason = ""
+        reason = self.relays.check(request.giaddr, link, event.is_astray, now) if request.giaddr else ""
         terms: ClientPolicy | None = None
-        if request.giaddr and any(own.has(request.giaddr) for own in self._policies.links.values()):
-            reason = "own-giaddr"
-        elif request.giaddr and not self._policies.accepts_relay(request.giaddr):
-            reason = "relay-not-allowed"
-        elif request.giaddr and (event.is_astray or self._is_beyond_another(request.giaddr, link)):
-            reason = "relay-elsewhere"
-        elif self._policies.is_denied(request):
+        if not reason and self._policies.is_denied(request):
             reason = "denied"
-        else:
+        elif not reason:
             terms = self._policies.of(request, link)
             reason = terms.denied if terms is not None else "no-subnet"
+            if terms is None and request.giaddr and not self._policies.places.networks(request, link):
+                self.relays.note_dropped(request.giaddr, link.name, reason, now)
         if terms is None or reason:
             self._replies.ignore(request, link.name, reason, now)
             return None
         return Exchange(request, terms, key, event.source, event.destination != c.BROADCAST_ADDRESS)
 
-    def _is_beyond_another(self, address: int, link: ClientLink) -> bool:
-        """Whether an address belongs to the network of another client link."""
-        others = (other for other in self._policies.links.values() if other is not link)
-        return any(self._is_on_link(address, other) for other in others) and not self._is_on_link(address, link)
-
     def _on_inform(self, x: Exchange, now: float) -> None:
         """RFC 2131 4.3.5: parameters only; no lease is looked at, nothing is refused."""
         address = x.request.ciaddr or x.source
-        if not address or not (address in x.terms.network or self._is_on_link(address, x.terms.link)):
+        if not address or not (address in x.terms.network or is_on_link(address, x.terms.link)):
             self._replies.ignore(x.request, x.link, "inform-from-elsewhere", now, address)
             return
         if not self._rate_limits.may_be_informed(x, now):
@@ -216,10 +209,6 @@ class Server(Component):
             return
         self._replies.inform(x)
         self._context.effects.append(RunHook(("inform", dotted(address), mac_text(x.chaddr))))
-
-    @staticmethod
-    def _is_on_link(address: int, link: ClientLink) -> bool:
-        return any(not (address ^ own) >> (32 - prefix_len) for own, prefix_len in link.addresses)
 
     def client_located(self, news: ClientLocated, now: float) -> None:
         """It is known whether another node has an address for a client: one that looks for it, or one that has another
@@ -247,6 +236,7 @@ class Server(Component):
         """Take a changed configuration."""
         if config.policy != before.policy:
             self._renewals = RenewalCache()
+            self.relays.forget()
             self._replies.configure()
             self._rate_limits.configure()
             self._termination.configure()

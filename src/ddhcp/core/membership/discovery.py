@@ -28,8 +28,6 @@ from ...swarm import (
     VERSION,
     Hello,
 )
-from ..address_set import AddressSet
-from ..policy import network_of
 from ..state.component import Component, State
 from ..state.peers import GREETINGS, Peer
 from .reply_jitter import MAX_SPREAD_S, spread_s
@@ -63,7 +61,7 @@ class PeerDiscovery(Component):
         context = self._context
         return Hello(
             wants_answer, CAPABILITIES, context.incarnation, context.config.software, plan=self._leases.plan.digest,
-            served=context.served, name=context.config.name,
+            served=context.served, name=context.config.name, subnets=context.subnets_digest,
         )  # fmt: skip
 
     def _tell_all(self, hello: Hello, now: float) -> None:
@@ -188,8 +186,6 @@ class PeerDiscovery(Component):
         peer.version = min(VERSION, message.highest)
         peer.capabilities = message.capabilities
         peer.incarnation = message.incarnation
-        peer.pool = None if peer.can(CAN_SUBNETS) else AddressSet(self._context.pool.spans[:1])
-        peer.served = AddressSet([network_of(link.address, link.prefix_len).span for link in message.served])
         self._compare(message.plan, peer)
         if message.wants_answer and is_to_all:
             if not message.wanted or self._context.address in message.wanted:
@@ -216,6 +212,6 @@ class PeerDiscovery(Component):
         """Whether the peer reserves the same addresses for the same hosts, and knows the same subnets: what one node
         keeps for somebody, another would give to anyone. Told once for each change at either side."""
         before, peer.plans = peer.plans, (self._leases.plan.digest, plan)
-        if peer.plan_differs and peer.plans != before:
+        if not peer.can(CAN_SUBNETS) and peer.plan_differs and peer.plans != before:
             self._context.count("swarm.plans_differ")
             self._context.log(logging.WARNING, "peer-plan-differs", **peer.named())

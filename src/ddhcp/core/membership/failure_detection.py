@@ -71,8 +71,14 @@ class FailureDetector(Component):
             self._set_partner(peer, shared[0])
 
     def _shares_relays(self, peer: Peer) -> bool:
-        policy = self._context.config.policy
-        return not peer.plan_differs and (bool(policy.relays) or any(subnet.relays for subnet in policy.subnets))
+        context, theirs = self._context, peer.served
+        if theirs is None or not context.config.policy.has_relays:
+            return False
+        return any(theirs.overlaps(first, last) for first, last in context.served_addresses.spans)
+
+    def on_subnets(self, peer: Peer, now: float) -> None:
+        """Reconsider a peer whose subnet list has arrived."""
+        self.on_hello(peer, self._served.get(peer.address, ()), now)
 
     def _set_partner(self, peer: Peer, address: int) -> None:
         if peer.partner_address != address:

@@ -77,12 +77,12 @@ class Placement(Component):
         return pool.first_address(index) // pool.block_size * _SPREAD % RING
 
     def _among_sharers(self, index: int, may_count: Callable[[bytes], bool]) -> Callable[[bytes], bool]:
-        """Restrict ``may_count`` to the nodes that have the block in their pool."""
+        """Restrict ``may_count`` to the nodes that have the block in their pool, or may have added it unnoticed."""
         first = self._context.pool.first_address(index)
 
         def counts(address: bytes) -> bool:
             peer = self._peers.get(address)
-            return (peer is None or peer.knows(first)) and may_count(address)
+            return (peer is None or peer.knows(first) or peer.is_unaware_of(first)) and may_count(address)
 
         return counts
 
@@ -100,6 +100,9 @@ class Placement(Component):
     def is_ours(self, index: int, now: float) -> bool:
         """Whether block ``index`` is of this node's share."""
         self.look(now)
+        first = self._context.pool.first_address(index)
+        if any(peer.knows(first) and peer.is_unaware_of(first) for peer in self._peers.unconfirmed.values()):
+            return False  # that peer still divides the subnet without this node
         sharers = self._among_sharers(index, lambda address: True)
         return self._ring.before(self._place(index), 1, sharers) == (self._shared_by,)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import math
 from typing import Final
 
@@ -33,6 +34,7 @@ class Authority(Component):
         self._announcer = announcer
         self._holds = holds
         self._registry = registry
+        self._logged_limit_s = LONGEST_GRANT_S
         self._reserved_at: dict[int, float] = {}  # addresses that were reserved since the start
 
     def is_serving(self, index: int, now: float) -> bool:
@@ -139,6 +141,16 @@ class Authority(Component):
         return (
             not context.link_up or self._registry.is_used or (context.pool.is_home(index) and self.has_older_nodes(now))
         )
+
+    def limit_s(self, address: int, lease_s: int, now: float) -> int:
+        """Shorten a lease time to what classic and older nodes allow, and log that once."""
+        pool = self._context.pool
+        if lease_s <= LONGEST_GRANT_S or not pool.is_home(pool.index_of(address)) or not self.has_older_nodes(now):
+            return lease_s
+        if lease_s > self._logged_limit_s:
+            self._logged_limit_s = lease_s
+            self._context.log(logging.WARNING, "lease-time-limited", configured=lease_s, seconds=LONGEST_GRANT_S)
+        return LONGEST_GRANT_S
 
     def may_grant(self, address: int, lease_s: int, now: float) -> bool:
         """Return whether this node could grant ``address`` for ``lease_s`` seconds."""

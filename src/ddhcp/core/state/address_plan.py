@@ -24,13 +24,15 @@ class Zone:
     """Addresses that serve the same clients: a subnet, or a class's ranges in a subnet.
 
     ``network``: the number of its subnet's zone. ``subnet``: None outside the subnets. ``ranges``: as configured; empty
-    for all addresses. ``only``: the classes that get dynamic addresses; empty for all.
+    for all addresses. ``only``: the classes that get dynamic addresses; empty for all. ``is_dynamic``: false if it
+    serves only reservations.
     """
 
     network: int
     subnet: Subnet | None
     ranges: tuple[AddressRange, ...] = ()
     only: tuple[str, ...] = ()
+    is_dynamic: bool = True
 
 
 class AddressPlan:
@@ -54,7 +56,8 @@ class AddressPlan:
         self._excepted: dict[int, list[int]] = {}  # the addresses of both, by block
         for address in sorted({*self._reserved, *self._infrastructure}):
             self._excepted.setdefault(pool.index_of(address), []).append(address)
-        self.zones = [Zone(0, None)]
+        ranges = self._common_ranges(self.prefix)
+        self.zones = [Zone(0, None, ranges, (), bool(ranges) or not policy.ranges)]
         self._class_zones: dict[int, list[int]] = {}  # by network
         self._add_zones()
         self.zone_count = len(self.zones)
@@ -63,19 +66,25 @@ class AddressPlan:
         self._dynamic_spans = self._make_dynamic_spans()
         self._dynamic = AddressSet([span for spans in self._dynamic_spans for span in spans])
         self._sizes = self._count_sizes()
+        self._longer = self._longer_leases()
         self.digest = self._digest()
 
     def _encloses_prefix(self, network: Network) -> bool:
         is_larger = network.prefix_len < self.prefix.prefix_len
         return self._policy.serves_prefix and is_larger and self.prefix.prefix in network
 
+    def _common_ranges(self, network: Network) -> tuple[AddressRange, ...]:
+        return tuple(each for each in self._policy.ranges if each.first <= network.last and network.prefix <= each.last)
+
     def _add_zones(self) -> None:
         subnets = [*self._policy.subnets, *(Subnet(each) for each in self.networks if not self._encloses_prefix(each))]
         for subnet in subnets:
-            ranges = subnet.ranges
+            ranges = subnet.ranges or self._common_ranges(subnet.network)
+            is_configured = len(self.zones) <= len(self._policy.subnets)
+            is_dynamic = subnet.is_dynamic and (is_configured or bool(ranges) or not self._policy.ranges)
             if not ranges and self._encloses_prefix(subnet.network):
                 ranges = (AddressRange(self.prefix.prefix + 1, self.prefix.last - 1),)
-            self.zones.append(Zone(len(self.zones), subnet, ranges, subnet.only))
+            self.zones.append(Zone(len(self.zones), subnet, ranges, subnet.only, is_dynamic))
         subnet_at = finder([subnet.network for subnet in subnets])
         for client_class in self._policy.classes:
             by_network: dict[int, list[AddressRange]] = {}
@@ -109,22 +118,54 @@ class AddressPlan:
         return segments
 
     def _make_dynamic_spans(self) -> list[list[Span]]:
-        allowed = [self._allowed(number, zone) for number, zone in enumerate(self.zones)]
+        allowed = [self._allowed(zone) for zone in range(self.zone_count)]
         spans: list[list[Span]] = [[] for _ in self.zones]
         for first, last, number in self._segments:
             spans[number] += allowed[number].within(first, last)
         return spans
 
-    def _allowed(self, number: int, zone: Zone) -> AddressSet:
-        """Return a zone's ranges without the network, broadcast and router addresses."""
-        subnet = zone.subnet
-        if subnet is not None and not subnet.is_dynamic and zone.network == number:
-            return AddressSet()
-        network = subnet.network if subnet is not None else self.prefix
-        routers = subnet.routers if subnet is not None else ()
-        excluded = AddressSet([(address, address) for address in (network.prefix, network.last, *routers)])
-        spans = _as_set(zone.ranges).spans or (network.span,)
-        return AddressSet([gap for first, last in spans for gap in excluded.gaps(first, last)])
+    def _allowed(self, zone: int) -> AddressSet:
+        subnet = self.subnet(zone)
+        routers = AddressSet([(address, address) for address in (subnet.routers if subnet is not None else ())])
+        return AddressSet([gap for first, last in self.configured_spans(zone) for gap in routers.gaps(first, last)])
+
+    def configured_spans(self, zone: int) -> list[Span]:
+        """A zone's ranges as configured, without the network and broadcast addresses."""
+        network, ranges = self.network_of(zone), self.zones[zone].ranges
+        if not self.zones[zone].is_dynamic or network.prefix + 1 >= network.last:
+            return []
+        return (_as_set(ranges) if ranges else AddressSet([network.span])).within(network.prefix + 1, network.last - 1)
+
+    def network_of(self, zone: int) -> Network:
+        """The network that a zone is in."""
+        subnet = self.zones[zone].subnet
+        return subnet.network if subnet is not None else self.prefix
+
+    def subnet_zones(self) -> list[int]:
+        """The zones that stand for subnets, with zone 0 if it has addresses."""
+        return sorted({self.zones[zone].network for _, _, zone in self._segments})
+
+    def longest_lease_s(self, zone: int, default_s: int) -> int:
+        """The longest lease that a client can get in a zone's subnet, given the default lease time."""
+        subnet = self.subnet(zone)
+        profile = subnet.profile if subnet is not None else self._policy.everyone
+        longest_s = max(
+            profile.lease_time_s or default_s, profile.max_lease_s or self._policy.everyone.max_lease_s or 0
+        )
+        return max(longest_s, self._longer.get(None, 0), self._longer.get(self.zones[zone].network, 0))
+
+    def _longer_leases(self) -> dict[int | None, int]:
+        """The longest dynamic lease of any class or host, by subnet; None for every subnet."""
+        groups = [(each.profile, each.subnets) for each in self._policy.classes]
+        groups += [(each.profile, each.subnets) for each in self._policy.reservations if each.address is None]
+        found: dict[int | None, int] = {}
+        for profile, networks in groups:
+            # A network that is no subnet here may enclose several.
+            zones = [self.network_at(network.prefix) for network in networks]
+            is_exact = all(self.network_of(zone or 0) == each for zone, each in zip(zones, networks, strict=True))
+            for zone in zones if zones and is_exact else [None]:
+                found[zone] = max(found.get(zone, 0), profile.lease_time_s or 0, profile.max_lease_s or 0)
+        return found
 
     def _count_sizes(self) -> list[int]:
         sizes = [0] * self.zone_count
@@ -141,12 +182,9 @@ class AddressPlan:
     def _digest(self) -> bytes:
         """Hash reservations, subnets and ranges as version 0.2 does. Options, names, relays and order are ignored."""
         made = blake2b(digest_size=DIGEST_SIZE)
-        for address, host in sorted(self._reserved.items()):
-            if host.is_shared:  # replicated to all nodes anyway
-                continue
-            names = sorted(name.lower() for name in host.hostnames)
-            ids = (sorted(host.hardware_addresses), sorted(host.client_ids), sorted(host.duids), names, host.deny)
-            made.update(repr((address, ids)).encode())
+        for _, host in sorted(self._reserved.items()):
+            if not host.is_shared:  # those are replicated to all nodes anyway
+                made.update(host.fingerprint())
         for subnet in sorted(self._policy.subnets, key=lambda each: each.network.prefix):
             made.update(repr((str(subnet.network), sorted(map(str, subnet.ranges)))).encode())
         for ranges in sorted(sorted(map(str, each.ranges)) for each in self._policy.classes if each.ranges):
@@ -188,8 +226,8 @@ class AddressPlan:
 
     def address_in(self, zone: int) -> int:
         """An address that identifies a zone to peers, whose zone numbers differ."""
-        spans, subnet = self._dynamic_spans[zone], self.zones[zone].subnet
-        return spans[0][0] if spans else (subnet.network if subnet is not None else self.prefix).prefix
+        spans = self._dynamic_spans[zone]
+        return spans[0][0] if spans else self.network_of(zone).prefix
 
     def is_useful(self, index: int, zone: int) -> bool:
         """Whether block ``index`` overlaps the dynamic spans of a zone."""

@@ -14,6 +14,7 @@ from ...swarm import (
     ServedLink,
     SwarmCodec,
 )
+from ..address_set import AddressSet
 from ..config import NEVER, NodeConfig
 from ..effects import Effect, Log, SendMulticast, SendUnicast
 from ..policy import LONGEST_GRANT_S
@@ -94,9 +95,11 @@ class Context:
         self.link_up = False
         self.link_up_at = -math.inf
         self.served: tuple[ServedLink, ...] = ()
+        self.served_addresses = AddressSet()
+        self.subnets_digest = b""
         self.stopping = False
-        self.lease_time_s = min(config.lease_time_s, LONGEST_GRANT_S)
-        self.longest_lease_s = self.lease_time_s
+        self.lease_time_s = config.lease_time_s
+        self.longest_lease_s = min(self.lease_time_s, LONGEST_GRANT_S)
         self.longest_term_s = self.lease_time_s
         self.has_carrier = self.has_partner = self.has_node_list = False
         self.can_commit = True
@@ -117,7 +120,7 @@ class Context:
     def reconfigure(self, config: NodeConfig) -> None:
         """Take a changed configuration with the same block size."""
         if config.lease_time_s != self.config.lease_time_s:
-            self.lease_time_s = min(config.lease_time_s, LONGEST_GRANT_S)
+            self.lease_time_s = config.lease_time_s
             self.cover_lease(self.lease_time_s)
         if config.keys is not None:
             self.authenticator.renew(config.keys)
@@ -191,7 +194,7 @@ class Context:
 
     def serves(self, address: int) -> bool:
         """Return whether this node has clients in the network of an address."""
-        return any(not (address ^ link.address) >> (32 - link.prefix_len) for link in self.served)
+        return address in self.served_addresses
 
     def cover_lease(self, lease_s: float) -> None:
         """A lease of this length exists or may be given from now on."""

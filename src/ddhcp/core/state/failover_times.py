@@ -33,11 +33,9 @@ class FailoverTimes:
         return longest_s or default_s
 
     def longest_s(self, index: int) -> int:
-        """Return the longest lease that a client without a reservation can get in a block."""
-        plan, policy = self._leases.plan, self._context.config.policy
-        profiles = [policy.everyone, *(each.profile for each in policy.classes)]
-        profiles += [subnet.profile for zone in plan.zones_in(index) if (subnet := plan.subnet(zone)) is not None]
-        return max(self.lease_s(index), max(max(x.lease_time_s or 0, x.max_lease_s or 0) for x in profiles))
+        """Return the longest lease that a client without a reserved address can get in a block."""
+        plan, default_s = self._leases.plan, self._context.lease_time_s
+        return max(plan.longest_lease_s(zone, default_s) for zone in plan.zones_in(index) or (0,))
 
     def lead_s(self, index: int) -> float:
         """Return how long a lease can last that no other member has stored."""

@@ -146,6 +146,10 @@ class FreeAddresses:
         """Return whether an address is blocked."""
         return address in self._blocked
 
+    def blocked(self) -> Set[int]:
+        """Return the blocked addresses."""
+        return self._blocked
+
     def is_allowed(self, index: int) -> bool:
         """Return whether the replica set lets this node allocate in a stored block."""
         return self._blocks[index].is_allowed

@@ -32,7 +32,6 @@ from .limits import remember
 from .subnet_leases import SubnetLeases
 
 MAX_FORMER: Final = 16384  # clients remembered that had an address which is another's now, some 2 MB
-FEW_FREE: Final = 4  # fewer than one in so many
 SHORTEST_GRANT_S: Final = 10  # less is not worth acknowledging: the client would do nothing but renew
 
 
@@ -46,6 +45,7 @@ class LeaseTable(FreeAddresses):
     def __init__(self, plan: AddressPlan) -> None:
         super().__init__(plan)
         self._size = 0
+        self.usage_version = 0  # changes whenever own_in_zone() may have
         self._former: OrderedDict[bytes, None] = OrderedDict()  # clients that stayed, whose address somebody else got
         self._expiries = ExpiryQueue(self.at)
         self._is_restoring = False
@@ -64,7 +64,12 @@ class LeaseTable(FreeAddresses):
         """Apply a changed plan without ending a binding. Returns whether zones changed, which rebuilds all indices."""
         reserved_otherwise = plan.reserved_otherwise(self.plan)
         if reserved_otherwise is not None:
+            blocks = [self._blocks[x] for x in set(map(self._pool.index_of, reserved_otherwise)) if x in self._blocks]
+            for block in blocks:
+                self._tally_block(block, -1)
             self.plan, self._pool = plan, plan.pool
+            for block in blocks:
+                self._tally_block(block, 1)
             for address in reserved_otherwise:
                 self._refile(address)
             return False
@@ -143,18 +148,16 @@ class LeaseTable(FreeAddresses):
         return self._blocks[index].recorded()
 
     def used_in_zone(self, zone: int) -> int:
-        """Return how many addresses of a zone are bound in the stored blocks."""
+        """Return how many dynamic addresses of a zone are bound in the stored blocks."""
         return self._subnets[zone].used
 
     def own_in_zone(self, zone: int) -> int:
-        """Return how many addresses of a zone are bound in the blocks that this node announces."""
+        """Return how many dynamic addresses of a zone are bound in the blocks that this node announces."""
         return self._subnets[zone].own
 
-    def is_nearly_full(self, zone: int) -> bool:
-        """Return whether few of a zone's addresses in the stored blocks are free."""
-        subnet = self._subnets[zone]
-        free = subnet.free_count + sum(subnet.free_elsewhere.values())
-        return free * FEW_FREE < free + subnet.used + len(subnet.offers)
+    def offered_in_zone(self, zone: int) -> int:
+        """Return how many addresses of a zone this node has offered."""
+        return len(self._subnets[zone].offers)
 
     def usage(self, index: int) -> tuple[int, int]:
         """Return the numbers of offered and leased addresses in a stored block."""
@@ -378,7 +381,7 @@ class LeaseTable(FreeAddresses):
         for lease in leases:
             subnet = self._subnet_of(block, lease.address)
             block.bindings[lease.address - block.first] = lease
-            self._tally(block, subnet, lease.state, 1)
+            self._tally(block, subnet, lease.address, lease.state, 1)
             if not subnet.clients.restored(lease):
                 self._prefer_latest(subnet, lease)
             if lease.state is DECLINED:
@@ -449,8 +452,8 @@ class LeaseTable(FreeAddresses):
         address = lease.address
         block = self._block_at(address)
         subnet = self._subnet_of(block, address)
-        self._tally(block, subnet, old, -1)
-        self._tally(block, subnet, new, 1)
+        self._tally(block, subnet, address, old, -1)
+        self._tally(block, subnet, address, new, 1)
         if old is OFFERED:
             del subnet.offers[address]
         elif new is OFFERED:
@@ -470,9 +473,11 @@ class LeaseTable(FreeAddresses):
 
     def _tally_block(self, block: BlockLeases, change: int) -> None:
         for lease in block.leases():
-            self._tally(block, self._subnet_of(block, lease.address), lease.state, change)
+            self._tally(block, self._subnet_of(block, lease.address), lease.address, lease.state, change)
 
-    def _tally(self, block: BlockLeases, subnet: SubnetLeases, state: LeaseState | None, change: int) -> None:
+    def _tally(
+        self, block: BlockLeases, subnet: SubnetLeases, address: int, state: LeaseState | None, change: int
+    ) -> None:
         if not is_taken(state):
             return
         block.taken += change
@@ -480,9 +485,11 @@ class LeaseTable(FreeAddresses):
             block.offered += change
             self.offered_count += change
             return
-        subnet.used += change
-        if block.is_own:
-            subnet.own += change
+        if self.plan.is_for_anyone(address):
+            subnet.used += change
+            if block.is_own:
+                subnet.own += change
+                self.usage_version += 1
         if state is DECLINED:
             self.declined_count += change
         elif state is LEASED:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv6Address
 
-from ...swarm import CAN_KEEP, CAN_SYNC, AddressOrder
+from ...swarm import CAN_KEEP, CAN_SUBNETS, CAN_SYNC, AddressOrder
 from ..address_set import AddressSet
 from ..pool import Pool
 
@@ -56,7 +56,8 @@ class Peer:
     a client link. ``gone_at``: when its last unknown lease ends after it was declared down, else infinity.
     ``queued_at``: when it last went to the end of the queue of those to be forgotten.
     ``home``: its home prefix, if that differs from this node's. ``pool``: the blocks of its subnets, None while
-    unknown. ``served``: the subnets in which it has clients.
+    unknown. ``served``: the subnets in which it has clients. ``differences``: how its subnets conflict with this
+    node's. ``confirmed``: this node's pool as the peer last saw it; None if it has seen the current one.
     """
 
     address: bytes
@@ -93,6 +94,14 @@ class Peer:
     home: Pool | None = None
     pool: AddressSet | None = None
     served: AddressSet | None = None
+    subnets_digest: bytes = b""
+    differences: tuple[str, ...] = ()
+    compared: tuple[int, int] = (0, 0)  # checksums of the two subnet lists that ``differences`` is about
+    confirmed: AddressSet | None = None
+
+    def is_unaware_of(self, address: int) -> bool:
+        """Whether this node has added ``address`` to its pool and the peer has not confirmed that yet."""
+        return self.confirmed is not None and address not in self.confirmed
 
     def knows(self, address: int) -> bool:
         """Whether ``address`` is in the peer's pool. True until the peer has reported its pool."""
@@ -124,6 +133,8 @@ class Peer:
     @property
     def plan_differs(self) -> bool:
         """Whether it said that it reserves other addresses than we do, or knows other subnets."""
+        if self.can(CAN_SUBNETS):
+            return bool(self.differences)
         ours, its_own = self.plans
         return bool(its_own) and its_own != ours
 
@@ -159,6 +170,7 @@ class Peers:
         self.partners: dict[bytes, Peer] = {}
         self._names: dict[str, int] = {}  # how many peers are called so
         self.other_homes: dict[bytes, Peer] = {}  # the peers whose home prefix differs
+        self.unconfirmed: dict[bytes, Peer] = {}  # those that have not seen this node's current pool
 
     def __len__(self) -> int:
         return len(self._peers)
@@ -217,6 +229,7 @@ class Peers:
         self._turned_out_ours.pop(address, None)
         self.call(peer, "")
         self.set_home(peer, None)
+        self.set_confirmed(peer, None)
         if peer.has_share:
             self._is_one_forgotten, self._sharing_until = True, -math.inf
 
@@ -227,6 +240,14 @@ class Peers:
             self.other_homes.pop(peer.address, None)
         else:
             self.other_homes[peer.address] = peer
+
+    def set_confirmed(self, peer: Peer, pool: AddressSet | None) -> None:
+        """Record which earlier pool of this node a peer has seen; None for the current one."""
+        peer.confirmed = pool
+        if pool is None:
+            self.unconfirmed.pop(peer.address, None)
+        else:
+            self.unconfirmed[peer.address] = peer
 
     def call(self, peer: Peer, name: str) -> None:
         """A peer is called so from now on, "" for nothing."""

@@ -34,7 +34,7 @@ from .client_commands import ClientCommands
 from .client_list import ClientList
 from .config_commands import ConfigCommands
 from .explain import explain_address, explain_client
-from .health import Facts, level_of, problems
+from .health import FAILING, Facts, level_of, problems
 from .lease_list import LeaseList
 from .reservation_list import MAX_SHOWN, ReservationList
 from .rows import (
@@ -44,6 +44,7 @@ from .rows import (
     peer_row,
     reservation_row,
 )
+from .subnets import subnet_problems, subnet_rows
 
 API_VERSION = 1
 DEFAULT_PAGE = 200
@@ -107,6 +108,7 @@ class Api:
             "map": self._map,
             "leases": self._leases,
             "peers": self._peers,
+            "subnets": lambda arguments: {"subnets": subnet_rows(self._node, self._clock())},
             "events": self._events,
             "explain": self._explain,
             "history": lambda arguments: self._host.history(arguments),
@@ -134,10 +136,9 @@ class Api:
             "reload": self._reload,
         }
 
-    @cached_property
+    @property
     def _pool(self) -> Pool:
-        view = self._node.view()
-        return Pool(view.prefix, view.prefix_len, view.block_size)
+        return self._node.subnets.pool
 
     @cached_property
     def _leases_of_node(self) -> LeaseList:
@@ -189,7 +190,9 @@ class Api:
         view, totals, peers = node.view(), inspect.totals(), inspect.peers(now)
         registry, others = inspect.registry(now), inspect.other_swarms(now)
         wrong = problems(view, inspect.address, totals, peers, facts, self._recent, others, registry)
-        wrong += self._config.problems()
+        usage = node.subnets.usage(now)
+        wrong += self._config.problems() + subnet_problems(node, usage, now)
+        wrong.sort(key=lambda problem: problem.level != FAILING)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
         return {
@@ -222,9 +225,15 @@ class Api:
             "leases": {
                 "leased": totals.leases_leased,
                 "offered": totals.leases_offered,
-                "free": totals.leases_free,
+                "free": node.subnets.free_here(),
                 "remembered": totals.bindings,
                 "waiting": totals.clients_waiting,
+            },
+            "addresses": {
+                "subnets": len(usage),
+                "size": sum(each.size for each in usage),
+                "used": sum(each.used for each in usage),
+                "free": sum(each.free for each in usage),
             },
             "peers": _peer_counts(peers),
             "registry": registry
@@ -256,16 +265,18 @@ class Api:
         return {"statistics": self._host.statistics()}
 
     def _blocks(self, arguments: Arguments) -> Answer:
-        first = number(arguments, "after", 0, self._pool.block_count)
+        first = number(arguments, "after", 0, self._pool.index_limit)
         limit = number(arguments, "limit", DEFAULT_PAGE, MAX_PAGE, least=1)
         views, following = self._node.inspect.blocks(first, limit, self._clock())
         return {"blocks": [block_row(view, self._pool) for view in views], "next": following}
 
     def _map(self, arguments: Arguments) -> Answer:
         """Who owns how much of a window of the pool, cell by cell; ``first`` and ``count`` are blocks."""
-        count = self._pool.block_count
-        first = number(arguments, "first", 0, count - 1)
-        end = min(count, first + number(arguments, "count", count, count, least=1))
+        pool = self._pool
+        first = number(arguments, "first", 0, pool.blocks_in(pool.spans)[-1][-1])
+        # A window ends with the run of adjacent blocks that it begins in.
+        count = next(extent.stop for extent in pool.blocks_in(pool.spans) if first < extent.stop)
+        end = min(count, first + number(arguments, "count", count, max(count, pool.block_count), least=1))
         cells = number(arguments, "cells", MAX_CELLS, MAX_CELLS, least=1)
         cell_size = max(1, -(-(end - first) // cells))
         cell_size = 1 << (cell_size - 1).bit_length()

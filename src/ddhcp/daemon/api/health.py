@@ -13,7 +13,6 @@ from ...durations import duration
 from ..logs.recent import RecentEvents
 from .rows import UNKNOWN, address_text
 
-NEARLY_FULL = 0.9  # share of the pool's blocks that is taken
 DISPUTED_WITHIN_S = 600.0  # how long a lost block is told as a problem
 SILENT_AFTER = 3  # a peer that let so many block timeouts pass unheard is away
 
@@ -22,6 +21,7 @@ PROBLEM_NAMES = (
     "registry-away", "registry-degraded", "peers-unreachable",
     "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",
     "hook-failing", "names-failing", "ddns-failing", "reservations-overruled",
+    "interface-unserved", "relay-dropped",
 )  # fmt: skip
 
 WARNING, FAILING = "warning", "failing"
@@ -84,7 +84,7 @@ def problems(
         *_links(facts),
         *_store(facts),
         *_registry(registry),
-        *_pool(node, totals),
+        *_waiting(totals),
         *_peers(node, address, peers, others, facts),
         *_disputes(recent),
         *_hooks(facts),
@@ -101,9 +101,12 @@ def _links(facts: Facts) -> Iterable[Problem]:
             f"The server interface {facts.server_interface} carries no packets: {why}. Meanwhile no block can be "
             "claimed or refreshed, and leases are only renewed for as long as was promised before.",
         )  # fmt: skip
+    is_any_up = not set(facts.client_interfaces) <= set(facts.clients_missing)
     for name in facts.clients_missing:
         yield Problem(
-            "client-link-down", FAILING, f"The client interface {name} is missing, down, or has no IPv4 address."
+            "client-link-down",
+            WARNING if is_any_up else FAILING,
+            f"The client interface {name} is missing, down, or has no IPv4 address.",
         )
 
 
@@ -140,19 +143,7 @@ def _registry(registry: RegistryView | None) -> Iterable[Problem]:
         )  # fmt: skip
 
 
-def _pool(node: NodeView, totals: Totals) -> Iterable[Problem]:
-    taken = node.block_count - totals.blocks[BlockState.FREE]
-    if totals.blocks[BlockState.FREE] == 0 and totals.leases_free == 0 and node.block_count:
-        yield Problem(
-            "pool-full", FAILING,
-            f"All {node.block_count} blocks of the pool are taken and no address of ours is free: new clients get "
-            "none. Use a larger pool, shorter leases or smaller blocks.",
-        )  # fmt: skip
-    elif taken >= NEARLY_FULL * node.block_count and node.block_count > 1:
-        yield Problem(
-            "pool-nearly-full", WARNING,
-            f"{taken} of the pool's {node.block_count} blocks are taken.",
-        )  # fmt: skip
+def _waiting(totals: Totals) -> Iterable[Problem]:
     if totals.clients_waiting and not totals.is_learning and totals.blocks[BlockState.FREE] == 0:
         yield Problem("clients-waiting", WARNING, f"{totals.clients_waiting} clients wait for an address.")
 
@@ -187,14 +178,6 @@ def _peers(
                 f"Nodes {names} all call themselves {node_id.hex()}. Some classic builds never set their id; two of "
                 "them may both believe that a block is theirs. Upgrade them.",
             )  # fmt: skip
-
-    odd = [peer.name or str(address_text(peer.address)) for peer in heard if peer.plan_differs]
-    if odd:
-        yield Problem(
-            "plans-differ", WARNING,
-            f"{len(odd)} node(s), {', '.join(odd[:4])} among them, reserve other addresses than this one, or "
-            "know other subnets: what one keeps for a host, another gives to anyone. Configure all nodes alike.",
-        )  # fmt: skip
 
 
 def _disputes(recent: RecentEvents) -> Iterable[Problem]:

@@ -76,5 +76,5 @@ class ReservationList:
             return f"when it last asked, the address could not be had ({unavailable['reason']})"
         if present is not None and present.state == "leased":
             return f"it has {dotted(present.address)}, and gets the other one soon after it renews that"
-        index = self._node.config.pool.index_of(address)
+        index = self._node.subnets.pool.index_of(address)
         return "it has not asked again since" if inspect.block(index, now) is None else ""

@@ -164,7 +164,7 @@ class ClusterDispatcher:
         return poll.made(lambda found: not found[1] and all(c.mac != mac for reply in found[0].values() for c in reply))
 
     def _remote_owner(self, address: int, now: float) -> list[bytes]:
-        pool, inspect = self._node.config.pool, self._node.inspect
+        pool, inspect = self._node.subnets.pool, self._node.inspect
         block = inspect.block(pool.index_of(address), now) if address in pool else None
         return [block.owner_address] if block is not None and block.owner_address != inspect.address else []
 

@@ -70,7 +70,8 @@ async def _static_file(name: str, request: Request) -> Response:
 
 
 async def _metrics(queries: Queries, render: RenderMetrics, request: Request) -> Response:
-    return Response(render(await queries.status()), media_type=metrics.CONTENT_TYPE)
+    status = {**await queries.status(), **await queries.command("subnets")}
+    return Response(render(status), media_type=metrics.CONTENT_TYPE)
 
 
 async def _liveness(queries: Queries, request: Request) -> Response:

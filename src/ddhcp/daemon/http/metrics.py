@@ -126,6 +126,12 @@ def _node(status: Mapping[str, Any]) -> Iterable[Metric]:
     yield info
     yield _gauge("ddhcp_start_time_seconds", "When the daemon was started, in Unix time", status["started_at"])
     yield _gauge("ddhcp_pool_addresses", "Addresses of the pool", status["pool"]["addresses"])
+    for name, key, text in (
+        ("ddhcp_subnet_addresses", "size", "Dynamic addresses of a subnet"),
+        ("ddhcp_subnet_used_addresses", "used", "Dynamic addresses in use in the whole swarm"),
+        ("ddhcp_subnet_free_addresses", "free", "Dynamic addresses that are free in the whole swarm"),
+    ):
+        yield _gauges(name, text, "subnet", {row["network"]: row[key] for row in status.get("subnets", ())})
     yield _gauge("ddhcp_pool_block_size", "Addresses of a block", status["pool"]["block_size"])
     yield _gauges("ddhcp_pool_blocks", "Blocks of the pool, as this node sees them", "state", status["blocks"])
     leases = {state: status["leases"][state] for state in ("leased", "offered", "free")}

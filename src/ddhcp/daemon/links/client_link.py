@@ -152,7 +152,7 @@ class ClientSockets:
         return self._replies.flush() + self._frames.flush()
 
     def close(self) -> None:
-        """Give the sockets back."""
+        """Close the sockets."""
         self.udp.close()
         self.raw.close()
 

@@ -10,7 +10,7 @@ import contextlib
 import errno
 import socket
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 _NETLINK_GET_STRICT_CHK = 12  # the kernel answers only for the interface asked for (Linux 4.20)
@@ -91,6 +91,11 @@ def look(name: str) -> Interface | None:
     )
 
 
+def with_address(names: Iterable[str]) -> list[Interface]:
+    """Those of the named interfaces that exist and have an IPv4 address. Raises OSError."""
+    return [interface for interface in map(look, names) if interface is not None and interface.ipv4 is not None]
+
+
 def owner_of(address: bytes) -> str | None:
     """The interface that has an IPv4 or IPv6 address (4 or 16 bytes), None if none has it. Raises OSError."""
     with contextlib.closing(NetlinkClient()) as kernel:
@@ -168,7 +173,7 @@ class NetlinkClient:
                     return answer, True
 
     def close(self) -> None:
-        """Give the socket back."""
+        """Close the socket."""
         self._socket.close()
 
 
@@ -234,5 +239,5 @@ class ChangeMonitor:
                 deleted.update(_deleted_links(data))
 
     def close(self) -> None:
-        """Give the socket back."""
+        """Close the socket."""
         self._socket.close()

@@ -17,14 +17,17 @@ from ...core import effects as f
 from ...core import events as e
 from ...core.events import Surroundings
 from ...core.state.peers import address_text
+from ...dhcp.constants import BROADCAST_ADDRESS
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import Callback
 from .client_link import BATCH, ClientSockets, explain
+from .icmp_probe import IcmpProber
 from .interfaces import ChangeMonitor, Interface, look
 from .ipv6 import lack_of_address
 from .prober import Prober
 from .receive_queue import ReceiveQueue
 from .routed_link import RoutedLink, look_at_address
+from .routed_replies import RoutedReplies
 from .routes import RouteLookup
 from .server_link import ServerLink
 
@@ -68,7 +71,7 @@ class Links:
     are watched in ``selector``, with callbacks that take the instant. ``is_known``: whether a message seems to come
     from a client that was there before, for when there are too many. ``on_network``: is told of a client interface that
     has other addresses than before. ``registry``: if there is one, nodes talk from address to address, and not over the
-    server interface.
+    server interface. ``is_routed(name)``: whether unicast replies to requests from there follow the routing table.
     """
 
     def __init__(
@@ -83,7 +86,11 @@ class Links:
         look_around: Callable[[Interface], Surroundings] | None = None,
         is_known: Callable[[e.DhcpReceived], bool] = lambda event: False,
         on_network: Callable[[Interface], None] = lambda interface: None,
+        is_routed: Callable[[str], bool] = lambda name: False,
     ) -> None:
+        self._is_routed = is_routed
+        self._routed: RoutedReplies | None = None
+        self._icmp: IcmpProber | None = None
         self._look_around = look_around
         self._on_network = on_network
         self._selector = selector
@@ -94,10 +101,10 @@ class Links:
         self.client_names = tuple(client_interfaces)
         self._server: ServerLink | None = None
         self._clients: dict[str, ClientSockets] = {}
-        self._told: dict[str, e.ClientLink] = {}  # what the node knows of each client link
+        self._reported: dict[str, e.ClientLink] = {}  # what the node knows of each client link
         self._is_known = is_known
-        self._ways = RouteLookup()
-        self._intakes: dict[str, ReceiveQueue] = {}  # by interface, where more messages came than could be answered
+        self._routes = RouteLookup()
+        self._queues: dict[str, ReceiveQueue] = {}  # by interface, where more messages came than could be answered
         self._states: dict[str, str] = {}
         self._relook_at: float | None = None
         self._probers: dict[str, Prober] = {}
@@ -141,14 +148,20 @@ class Links:
     def announce_adopted(self, now: float) -> None:
         """Tell the node of the client links that were adopted before it started."""
         for sockets in self._clients.values():
-            self._tell_client(sockets, now)
+            self._report_client(sockets, now)
 
     def deadline(self) -> float | None:
         """When :meth:`look` wants to be called next; None if never."""
         return self._relook_at
 
     def _probe(self, effect: f.ProbeAddress, now: float) -> None:
-        """Ask on a client link who uses an address. Raises OSError."""
+        """Send an ARP probe or an ICMP echo request. Raises OSError."""
+        if not effect.link:
+            if self._icmp is None:
+                self._icmp = IcmpProber()
+                self._watch(self._icmp.fileno(), partial(self._on_icmp, self._icmp))
+            self._icmp.probe(effect, now)
+            return
         sockets = self._clients.get(effect.link)
         if sockets is None:
             return
@@ -157,6 +170,15 @@ class Links:
             prober = self._probers[effect.link] = Prober(sockets.interface)
             self._watch(prober.fileno(), partial(self._on_arp, effect.link))
         prober.probe(effect, now)
+
+    def _on_icmp(self, prober: IcmpProber, now: float) -> None:
+        try:
+            events = prober.receive()
+        except OSError:
+            self._counters["daemon.receive_errors"] += 1
+            return
+        for event in events:
+            self.feed(event, now)
 
     def _on_arp(self, name: str, now: float) -> None:
         prober = self._probers.get(name)
@@ -181,7 +203,12 @@ class Links:
             prober.close()
 
     def close(self) -> None:
-        """Give all sockets back."""
+        """Close all sockets."""
+        if self._icmp is not None:
+            self._unwatch(self._icmp.fileno())
+            self._icmp.close()
+        if self._routed is not None:
+            self._routed.close()
         if self._server is not None:
             self._close_server()
         for sockets in list(self._clients.values()):
@@ -205,9 +232,7 @@ class Links:
         """Send what an effect says, if its link is there; a reply to a client waits for :meth:`flush`."""
         try:
             if isinstance(effect, f.SendDhcp):
-                sockets = self._clients.get(effect.link)
-                if sockets is not None:
-                    sockets.send(effect)
+                self._reply(effect)
             elif isinstance(effect, (f.SendUnicast, f.SendMulticast)):
                 if self._server is not None:
                     self._server.send(effect)
@@ -221,6 +246,17 @@ class Links:
             self._note(error)
             if isinstance(effect, f.SendMulticast):
                 self.feed(e.SendFailed(), now)
+
+    def _reply(self, effect: f.SendDhcp) -> None:
+        sockets = self._clients.get(effect.link)
+        if sockets is None:
+            return
+        if effect.mac is None and effect.address != BROADCAST_ADDRESS and self._is_routed(effect.link):
+            if self._routed is None:
+                self._routed = RoutedReplies()
+            self._routed.send(effect)
+        else:
+            sockets.send(effect)
 
     def flush(self) -> None:
         """Send what waits: replies and questions to clients, datagrams to peers."""
@@ -266,14 +302,14 @@ class Links:
     def _on_dhcp(self, sockets: ClientSockets, now: float) -> None:
         events = self._receive(sockets)
         name = sockets.interface.name
-        if len(events) == BATCH or name in self._intakes:
+        if len(events) == BATCH or name in self._queues:
             events = self._sort(name, sockets, events, now)
         feed = self.feed
         for event in events:
             giaddr = event.data[24:28]
             if giaddr != _NO_RELAY:
                 relay = int.from_bytes(giaddr, "big")
-                event.is_astray = self._ways.leads_elsewhere(relay, sockets.interface.index, now)
+                event.is_astray = self._routes.leads_elsewhere(relay, sockets.interface.index, now)
             feed(event, now)
 
     def _receive(self, sockets: ClientSockets) -> list[e.DhcpReceived]:
@@ -291,29 +327,29 @@ class Links:
     ) -> list[e.DhcpReceived]:
         """Messages come faster than they are answered. Read all that wait in the socket, which would lose any others,
         and begin with those that matter most."""
-        intake = self._intakes.get(name)
-        if intake is None:
-            intake = self._intakes[name] = ReceiveQueue(self._is_known)
-        intake.put(events, now)
+        queue = self._queues.get(name)
+        if queue is None:
+            queue = self._queues[name] = ReceiveQueue(self._is_known)
+        queue.put(events, now)
         until = boot_time() + READ_FOR_S
         while len(events) == BATCH and boot_time() < until:
             events = self._receive(sockets)
-            intake.put(events, now)
-        events = intake.take(now, is_flooded=len(events) == BATCH)
-        self._counters["daemon.crowded_out"] += intake.dropped
-        intake.dropped = 0
-        if not intake:
-            del self._intakes[name]
+            queue.put(events, now)
+        events = queue.take(now, is_flooded=len(events) == BATCH)
+        self._counters["daemon.crowded_out"] += queue.dropped
+        queue.dropped = 0
+        if not queue:
+            del self._queues[name]
         return events
 
     @property
     def is_behind(self) -> bool:
         """Whether messages of clients wait that have been read: :meth:`go_on` wants to be called."""
-        return bool(self._intakes)
+        return bool(self._queues)
 
     def go_on(self, now: float) -> None:
         """Answer some more of the messages that wait."""
-        for name in list(self._intakes):
+        for name in list(self._queues):
             sockets = self._clients.get(name)
             if sockets is not None:
                 self._on_dhcp(sockets, now)
@@ -340,7 +376,7 @@ class Links:
         if all(are_up):
             self._relook_at = now + LOOK_AROUND_S if self._look_around is not None and self._clients else None
 
-    def _tell_link(self, kind: str, name: str, state: str) -> None:
+    def _log_state(self, kind: str, name: str, state: str) -> None:
         """Log what became of a link, once for each change."""
         if self._states.get(name) == state:
             return
@@ -354,7 +390,7 @@ class Links:
         name = self.server_name
         if self._registry is None:
             interface = look(name)
-            lack = _lack(interface) or _server_lack(interface)
+            lack = _fault(interface) or _server_fault(interface)
         elif self._registry.address is None:
             name = self.server_name = "registry"
             interface, lack = None, self._registry.address_problem
@@ -366,7 +402,7 @@ class Links:
             if self._server is not None:
                 self._close_server()
                 self.feed(e.ServerLinkDown(), now)
-            self._tell_link("server", name, lack or "")
+            self._log_state("server", name, lack or "")
             return False
         if self._server is not None and self._server.interface.index == interface.index:
             before = self._server.interface
@@ -380,12 +416,12 @@ class Links:
         try:
             server = ServerLink(interface) if self._registry is None else RoutedLink(interface)
         except OSError as error:
-            self._tell_link("server", name, error.strerror or str(error))
+            self._log_state("server", name, error.strerror or str(error))
             return False
         self._server = server
         for sock in server.sockets:
             self._watch(sock.fileno(), partial(self._on_swarm, sock))
-        self._tell_link("server", name, "up")
+        self._log_state("server", name, "up")
         self.feed(e.ServerLinkUp(interface.mac, interface.link_local), now)
         return True
 
@@ -399,64 +435,64 @@ class Links:
     def _look_at_client(self, name: str, now: float) -> bool:
         interface = look(name)
         sockets = self._clients.get(name)
-        lack = _lack(interface) or _client_lack(interface)
+        lack = _fault(interface) or _client_fault(interface)
         if interface is None or lack is not None:
             if sockets is not None:
                 self._close_client(sockets)
                 self.feed(e.ClientLinkDown(name), now)
-            self._tell_link("client", name, lack or "")
+            self._log_state("client", name, lack or "")
             return False
         if sockets is not None and sockets.interface.index == interface.index:
             sockets.interface = interface
-            self._tell_client(sockets, now)
+            self._report_client(sockets, now)
             return True
         if sockets is not None:
             self._close_client(sockets)
         try:
             sockets = ClientSockets(interface)
         except OSError as error:
-            self._tell_link("client", name, explain(error))
+            self._log_state("client", name, explain(error))
             return False
         self.adopt_client(sockets)
-        self._tell_link("client", name, "up")
-        self._tell_client(sockets, now)
+        self._log_state("client", name, "up")
+        self._report_client(sockets, now)
         return True
 
-    def _tell_client(self, sockets: ClientSockets, now: float) -> None:
+    def _report_client(self, sockets: ClientSockets, now: float) -> None:
         """Tell the node of a client link, unless it knows it as it is."""
         link = sockets.link()
         if self._look_around is not None:
             link = replace(link, surroundings=self._look_around(sockets.interface))
-        before = self._told.get(link.name)
+        before = self._reported.get(link.name)
         if before != link:
-            self._told[link.name] = link
+            self._reported[link.name] = link
             if before is None or before.addresses != link.addresses:
                 self._on_network(sockets.interface)
             self.feed(e.ClientLinkUp(link), now)
 
     def _close_client(self, sockets: ClientSockets) -> None:
-        self._told.pop(sockets.interface.name, None)
+        self._reported.pop(sockets.interface.name, None)
         self._close_prober(sockets.interface.name)
         self._unwatch(sockets.udp.fileno())
         sockets.close()
         del self._clients[sockets.interface.name]
-        self._intakes.pop(sockets.interface.name, None)
+        self._queues.pop(sockets.interface.name, None)
 
 
-def _lack(interface: Interface | None) -> str | None:
+def _fault(interface: Interface | None) -> str | None:
     """What keeps an interface from carrying packets, or None."""
     if interface is None:
         return "there is no such interface; `ip link` lists those that are there"
     return None if interface.is_up else "the interface is down or has no carrier"
 
 
-def _server_lack(interface: Interface | None) -> str | None:
+def _server_fault(interface: Interface | None) -> str | None:
     assert interface is not None
     if not interface.mac:
         return "it has no Ethernet address"
     return None if interface.link_local else lack_of_address(interface.name, interface.mtu)
 
 
-def _client_lack(interface: Interface | None) -> str | None:
+def _client_fault(interface: Interface | None) -> str | None:
     assert interface is not None
     return None if interface.ipv4 else "it has no IPv4 address"

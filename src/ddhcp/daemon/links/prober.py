@@ -1,4 +1,4 @@
-"""Asking by ARP who uses an address (RFC 5227), on the segment of a client interface."""
+"""Send ARP probes (RFC 5227) on a client interface."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _FRAME_SIZE = _ETHERNET.size + _ARP.size
 _REQUEST, _REPLY = 1, 2
 _IPV4 = 0x0800
 _BROADCAST = b"\xff" * 6
-_BATCH = 64  # questions that leave together
+_BATCH = 64  # probes sent with one system call
 
 
 class Prober:
@@ -26,47 +26,47 @@ class Prober:
 
     def __init__(self, interface: Interface) -> None:
         self._interface = interface
-        self._asked: dict[int, float] = {}  # until when an answer counts
+        self._pending: dict[int, float] = {}  # until when an answer counts
         self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
         try:
             self._socket.bind((interface.name, _ETH_P_ARP))
         except OSError:
             self._socket.close()
             raise
-        self._questions = SendQueue(self._socket, _BATCH, _FRAME_SIZE)
+        self._requests = SendQueue(self._socket, _BATCH, _FRAME_SIZE)
 
     def fileno(self) -> int:
         """The descriptor to watch."""
         return self._socket.fileno()
 
     def probe(self, effect: ProbeAddress, now: float) -> None:
-        """Ask for an address, at the latest with :meth:`flush`."""
-        self._asked[effect.address] = now + effect.timeout_s
-        self._questions.add(probe_frame(self._interface.mac or bytes(6), effect.address))
+        """Queue a probe for :meth:`flush`."""
+        self._pending[effect.address] = now + effect.timeout_s
+        self._requests.add(probe_frame(self._interface.mac or bytes(6), effect.address))
 
     def flush(self) -> list[OSError]:
-        """Send the questions that wait; returns what went wrong."""
-        return self._questions.flush()
+        """Send the queued probes and return the errors."""
+        return self._requests.flush()
 
     def receive(self, now: float) -> AddressProbed | None:
-        """The next answer to a question of ours, None if there is none yet. Raises OSError."""
+        """The next reply to a pending probe, None if there is none yet. Raises OSError."""
         while True:
             try:
                 frame = self._socket.recv(_FRAME_SIZE)
             except BlockingIOError:
                 return None
             user = user_of(frame, self._interface.mac or b"")
-            if user is not None and self._asked.get(user[0], 0.0) >= now:
-                del self._asked[user[0]]
+            if user is not None and self._pending.get(user[0], 0.0) >= now:
+                del self._pending[user[0]]
                 return AddressProbed(self._interface.name, user[0], True, user[1])
 
     def is_done(self, now: float) -> bool:
         """Whether no answer is awaited any more."""
-        self._asked = {address: until for address, until in self._asked.items() if until >= now}
-        return not self._asked
+        self._pending = {address: until for address, until in self._pending.items() if until >= now}
+        return not self._pending
 
     def close(self) -> None:
-        """Give the socket back."""
+        """Close the socket."""
         self._socket.close()
 
 

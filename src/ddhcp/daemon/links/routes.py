@@ -1,4 +1,4 @@
-"""Which way packets to an address leave, as the kernel says (rtnetlink(7))."""
+"""Look up routes in the kernel (rtnetlink(7)), for the reverse path check of relays."""
 
 from __future__ import annotations
 
@@ -10,32 +10,37 @@ from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Final
 
+from ...core.state.limits import remember
 from .interfaces import NetlinkClient, read_attributes
 
 _RTM_GETROUTE, _RTM_NEWROUTE = 26, 24
 _RTM_F_FIB_MATCH = 0x2000  # the answer is the entry of the routing table (Linux 4.13), not what follows from it
 _ROUTE_INFO = struct.Struct("=BBBBBBBBI")  # rtmsg: family, two prefix lengths, TOS, table, protocol, scope, type, flags
 _ATTRIBUTE = struct.Struct("=HH")
-_RTA_DST, _RTA_OIF, _RTA_GATEWAY = 1, 4, 5
+_RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_MULTIPATH = 1, 4, 5, 9
+_NEXT_HOP = struct.Struct("=HBBi")  # rtnexthop: length, flags, weight, interface
 REMEMBERED_S: Final = 10.0  # how long an answer of the kernel holds
-MAX_REMEMBERED: Final = 1024
+MAX_REMEMBERED: Final = 8192
 
 
 @dataclass(slots=True, frozen=True)
 class Route:
     """``index``: of the interface. ``gateway``: the next router, 0 if there is none. ``prefix_len``: of the network
-    that the route is for; 0 for a default route."""
+    that the route is for; 0 for a default route. ``hops``: the interfaces of a multipath route."""
 
     index: int
     gateway: int
     prefix_len: int
+    hops: tuple[int, ...] = ()
 
 
-def route_to(address: int) -> Route | None:
-    """The route to an IPv4 address, None if there is none or the kernel does not say."""
+def route_to(address: int, via: int = 0) -> Route | None:
+    """The best route to an IPv4 address, None if there is none. ``via``: the index of an interface that it must use."""
     wanted = address.to_bytes(4, "big")
     question = _ROUTE_INFO.pack(socket.AF_INET, 32, 0, 0, 0, 0, 0, 0, _RTM_F_FIB_MATCH)
     question += _ATTRIBUTE.pack(_ATTRIBUTE.size + len(wanted), _RTA_DST) + wanted
+    if via:
+        question += _ATTRIBUTE.pack(_ATTRIBUTE.size + 4, _RTA_OIF) + via.to_bytes(4, sys.byteorder)
     try:
         with contextlib.closing(NetlinkClient()) as kernel:
             answer = kernel.ask(_RTM_GETROUTE, 0, question)
@@ -45,24 +50,42 @@ def route_to(address: int) -> Route | None:
         if kind == _RTM_NEWROUTE:
             found = dict(read_attributes(body, _ROUTE_INFO.size))
             index = int.from_bytes(found.get(_RTA_OIF, b""), sys.byteorder)
-            return Route(index, int.from_bytes(found.get(_RTA_GATEWAY, b""), "big"), body[1])
+            gateway = int.from_bytes(found.get(_RTA_GATEWAY, b""), "big")
+            return Route(index, gateway, body[1], _next_hops(found.get(_RTA_MULTIPATH, b"")))
     return None
 
 
+def _next_hops(value: bytes) -> tuple[int, ...]:
+    indices, position = [], 0
+    while position + _NEXT_HOP.size <= len(value):
+        size, _, _, index = _NEXT_HOP.unpack_from(value, position)
+        indices.append(index)
+        position += max(_NEXT_HOP.size, (size + 3) & ~3)
+    return tuple(indices)
+
+
 class RouteLookup:
-    """Where relays can be. Anybody can name a relay in a message; the answer would go another way."""
+    """A cached feasible path check (RFC 3704 2.3), since any client can put a relay's address into giaddr."""
 
     def __init__(self) -> None:
-        self._known: OrderedDict[int, tuple[float, Route | None]] = OrderedDict()
+        self._known: OrderedDict[tuple[int, int], tuple[float, bool]] = OrderedDict()
 
     def leads_elsewhere(self, address: int, index: int, now: float) -> bool:
-        """Whether a route to ``address`` leaves by another interface than the one with this index. A default route says
-        nothing: relays answer for their addresses on all their links."""
-        at, route = self._known.get(address, (0.0, None))
-        if not at or now - at > REMEMBERED_S:
-            route = route_to(address)
-            self._known.pop(address, None)
-            self._known[address] = now, route
-            if len(self._known) > MAX_REMEMBERED:
-                self._known.popitem(last=False)
-        return route is not None and route.prefix_len > 0 and route.index != index
+        """Whether there are routes to ``address`` and none uses interface ``index``. Default routes are ignored."""
+        known = self._known.get((address, index))
+        if known is None or now - known[0] > REMEMBERED_S:
+            known = now, _leads_elsewhere(address, index)
+            remember(self._known, (address, index), known, MAX_REMEMBERED)
+        return known[1]
+
+
+def _leads_elsewhere(address: int, index: int) -> bool:
+    best = route_to(address)
+    if best is None or not best.prefix_len or index in (best.index, *best.hops):
+        return False
+    backup = route_to(address, index)
+    if backup is None or not backup.prefix_len:
+        return True
+    # A wider connected network is no path: its hosts are clients.
+    is_path = backup.prefix_len == best.prefix_len or bool(backup.gateway or backup.hops)
+    return not is_path or (backup.index not in (0, index) and index not in backup.hops)

@@ -105,8 +105,8 @@ EVENTS: tuple[LogEvent, ...] = (
         mac=MAC, address=ADDRESS, reason="",
     ),
     _event(
-        "lease-time-limited", _W, "A longer lease time is configured than is ever given.",
-        configured="the longest lease time in the configuration, in seconds", seconds="the longest that is given",
+        "lease-time-limited", _W, "Leases are shortened, because classic or older nodes share their range.",
+        configured="the configured lease time, in seconds", seconds="the longest that is given",
     ),
     _event(
         "clients-lack-options", _W,
@@ -232,6 +232,10 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event("client-link-up", _I, "Clients are served on an interface.", interface=""),
     _event("client-link-down", _W, "Clients are not served on an interface.", interface="", because=""),
+    _event(
+        "config-warning", _W, "A setting is valid but probably not intended, such as a router outside its subnet.",
+        "Correct it, unless it is intended.", warning="file, line and reason",
+    ),
     _event(
         "pool-elsewhere", _W,
         "The pool is not in the network of a client interface, so clients cannot use what they get.",

@@ -101,7 +101,7 @@ class LoadBalancer(Component):
 
     def _keep_from_clients(self, addresses: frozenset[int]) -> None:
         for address in addresses - self._reserved:
-            if address in self._context.pool and len(self._reserved) < MAX_ADDRESSES:
+            if len(self._reserved) < MAX_ADDRESSES:
                 self._reserved.add(address)
                 self._leases.reserve(address)
 

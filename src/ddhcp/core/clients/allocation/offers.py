@@ -184,8 +184,8 @@ class Offers(Component):
 
     def _is_to_be_checked(self, x: Exchange, address: int, before: Lease | None) -> bool:
         """Whether somebody may use ``address``, whose latest binding is ``before``: a new address, or one that another
-        client had. The client would itself answer for its own; behind a relay nobody can be asked."""
-        if x.request.giaddr or not self._arp_probes.can_ask(x.terms.zone):
+        client had. The client would itself answer for its own."""
+        if not self._arp_probes.can_check(x, address):
             return False
         if before is not None and (
             self._leases.belongs(before, x.key, x.chaddr) or self._leases.is_its_hosts(before, x.chaddr)
@@ -227,7 +227,8 @@ class Offers(Component):
         if self._policy.rapid_commit and x.request.rapid_commit and self._commit(x, address, now):
             return
         longest_s = self._granting.longest_s(address, x.key, x.chaddr, now)
-        self._replies.offer(x, address, int(min(x.terms.lease_time_s(x.request.lease_time_s), longest_s)), now)
+        lease_s = self._authority.limit_s(address, x.terms.lease_time_s(x.request.lease_time_s), now)
+        self._replies.offer(x, address, int(min(lease_s, longest_s)), now)
 
     def probed(self, event: AddressProbed, now: float) -> None:
         """Somebody answered for an address, or it is certain that nobody does."""

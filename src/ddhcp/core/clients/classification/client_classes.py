@@ -1,13 +1,13 @@
-"""Which classes a client is in: by what it sends, by its hardware address, and by other classes."""
+"""Assign clients to classes by their options, hardware address, relay port and other classes."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from ....dhcp import Message
 from ....dhcp import constants as c
-from ...policy import KNOWN, ClientClass, Sent
+from ...policy import KNOWN, ClientClass, Reservation, Sent
 
 _MAC_SIZE: Final = 6
 
@@ -20,21 +20,24 @@ class Classifier:
         bits = {each.name: 1 << number for number, each in enumerate(classes)}
         self._known = bits[KNOWN] = 1 << len(classes)
         self._bits = bits
-        self._others = [(self.of(each.any_of), self.of(each.all_of), self.of(each.none_of)) for each in classes]
+        self._rules = [
+            (bits[each.name], each, self.of(each.any_of), self.of(each.all_of), self.of(each.none_of))
+            for each in classes
+            if each.has_criteria
+        ]
 
     def of(self, names: Sequence[str]) -> int:
         """The membership of all these classes."""
         return sum(self._bits[name] for name in set(names))
 
-    def memberships(self, request: Message, *, is_known: bool) -> int:
-        """The classes of who sent ``request``. ``is_known``: it has a reservation."""
-        found = self._known if is_known else 0
-        for number, each in enumerate(self._classes):
-            any_of, all_of, none_of = self._others[number]
+    def memberships(self, request: Message, host: Reservation | None, relay: Mapping[int, bytes]) -> int:
+        """The classes of a client. ``host``: its reservation. ``relay``: the trusted sub-options of option 82."""
+        found = self._known | self.of(host.classes) if host is not None else 0
+        for bit, each, any_of, all_of, none_of in self._rules:
             if found & none_of or found & all_of != all_of or (any_of and not found & any_of):
                 continue
-            if _matches(each, request):
-                found |= 1 << number
+            if _matches(each, request, relay):
+                found |= bit
         return found
 
     def named(self, memberships: int) -> tuple[ClientClass, ...]:
@@ -42,7 +45,7 @@ class Classifier:
         return tuple(each for number, each in enumerate(self._classes) if memberships >> number & 1)
 
 
-def _matches(each: ClientClass, request: Message) -> bool:
+def _matches(each: ClientClass, request: Message, relay: Mapping[int, bytes]) -> bool:
     """Whether what a client sent fits a class."""
     if each.vendor_prefixes and not request.options.get(c.OPT_VENDOR_CLASS, b"").startswith(each.vendor_prefixes):
         return False
@@ -52,8 +55,6 @@ def _matches(each: ClientClass, request: Message) -> bool:
         return False
     if not all(_was_sent(option, request) for option in each.sent):
         return False
-    # Without a relay between, anybody could say so (C14).
-    relay = request.relay_suboptions if request.giaddr and (each.circuit_ids or each.remote_ids) else {}
     if each.circuit_ids and relay.get(c.RELAY_CIRCUIT_ID) not in each.circuit_ids:
         return False
     return not each.remote_ids or relay.get(c.RELAY_REMOTE_ID) in each.remote_ids
@@ -61,4 +62,6 @@ def _matches(each: ClientClass, request: Message) -> bool:
 
 def _was_sent(option: Sent, request: Message) -> bool:
     value = request.options.get(option.code)
-    return value is not None and (value in option.values or value.startswith(option.beginnings))
+    if value is None:
+        return False
+    return value in option.values or value.startswith(option.beginnings) or any(part in value for part in option.parts)

@@ -1,11 +1,12 @@
-"""Which reservation is a client's: by what it sends, and in which subnet it is."""
+"""Find a client's reservation by its identifiers and its subnet."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from ....dhcp import Message
-from ...policy import Reservation
+from ....dhcp import constants as c
+from ...policy import Reservation, port_key
 
 _MAC_SIZE = 6
 
@@ -21,7 +22,7 @@ class _Identifiers:
         self._by_zone: dict[tuple[int, bytes], int] = {}
 
     def __bool__(self) -> bool:
-        return bool(self._anywhere)
+        return bool(self._anywhere or self._by_zone)
 
     def add(self, identifier: bytes, number: int, zone: int | None) -> None:
         """``zone``: of the reserved address, None if there is none."""
@@ -31,9 +32,12 @@ class _Identifiers:
             self._anywhere.setdefault(identifier, number)
             self._by_zone[zone, identifier] = number
 
+    def add_in(self, identifier: bytes, number: int, zone: int) -> None:
+        """Add a reservation that applies in one subnet only."""
+        self._by_zone.setdefault((zone, identifier), number)
+
     def find(self, identifier: bytes, zone: int) -> int | None:
-        found = self._anywhere.get(identifier)
-        return None if found is None else self._by_zone.get((zone, identifier), found)
+        return self._by_zone.get((zone, identifier), self._anywhere.get(identifier))
 
 
 class ReservationIndex:
@@ -43,26 +47,38 @@ class ReservationIndex:
     def __init__(self, reservations: Sequence[Reservation], zone_at: Callable[[int], int | None] = lambda _: 0) -> None:
         self._by_mac, self._by_client_id = _Identifiers(), _Identifiers()
         self._by_duid, self._by_name = _Identifiers(), _Identifiers()
+        self._by_port = _Identifiers()
         for number, each in enumerate(reservations):
+            only = [zone_at(network.prefix) for network in each.subnets]
             zone = zone_at(each.address) if each.address is not None else None
             for index, identifiers in (
                 (self._by_mac, each.hardware_addresses),
                 (self._by_client_id, each.client_ids),
                 (self._by_duid, each.duids),
+                (self._by_port, tuple(each.ports)),
                 (self._by_name, tuple(name.lower() for name in each.hostnames)),
             ):
                 for identifier in identifiers:
-                    index.add(identifier, number, zone)
+                    if not only:
+                        index.add(identifier, number, zone)
+                    for subnet in only:
+                        if subnet is not None:
+                            index.add_in(identifier, number, subnet)
 
-    def of(self, request: Message, zone: int = 0) -> int | None:
-        """The number of the sender's reservation: by hardware address, else client identifier, DUID, host name."""
+    def of(self, request: Message, zone: int = 0, relay: Mapping[int, bytes] | None = None) -> int | None:
+        """The number of the sender's reservation: by hardware address, else client identifier, DUID, port, name."""
         found = self._by_mac.find(request.chaddr[:_MAC_SIZE], zone)
         if found is None and self._by_client_id:
-            # A client that sends none is the one that would send hardware type and address (G2).
+            # A client that sends none is the one that would send hardware type and address (RFC 2132 9.14).
             client_id = request.client_id or bytes((request.htype,)) + request.hardware_address
             found = self._by_client_id.find(client_id, zone)
         if found is None and self._by_duid:
             found = self._by_duid.find(request.duid or b"", zone)
+        if relay and self._by_port:
+            circuit_id, remote_id = relay.get(c.RELAY_CIRCUIT_ID, b""), relay.get(c.RELAY_REMOTE_ID, b"")
+            for port in (port_key(circuit_id, remote_id), port_key(circuit_id, b""), port_key(b"", remote_id)):
+                if found is None:
+                    found = self._by_port.find(port, zone)
         if found is None and self._by_name:
             found = self._by_name.find(request.name.lower(), zone)
         return found

@@ -1,7 +1,4 @@
-"""Finding out whether somebody uses an address, by asking for it on the client links (RFC 5227, rule B8).
-
-Whoever needs to know asks, and goes on when the answer is there: nothing else waits for it.
-"""
+"""Detect address conflicts without blocking: by ARP on client links (RFC 5227), by ICMP echo behind relays."""
 
 from __future__ import annotations
 
@@ -17,11 +14,13 @@ from ...policy import Probe
 from ...remedies import Remedy
 from ...state.component import Component, State
 from ...state.limits import remember
+from ..exchange import Exchange
 from .proxy_arp import ProxyArpDetector
 
 MAX_CHECKS: Final = 8192  # under way at once; past that an address is offered unchecked rather than late
 FRESH_S: Final = 10.0  # so long after an address was asked for, the answer still counts
 NOBODY: Final = b""
+ROUTED: Final = ""  # in place of a link name: probe by ICMP echo
 
 Then = Callable[[float], None]  # called with the instant at which the answer is there
 
@@ -33,8 +32,7 @@ class _Probe:
 
 
 class ArpProbes(Component):
-    """``links``: the names of the client links by subnet, which the server sets. An address is asked for on all links
-    of its subnet; where there are none, because its clients are behind relays, nobody can be asked."""
+    """Runs probes and caches their results. ``links``: the client links of each zone; ARP probes go to all."""
 
     def __init__(self, state: State, proxy_arp: ProxyArpDetector) -> None:
         super().__init__(state)
@@ -54,8 +52,19 @@ class ArpProbes(Component):
         return len(self._under_way)
 
     def can_ask(self, zone: int) -> bool:
-        """Whether anybody can be asked about the addresses of a subnet now."""
+        """Whether the addresses of a zone can be probed by ARP now."""
         return self._is_on and bool(self.links.get(zone)) and len(self._under_way) < MAX_CHECKS
+
+    def can_check(self, exchange: Exchange, address: int) -> bool:
+        """Whether ``address`` can be probed before it is offered to a client."""
+        giaddr, terms = exchange.request.giaddr, exchange.terms
+        if not giaddr:
+            return self.can_ask(terms.zone)
+        if not self._is_on or len(self._under_way) >= MAX_CHECKS or self.links.get(terms.zone):
+            return False
+        # An echo reply does not identify its sender, which could be the client itself.
+        lease = self._leases.at(address)
+        return address != terms.reserved and (lease is None or lease.chaddr != exchange.chaddr)
 
     def user(self, address: int, now: float) -> bytes | None:
         """The hardware address (6 bytes) of who was found to use ``address`` lately, ``NOBODY``, or None if that is not
@@ -76,7 +85,7 @@ class ArpProbes(Component):
             check = self._under_way[address] = _Probe(now + self._timeout_s, {})
             self._found.pop(address, None)
             self._context.count("dhcp.probes")
-            for link in self.links.get(zone, ()):
+            for link in self.links.get(zone) or (ROUTED,):
                 self._context.effects.append(ProbeAddress(link, address, self._timeout_s))
         check.then[client] = then
 
@@ -89,8 +98,8 @@ class ArpProbes(Component):
         self._found.pop(address, None)
 
     def probed(self, event: AddressProbed, now: float) -> None:
-        """Somebody answered, or it is certain already that nobody does."""
-        if event.in_use and self._proxy_arp.is_answer_void(event, now):
+        """Take the result of a probe."""
+        if event.in_use and event.link != ROUTED and self._proxy_arp.is_answer_void(event, now):
             return
         if event.address in self._under_way:
             self._finish(event.address, event.mac if event.in_use else NOBODY, now)
@@ -108,7 +117,7 @@ class ArpProbes(Component):
         return min(at, self._proxy_arp.deadline())
 
     def run(self, now: float) -> None:
-        """Nobody answered for these in time."""
+        """Finish the probes that have timed out."""
         self._proxy_arp.run(now)
         while self._under_way:
             address, check = next(iter(self._under_way.items()))

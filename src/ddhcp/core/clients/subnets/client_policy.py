@@ -1,4 +1,4 @@
-"""What a client gets: its subnet, classes and reservation resolved into one set of terms, each set made only once."""
+"""Resolve a client's subnet, classes and reservation into its options and lease times, and cache the result."""
 
 from __future__ import annotations
 
@@ -7,21 +7,30 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from ....dhcp import Message, OptionSet, option_name
+from ....dhcp import Message, OptionSet, option_name, suboptions
 from ....dhcp import constants as c
 from ...events import ClientLink
-from ...policy import DEFAULT_MIN_LEASE_S, LONGEST_GRANT_S, Broadcast, ClientClass, Network, Profile, Reservation
+from ...policy import (
+    DEFAULT_MIN_LEASE_S,
+    Broadcast,
+    ClientClass,
+    Network,
+    Profile,
+    Reservation,
+    network_of,
+)
 from ...state.component import Component, State
 from ...views import GivenOption, NetworkView
 from ..classification.reservations import ReservationIndex
 from .network_options import network_options, own_address
 from .subnet_selection import SubnetSelector
 
-MAX_TERMS: Final = 4096  # sets kept; more combinations than that are made anew each time around
+MAX_TERMS: Final = 4096  # cached policies, beside two for each zone
 _MAC_SIZE: Final = 6
-# Strings that are NUL-terminated for clients that do so themselves (rule Q12).
+# Strings that are NUL-terminated for clients that do so themselves.
 _STRINGS: Final = (c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, 17, 40, 64, c.OPT_TFTP_SERVER, c.OPT_BOOT_FILE)
 _BOOT_SERVERS: Final = (c.OPT_TFTP_SERVER, c.OPT_TFTP_SERVERS)
+_NO_RELAY_INFO: Final[Mapping[int, bytes]] = {}
 EXPECTED: Final = (c.OPT_ROUTER, c.OPT_DNS)  # without these there is no internet, so they have defaults
 
 
@@ -30,7 +39,7 @@ class ClientPolicy:
     """``zone``: where its address comes from. ``network``: its subnet. ``source``: this node's address there.
     ``lease_s``, ``min_s``, ``max_s``: lease times. ``options_with_nul``: the same options for clients whose strings end
     with NUL. ``denied``: the reason why it is not served, "" if it is. ``reservation``: with or without an address.
-    ``reserved``: its address, if the subnet has it."""
+    ``reserved``: its address, if the subnet has it. ``t1_s``, ``t2_s``: as configured, else 0."""
 
     link: ClientLink
     zone: int
@@ -51,15 +60,16 @@ class ClientPolicy:
     reservation: Reservation | None
     reserved: int | None
     denied: str
+    t1_s: int
+    t2_s: int
 
     def lease_time_s(self, wanted: int | None) -> int:
-        """The lease time for a client that asks for ``wanted`` seconds (rule C9). For ever is not to be had: a
-        block is never promised for so long."""
+        """The lease time for a client that asks for ``wanted`` seconds."""
         return self.lease_s if wanted is None else max(self.min_s, min(wanted, self.max_s))
 
 
 class PolicyResolver(Component):
-    """The terms of every client, and the links they are on."""
+    """Holds the client links and resolves the policy of each client."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -74,14 +84,14 @@ class PolicyResolver(Component):
     def configure(self) -> None:
         """Take the configured policy, which may have changed; :meth:`refresh` is to follow."""
         self._policy = self._context.config.policy
-        self._relays: dict[int, bool] = {}
+        self._uses_relay_info = any(x.circuit_ids or x.remote_ids for x in self._policy.classes) or any(
+            host.circuit_ids or host.remote_ids for host in self._policy.reservations
+        )
         self.replan()
         longest_s = self._context.config.lease_time_s
         for profile in self._profiles():
             longest_s = max(longest_s, profile.lease_time_s or 0, profile.max_lease_s or 0)
         self._context.cover_lease(longest_s)
-        if longest_s > LONGEST_GRANT_S:
-            self._context.log(logging.WARNING, "lease-time-limited", configured=longest_s, seconds=LONGEST_GRANT_S)
 
     def replan(self) -> None:
         """Take changed subnets; :meth:`refresh` is to follow."""
@@ -89,7 +99,7 @@ class PolicyResolver(Component):
         self._plan = plan
         self.places.configure()
         self._hosts = ReservationIndex(policy.reservations, plan.network_at) if policy.reservations else None
-        self._is_only_one = not any(zone.subnet for zone in plan.zones)
+        self._is_only_one = len(plan.subnet_zones()) <= 1
         self._has_no_rules = not (policy.reservations or policy.classes) and plan.zone_count == 1
 
     def _profiles(self) -> Iterable[Profile]:
@@ -126,7 +136,7 @@ class PolicyResolver(Component):
 
     def names_another(self, request: Message, terms: ClientPolicy) -> bool:
         """Whether option 54 of a request, if there is one, names another server: none of the addresses of this node
-        (rule C3), nor the one by which its relay would have servers known (RFC 5107)."""
+        nor the one by which its relay would have servers known (RFC 5107)."""
         server_id = request.server_identifier
         if server_id is None or server_id == terms.server_id:
             return False
@@ -134,20 +144,18 @@ class PolicyResolver(Component):
             return False
         return not any(link.has(server_id) for link in self.links.values())
 
-    def accepts_relay(self, giaddr: int) -> bool:
-        """Whether a relay is configured (I27)."""
-        if giaddr in (self._context.pool.prefix, self._context.pool.broadcast):
-            return False
-        known = self._relays.get(giaddr)
-        if known is None:
-            networks = (*self._policy.relays, *(relay for subnet in self._policy.subnets for relay in subnet.relays))
-            known = any(giaddr in network for network in networks)
-            if known:  # only these are remembered: a sender may make up as many others as it likes
-                self._relays[giaddr] = known
-        return known
+    def _relay_info(self, request: Message) -> Mapping[int, bytes]:
+        """The sub-options of option 82, from the relay or, for a message that bypasses it, from the lease.
+
+        Without a relay, the option in a message could come from the client itself (RFC 3046 2.1).
+        """
+        if request.giaddr:
+            return request.relay_suboptions
+        lease = self._leases.at(request.ciaddr) if request.ciaddr else None
+        return suboptions(lease.relay_info) if lease is not None and lease.chaddr == request.chaddr else _NO_RELAY_INFO
 
     def of(self, request: Message, link: ClientLink) -> ClientPolicy | None:
-        """The terms of who sent ``request``; None if there is no subnet for it (I10)."""
+        """The policy for the sender of ``request``; None if no subnet serves it."""
         if self._is_plain and not request.giaddr:
             return self._plain[link.name]
         networks = self.places.networks(request, link)
@@ -155,23 +163,25 @@ class PolicyResolver(Component):
             return None
         if self._is_plain:
             return self._plain[link.name]
+        relay = self._relay_info(request) if self._uses_relay_info else _NO_RELAY_INFO
         host = reserved = None
         if self._hosts is not None:
             for network in networks:
-                host = self._hosts.of(request, network)
-                reserved = self._reserved(host, network)
-                if host is None or reserved is not None:
+                found = self._hosts.of(request, network, relay)
+                if found is not None:
+                    host, reserved = found, self._reserved(found, network)
+                if reserved is not None:
                     break
-        memberships = self.places.classes.memberships(request, is_known=host is not None)
+        reservation = self._policy.reservations[host] if host is not None else None
+        memberships = self.places.classes.memberships(request, reservation, relay)
         zone = self.places.zone(request, networks, memberships, reserved)
         if zone is None:
             return None
         key = (link.name, zone, host, memberships)
         terms = self._known.get(key)
         if terms is None:
-            if len(self._known) >= MAX_TERMS:
+            if len(self._known) >= MAX_TERMS + 2 * self._plan.zone_count:
                 self._known.clear()
-            reservation = self._policy.reservations[host] if host is not None else None
             terms = self._known[key] = self._make(link, zone, reservation, self.places.classes.named(memberships))
         return terms
 
@@ -189,8 +199,7 @@ class PolicyResolver(Component):
     def options(self, link: ClientLink | None) -> dict[int, bytes]:
         """What everyone on a link gets, with what follows from the network."""
         networks = self.places.on_links[link.name] if link is not None else ()
-        zone = networks[0] if networks else 0
-        return _given(self._options(link, zone, self._network(link, zone)))
+        return self.subnet_options(link, networks[0] if networks else 0)
 
     def networks(self) -> list[NetworkView]:
         """The networks on the client links, with what everybody there gets."""
@@ -203,14 +212,16 @@ class PolicyResolver(Component):
 
     def _network(self, link: ClientLink | None, zone: int) -> Network:
         """The network that clients of a zone are in: its subnet, else that of the link if the pool is a part of it."""
-        subnet, pool = self._plan.subnet(zone), self._context.pool
-        if subnet is not None:
-            return subnet.network
-        if link is not None and link.prefix_len <= pool.prefix_len:
-            on_link = Network(link.address & 0xFFFFFFFF << (32 - link.prefix_len) & 0xFFFFFFFF, link.prefix_len)
-            if pool.prefix in on_link:
-                return on_link
-        return Network(pool.prefix, pool.prefix_len)
+        network = self._plan.network_of(zone)
+        if link is not None and self._plan.subnet(zone) is None:
+            for address, prefix_len in link.addresses:
+                if prefix_len <= network.prefix_len and network.prefix in network_of(address, prefix_len):
+                    return network_of(address, prefix_len)
+        return network
+
+    def subnet_options(self, link: ClientLink | None, zone: int) -> dict[int, bytes]:
+        """The options of a zone's clients before classes and reservations apply."""
+        return _given(self._options(link, zone, self._network(link, zone)))
 
     def _options(self, link: ClientLink | None, zone: int, network: Network) -> dict[int, GivenOption]:
         return network_options(network, link, self._plan.subnet(zone), self.node_options, is_only_one=self._is_only_one)
@@ -219,11 +230,12 @@ class PolicyResolver(Component):
         self, link: ClientLink, zone: int, reservation: Reservation | None, classes: tuple[ClientClass, ...]
     ) -> ClientPolicy:
         subnet = self._plan.subnet(zone)
+        network = self._network(link, zone)
+        classes = tuple(x for x in classes if not x.subnets or any(network.prefix in each for each in x.subnets))
         layers = [self._policy.everyone]
         layers += [subnet.profile] if subnet is not None else []
         layers += [each.profile for each in classes]
         layers += [reservation.profile] if reservation is not None else []
-        network = self._network(link, zone)
         options = {code: option.value for code, option in self._options(link, zone, network).items()}
         forced: set[int] = set()
         for layer in layers:
@@ -236,7 +248,7 @@ class PolicyResolver(Component):
         if v6only_wait_s is not None:
             options[c.OPT_IPV6_ONLY] = v6only_wait_s.to_bytes(4, "big")
         options = {code: value for code, value in options.items() if value}  # an empty one was taken away
-        lease_s = min(_narrowest(layers, "lease_time_s", None) or self._context.lease_time_s, LONGEST_GRANT_S)
+        lease_s = _narrowest(layers, "lease_time_s", None) or self._context.lease_time_s
         reserved = reservation.address if reservation is not None else None
         source = own_address(link, network)
         boot_file, server_name = _boot(layers, "boot_file"), _boot(layers, "server_name")
@@ -252,7 +264,7 @@ class PolicyResolver(Component):
             options_with_nul=OptionSet(_with_nul(options), sorted(forced)),
             lease_s=lease_s,
             min_s=min(lease_s, _narrowest(layers, "min_lease_s", None) or DEFAULT_MIN_LEASE_S),
-            max_s=max(lease_s, min(_narrowest(layers, "max_lease_s", None) or 0, LONGEST_GRANT_S)),
+            max_s=max(lease_s, _narrowest(layers, "max_lease_s", None) or 0),
             next_server=_narrowest(layers, "next_server", source if boot_file and not is_server_named else 0) or 0,
             boot_file=boot_file,
             server_name=server_name,
@@ -262,6 +274,8 @@ class PolicyResolver(Component):
             reservation=reservation,
             reserved=reserved if reserved is not None and self._plan.zone_at(reserved) == zone else None,
             denied=_denial(reservation, classes),
+            t1_s=_narrowest(layers, "renewal_time_s", None) or 0,
+            t2_s=_narrowest(layers, "rebinding_time_s", None) or 0,
         )
 
 

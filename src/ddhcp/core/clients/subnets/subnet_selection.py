@@ -1,4 +1,4 @@
-"""Which addresses a client may have: by its interface or relay, its classes, and what it has already."""
+"""Select a client's subnet and zone from its interface or relay, its classes and its existing lease."""
 
 from __future__ import annotations
 
@@ -7,90 +7,113 @@ from typing import Final
 
 from ....dhcp import Message, identity
 from ....dhcp import constants as c
+from ...address_set import AddressSet
 from ...events import ClientLink
-from ...policy import Network, Policy
-from ...pool import Pool
+from ...policy import Network, Policy, network_of
+from ...pool import MIN_PREFIX_LEN, Pool, is_host_address
 from ...state.component import Component, State
 from ...state.lease import ITS_CLIENTS
 from ..classification.client_classes import Classifier
 
-UNNUMBERED: Final = 31  # an address with a prefix of this length or longer is in no network of clients
-MAX_NETWORKS: Final = 1024  # of client links that are subnets without being configured
+UNNUMBERED: Final = 31  # an address with a prefix of this length or longer is in no client network
+MAX_NETWORKS: Final = 1024  # networks of client links that act as subnets without being configured
+_LINK_LOCAL: Final = Network(0xA9FE0000, 16)  # RFC 3927 1.6: never assigned by DHCP
 
 
 class SubnetSelector(Component):
-    """Networks are numbered by the zones that stand for them, see :class:`~..state.addresses.AddressPlan`.
-    ``on_links``: those on each client link, by its name; none if it is outside all of them."""
+    """Selects subnets, which are identified by their zone numbers in the address plan.
+
+    ``on_links``: the subnets on each client link, by interface name.
+    """
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self.configure()
 
     def configure(self) -> None:
-        """Take a changed policy or plan."""
-        self._policy = self._context.config.policy
-        self.classes = Classifier(self._policy.classes)
-        plan = self._leases.plan
-        self._plan = plan
+        """Apply a changed policy or plan."""
+        policy = self._policy = self._context.config.policy
+        plan = self._plan = self._leases.plan
+        self.classes = Classifier(policy.classes)
         self.on_links: dict[str, tuple[int, ...]] = {}
+        self._local: set[int] = set()
         self._only = [self.classes.of(zone.only) for zone in plan.zones]
-        self._subnets = [(at, zone.subnet) for at, zone in enumerate(plan.zones) if at == zone.network and zone.subnet]
-        self._zones = {network: plan.zones_of(network) for network in (0, *(at for at, _ in self._subnets))}
+        self._zones = {at: plan.zones_of(at) for at, zone in enumerate(plan.zones) if zone.network == at}
         self._has_rest = any(plan.dynamic_spans(zone) for zone in plan.zones_of(0))
+        self._by_interface: dict[str, list[int]] = {}
+        self._by_relay: dict[int, dict[int, list[int]]] = {}  # by host bits, then by prefix
+        for at, subnet in enumerate(policy.subnets, 1):
+            self._by_interface.setdefault(subnet.interface, []).append(at)
+            for relay in subnet.relays:
+                self._by_relay.setdefault(32 - relay.prefix_len, {}).setdefault(relay.prefix, []).append(at)
+        relays = [*policy.relays, *(relay for subnet in policy.subnets for relay in subnet.relays)]
+        self._relays = AddressSet([relay.span for relay in relays])
         self._demand.full.clear()
 
     def look(self, links: Iterable[ClientLink]) -> None:
-        """Find out which networks are on the client links that there are now."""
+        """Determine the subnets on the current client links."""
         links = list(links)
-        is_any_in_pool = any(map(self._is_in_pool, links))
-        self.on_links = {link.name: self._on_link(link, is_any_in_pool=is_any_in_pool) for link in links}
+        is_any_in_prefix = any(map(self._is_in_prefix, links))
+        self.on_links = {link.name: self._on_link(link, is_any_in_prefix=is_any_in_prefix) for link in links}
+        self._local = {network for networks in self.on_links.values() for network in networks}
 
-    def _on_link(self, link: ClientLink, *, is_any_in_pool: bool) -> tuple[int, ...]:
-        """``is_any_in_pool``: there is a link that the pool is for. If there is none, each may be."""
-        own = [address for address, _ in link.addresses]
-        found = tuple(
-            at
-            for at, subnet in self._subnets
-            if subnet.interface == link.name or any(address in subnet.network for address in own)
-        )
-        may_be_anywhere = self._plan.zone_count == 1 and not is_any_in_pool
-        has_others = self._has_rest and (may_be_anywhere or self._is_in_pool(link))
-        return found or ((0,) if has_others else ())
+    def _on_link(self, link: ClientLink, *, is_any_in_prefix: bool) -> tuple[int, ...]:
+        plan = self._plan
+        by_address = [plan.network_at(address) or 0 for address, _ in link.addresses]
+        found = tuple(sorted({*by_address, *self._by_interface.get(link.name, ())} - {0}))
+        if not self._has_rest or any(_overlap(plan.network_of(at), plan.prefix) for at in found):
+            return found
+        if found:
+            is_beside = any(_overlap(network_of(address, length), plan.prefix) for address, length in link.addresses)
+            return (*found, 0) if is_beside else found
+        may_be_anywhere = plan.zone_count == 1 and not is_any_in_prefix  # as with the classic daemon
+        return (0,) if may_be_anywhere or self._is_in_prefix(link) else ()
 
-    def _is_in_pool(self, link: ClientLink) -> bool:
-        """Whether clients of the pool may be on a link that is in no subnet."""
-        pool = self._context.pool
+    def _is_in_prefix(self, link: ClientLink) -> bool:
+        """Whether clients of zone 0 may be on a link."""
         return any(
-            prefix_len >= UNNUMBERED or address in pool or pool.prefix in _network(address, prefix_len)
+            prefix_len >= UNNUMBERED or _overlap(network_of(address, prefix_len), self._plan.prefix)
             for address, prefix_len in link.addresses
         )
 
-    def _behind(self, giaddr: int) -> tuple[int, ...]:
-        return tuple(at for at, subnet in self._subnets if any(giaddr in relays for relays in subnet.relays))
+    def accepts_relay(self, giaddr: int) -> bool:
+        """Whether a relay agent is configured."""
+        if giaddr not in self._relays:
+            return False
+        network = self._plan.network_of(self._plan.zone_at(giaddr) or 0)
+        return network.prefix_len >= UNNUMBERED or giaddr not in (network.prefix, network.last)
 
-    def _is_beyond_relays(self, network: int) -> bool:
-        """Whether all clients of a network are behind relays."""
+    def _behind(self, giaddr: int) -> tuple[int, ...]:
+        found: list[int] = []
+        for bits, subnets in self._by_relay.items():
+            found += subnets.get(giaddr >> bits << bits, ())
+        return tuple(sorted(set(found)))
+
+    def _is_relayed(self, network: int) -> bool:
+        """Whether all clients of a subnet are behind relays."""
         subnet = self._plan.subnet(network)
-        has_relays = bool(self._policy.relays or (subnet is not None and subnet.relays))
-        return has_relays and not any(network in found for found in self.on_links.values())
+        return bool(self._policy.relays or (subnet is not None and subnet.relays)) and network not in self._local
+
+    def served(self) -> frozenset[int]:
+        """The subnets in which this node can have clients now."""
+        return frozenset([*self._local, *filter(self._is_relayed, self._zones)] if self.on_links else [])
 
     def zones_near(self, link: str, giaddr: int) -> list[int]:
-        """Where clients on a link have their addresses, or those behind a relay (``giaddr``, 0 if there is none)."""
+        """The zones of clients on a link, or behind the relay ``giaddr`` unless that is 0."""
         networks = self.on_links.get(link, ())
         if giaddr:
             networks = self._behind(giaddr) or (self._plan.network_at(giaddr) or 0,)
         return [zone for network in networks for zone in self._zones[network]]
 
     def networks(self, request: Message, link: ClientLink) -> tuple[int, ...]:
-        """The networks that a client may be in: link selection, then subnet selection, then giaddr, else the receiving
-        link (rule B11)."""
+        """A client's possible subnets, by link selection (RFC 3527), subnet selection (RFC 3011), giaddr or link."""
         plan = self._plan
         selected = request.subnet_selection if self._policy.subnet_selection else None
         if request.giaddr:
             selected = request.link_selection or selected
-            if plan.zone_count == 1:  # whatever a relay asks for has to be the pool itself
-                return (0,) if selected is None or selected in self._context.pool else ()
             if selected is None:
+                if plan.zone_count == 1 and self._has_rest:
+                    return (0,)
                 if behind := self._behind(request.giaddr):
                     return behind
                 selected = request.giaddr
@@ -99,20 +122,21 @@ class SubnetSelector(Component):
             return () if network is None else (network,)
         if request.ciaddr and request.requested_address is None and plan.zone_count > 1:
             network = plan.network_at(request.ciaddr)
-            if network is not None and self._is_beyond_relays(network):  # it renews by way of a router, past its relay
+            if network is not None and self._is_relayed(network):  # a unicast renewal bypasses the relay
                 return (network,)
         return self.on_links[link.name]
 
     def zone(self, request: Message, networks: Iterable[int], memberships: int, reserved: int | None) -> int | None:
-        """Where a client gets its address from; None if there is nothing for it. ``reserved``: its own address."""
+        """The zone that a client gets its address from; None if there is none. ``reserved``: its reserved address."""
+        plan = self._plan
         zones = [
             zone
             for network in networks
             for zone in self._zones[network]
-            if not self._only[zone] or self._only[zone] & memberships
+            if plan.zones[zone].is_dynamic and (not self._only[zone] or self._only[zone] & memberships)
         ]
-        if reserved is not None and (its_own := self._plan.zone_at(reserved)) is not None:
-            zones.insert(0, its_own)
+        if reserved is not None and (reserved_zone := plan.zone_at(reserved)) is not None:
+            zones.insert(0, reserved_zone)
         if len(zones) < 2:
             return zones[0] if zones else None
         asked = request.requested_address or request.ciaddr
@@ -139,24 +163,49 @@ class SubnetSelector(Component):
 
 
 def networks_of(
-    links: Iterable[ClientLink], pool: Pool, policy: Policy, before: Iterable[Network]
+    links: list[ClientLink], pool: Pool, policy: Policy, before: tuple[Network, ...]
 ) -> tuple[Network, ...]:
-    """The networks of the client links that are parts of the pool and in no configured subnet: they are subnets, too.
-    ``before``: what they were. They stay as long as nothing else takes their place, for links come and go."""
-    here = [_network(address, prefix_len) for link in links for address, prefix_len in link.addresses]
-    found: list[Network] = []
-    taken = [subnet.network for subnet in policy.subnets]
+    """The networks of client links that the address plan needs beside the configured subnets.
+
+    Those of ``before`` stay until another network takes their place, because links come and go.
+    """
+    prefix = Network(pool.prefix, pool.prefix_len)
+    configured = AddressSet([subnet.network.span for subnet in policy.subnets])
+    named = {subnet.interface for subnet in policy.subnets}
+    here = [network_of(address, prefix_len) for link in links for address, prefix_len in link.addresses]
+    own = {_own_network(link, configured) for link in links if link.name not in named}
     kept = [network for network in before if network in here or not any(_overlap(network, other) for other in here)]
-    for network in (*kept, *here):
-        is_part = pool.prefix_len < network.prefix_len < UNNUMBERED and network.prefix in pool
-        is_whole = 1 << (32 - network.prefix_len) >= pool.block_size
-        if is_part and is_whole and not any(_overlap(network, other) for other in (*taken, *found)):
+    # Given flags alone, a single link in a part of the prefix serves all of it, as the classic daemon does.
+    has_several = len(links) > 1 or any(network.prefix_len > prefix.prefix_len for network in before)
+    has_file = any(link.surroundings is not None for link in links)
+    found: list[Network] = []
+    around: list[Network] = []
+    for network in dict.fromkeys([*kept, *here]):
+        if not policy.serves_prefix or not _overlap(network, prefix):
+            has_range = any(addresses.first in network for addresses in policy.ranges)
+            is_wanted = has_range or (policy.serves_links and (network in own or network in kept))
+        elif network.prefix_len < prefix.prefix_len:
+            around.append(network)
+            continue
+        else:
+            is_whole_block = 1 << (32 - network.prefix_len) >= pool.block_size
+            is_wanted = network != prefix and (has_several or (has_file and is_whole_block))
+        is_taken = configured.overlaps(network.prefix, network.last) or any(_overlap(network, x) for x in found)
+        if is_wanted and _is_servable(network) and not is_taken:
             found.append(network)
-    return tuple(found[:MAX_NETWORKS])
+    return (*found[:MAX_NETWORKS], *around)
 
 
-def _network(address: int, prefix_len: int) -> Network:
-    return Network(address & 0xFFFFFFFF << (32 - prefix_len) & 0xFFFFFFFF, prefix_len)
+def _own_network(link: ClientLink, configured: AddressSet) -> Network | None:
+    """The first usable network of a link, unless the link is in a configured subnet."""
+    if any(address in configured for address, _ in link.addresses):
+        return None
+    return next(filter(_is_servable, [network_of(address, length) for address, length in link.addresses]), None)
+
+
+def _is_servable(network: Network) -> bool:
+    is_unicast = is_host_address(network.prefix) and network.prefix not in _LINK_LOCAL
+    return is_unicast and MIN_PREFIX_LEN <= network.prefix_len < UNNUMBERED
 
 
 def _overlap(one: Network, other: Network) -> bool:

@@ -1,0 +1,131 @@
+"""Count the used and free addresses of each zone in the whole swarm.
+
+In a small swarm every node stores every lease. In a larger one each node multicasts the counts of the blocks that it
+announces. Classic and older nodes report nothing, so no address in their blocks counts as free.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from ...swarm import CAN_SUBNETS, USAGES_PER_MESSAGE, Subnets
+from ..state.blocks import BlockState
+from ..state.component import Component, State
+from ..state.peers import Peer
+
+FEW_FREE: Final = 4  # addresses are scarce when fewer than one in so many is free
+REPORT_GAP_S: Final = 1.0  # between a node's reports, for each peer: the swarm sends about one a second at most
+FULL_REPORT_GAPS: Final = 10  # unchanged counts are repeated, in case of loss, after so many gaps
+FULL_REPORT_S: Final = 600.0  # but no sooner than this
+RECOUNT_S: Final = 2.0  # the sums over all peers are cached this long
+MAX_REPORTED: Final = 1 << 18  # counts held for all peers together
+
+
+class AddressUsage(Component):
+    """Counts dynamic addresses only; reserved ones are neither used nor free."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self._plan = self._leases.plan
+        self._reports: dict[bytes, dict[int, int]] = {}  # by peer, then by an address of the zone
+        self._report_size = 0
+        self._remote: dict[int, int] = {}  # by zone: the sum of the reports
+        self._opaque: dict[int, int] = {}  # by zone: addresses in blocks of nodes that do not report
+        self._blocked: dict[int, int] = {}  # by zone: addresses of servers and routers
+        self._counted_at = self._sent_at = self._full_at = -math.inf
+        self._sent: dict[int, int] = {}
+        self._sent_version = 0
+
+    def count(self, zone: int, now: float) -> tuple[int, int, int]:
+        """Return the size of a zone, and how many of its addresses are used and free."""
+        leases = self._leases
+        if self._plan is not leases.plan or now >= self._counted_at + RECOUNT_S:
+            self._recount(now)
+        size = self._plan.size_of(zone) - self._blocked.get(zone, 0)
+        used = min(size, max(leases.used_in_zone(zone), leases.own_in_zone(zone) + self._remote.get(zone, 0)))
+        return size, used, max(leases.free_in_zone(zone), size - used - self._opaque.get(zone, 0))
+
+    def is_scarce(self, zone: int, now: float) -> bool:
+        """Whether few addresses of a zone are neither used nor offered."""
+        size, _, free = self.count(zone, now)
+        return (free - self._leases.offered_in_zone(zone)) * FEW_FREE < size
+
+    def _recount(self, now: float) -> None:
+        plan = self._plan = self._leases.plan
+        self._counted_at = now
+        self._remote, self._opaque, self._blocked = {}, {}, {}
+        for address in filter(plan.is_for_anyone, self._leases.blocked()):
+            self._add(self._blocked, address, 1)
+        for node, report in list(self._reports.items()):
+            if self._peers.get(node) is None:
+                self._report_size -= len(self._reports.pop(node))
+            elif node in self._table.claims_of:  # else other nodes announce, and count, its blocks now
+                for address, used in report.items():
+                    self._add(self._remote, address, used)
+        self._count_opaque()
+
+    def _count_opaque(self) -> None:
+        pool, claims = self._context.pool, self._table.claims_of
+        silent = {node for node in claims if (peer := self._peers.get(node)) is None or not peer.can(CAN_SUBNETS)}
+        silent = {node for node in silent if not self._replica_sets.shared_with(node)}
+        if self._plan.zone_count == 1:
+            self._opaque[0] = sum(claims[node] for node in silent) * pool.block_size
+        elif silent:
+            for index, block in self._table.known.items():
+                if block.state is BlockState.CLAIMED and block.owner_address in silent:
+                    first = pool.first_address(index)
+                    for zone in self._plan.zones_in(index):
+                        for low, high in self._plan.dynamic_spans(zone):
+                            overlap = min(high + 1, first + pool.block_size) - max(low, first)
+                            self._add(self._opaque, low, max(0, overlap))
+
+    def _add(self, counts: dict[int, int], address: int, count: int) -> None:
+        zone = self._plan.zone_at(address)
+        if zone is not None:
+            counts[zone] = counts.get(zone, 0) + count
+
+    def on_report(self, message: Subnets, peer: Peer) -> None:
+        """Take a peer's counts. ``total`` is set in the first message of a full report."""
+        if self._context.authenticator.is_outsider(peer.address):
+            return
+        report = self._reports.setdefault(peer.address, {})
+        self._report_size -= len(report)
+        if message.total:
+            report.clear()
+        if self._report_size + len(report) < MAX_REPORTED:
+            report.update(message.usage)
+        self._report_size += len(report)
+
+    def repeat(self) -> None:
+        """Send a full report soon, because a peer is new."""
+        if self._sent:
+            self._full_at, self._sent_version = -math.inf, -1
+
+    def deadline(self) -> float:
+        """When :meth:`run` is due; infinity if never."""
+        context = self._context
+        if len(self._peers) <= context.config.replicas or not context.link_up:
+            return math.inf
+        gap_s = REPORT_GAP_S * len(self._peers)
+        if self._leases.usage_version != self._sent_version:
+            return max(context.link_up_at, self._sent_at + gap_s)
+        return self._full_at if self._sent else math.inf
+
+    def run(self, now: float) -> None:
+        """Report the counts that changed, or all of them."""
+        if now < self.deadline():
+            return
+        leases, is_full = self._leases, now >= self._full_at
+        zones = filter(leases.own_in_zone, range(leases.plan.zone_count))
+        counts = {leases.plan.address_in(zone): leases.own_in_zone(zone) for zone in zones}
+        usage = [(address, used) for address, used in counts.items() if is_full or self._sent.get(address) != used]
+        usage += [(address, 0) for address in self._sent if address not in counts]
+        self._sent, self._sent_at, self._sent_version = counts, now, leases.usage_version
+        if is_full:
+            self._full_at = now + max(FULL_REPORT_S, FULL_REPORT_GAPS * REPORT_GAP_S * len(self._peers))
+        if not any(peer.can(CAN_SUBNETS) for peer in self._peers):
+            return
+        for start in range(0, len(usage), USAGES_PER_MESSAGE):
+            total, page = len(usage) if is_full and not start else 0, tuple(usage[start : start + USAGES_PER_MESSAGE])
+            self._context.tell_all(Subnets(self._context.subnets_digest, total=total, usage=page), for_ddhcp=True)

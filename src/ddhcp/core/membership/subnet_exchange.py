@@ -1,0 +1,173 @@
+"""Exchange subnet lists with peers.
+
+HELLO carries a digest of the sender's list. A list with an unknown digest is fetched page by page, so nodes with equal
+configurations exchange nothing. A node that gains a subnet has each peer confirm the new digest: until then the peer
+may count all blocks of that subnet as its own share.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from dataclasses import dataclass, field
+from typing import Final
+
+from ...swarm import CAN_SUBNETS, SUBNETS_PER_MESSAGE, Hello, SubnetEntry, Subnets
+from ..address_set import AddressSet
+from ..policy import network_of
+from ..state.address_plan import AddressPlan
+from ..state.component import Component, State
+from ..state.peers import Peer
+from .subnet_list import SubnetList, differences, summarise
+
+RETRY_S: Final = 1.0  # before a request is repeated; doubles each time
+MAX_RETRY_S: Final = 60.0
+WARN_AFTER_S: Final = 15.0  # nodes differ for a moment whenever the shared configuration changes
+MAX_ENTRIES: Final = 1 << 17  # in all peers' lists together; a peer whose list does not fit counts for every subnet
+_NO_PAGE: Final = 0xFFFFFFFF  # the offset of a request that only asks for confirmation
+
+
+@dataclass(slots=True)
+class _Request:
+    peer: Peer
+    due_at: float = 0.0
+    wait_s: float = RETRY_S
+    entries: list[SubnetEntry] = field(default_factory=list)
+
+
+class SubnetExchange(Component):
+    """Maintains ``pool``, ``served``, ``differences`` and ``confirmed`` of each peer."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self._own = SubnetList([], self._context.pool.block_size)
+        self._source: tuple[AddressPlan, frozenset[int], int] | None = None
+        self._lists: dict[bytes, SubnetList] = {}  # by digest
+        self._requests: dict[bytes, _Request] = {}  # by peer address
+        self._warn_at: dict[bytes, float] = {}
+        self._due_at = math.inf
+        self.update(frozenset(), 0.0)
+
+    def update(self, served: frozenset[int], now: float) -> bool:
+        """Rebuild this node's list and return whether it changed. ``served``: the subnets with clients."""
+        context, before = self._context, self._own
+        source = (self._leases.plan, served, context.lease_time_s)
+        if source == self._source:
+            return False
+        self._source = source
+        own = self._own = summarise(self._leases.plan, context.config.policy, served, context.lease_time_s)
+        self._keep(own)
+        if own.digest == context.subnets_digest:
+            return False
+        context.subnets_digest, context.served_addresses = own.digest, own.served
+        has_grown = any(before.pool.gaps(first, last) for first, last in own.pool.spans)
+        for peer in self._peers:
+            if peer.can(CAN_SUBNETS) and peer.subnets_digest:
+                if has_grown and peer.confirmed is None:
+                    self._peers.set_confirmed(peer, before.pool)
+                self._apply(peer, now)
+        return True
+
+    def on_hello(self, message: Hello, peer: Peer, now: float) -> None:
+        """Take note of the subnets that a HELLO implies."""
+        if not peer.can(CAN_SUBNETS):
+            peer.pool, peer.subnets_digest, peer.differences = AddressSet(self._context.pool.spans[:1]), b"", ()
+            peer.served = AddressSet([network_of(link.address, link.prefix_len).span for link in message.served])
+        if not peer.can(CAN_SUBNETS) or peer.has_left:
+            self._requests.pop(peer.address, None)
+            self._peers.set_confirmed(peer, None)
+        elif message.subnets:
+            self._note_digest(peer, message.subnets, now)
+        elif not peer.subnets_digest:
+            self._apply(peer, now)
+
+    def on_message(self, message: Subnets, peer: Peer, now: float) -> None:
+        """Answer a request, or take a page of the peer's list."""
+        own = self._own
+        self._note_digest(peer, message.digest, now)
+        if message.seen == own.digest:
+            self._peers.set_confirmed(peer, None)
+        if message.is_request:
+            page = tuple(own.entries[message.offset : message.offset + SUBNETS_PER_MESSAGE])
+            answer = Subnets(own.digest, message.digest, False, message.offset, len(own.entries), page)
+            self._context.tell(peer.address, answer)
+            return
+        request = self._requests.get(peer.address)
+        if request is None or message.usage:
+            return
+        if message.digest not in self._lists and message.offset == len(request.entries):
+            self._take_page(request, message, now)
+        self._apply(peer, now)
+
+    def _take_page(self, request: _Request, message: Subnets, now: float) -> None:
+        held = sum(len(each.entries) for each in self._lists.values())
+        if held + sum(len(each.entries) for each in self._requests.values()) + message.total > MAX_ENTRIES:
+            self._context.count("swarm.drop.too-many-subnets")
+            return
+        request.entries += message.entries
+        if len(request.entries) >= message.total:
+            self._keep(SubnetList(request.entries, self._context.pool.block_size))
+            request.entries = []
+        elif message.entries:
+            request.wait_s = RETRY_S
+            self._send(request, now)
+
+    def _keep(self, subnets: SubnetList) -> None:
+        """Store a list, and drop those that no node has any more."""
+        used = {self._own.digest, *(peer.subnets_digest for peer in self._peers)}
+        self._lists[subnets.digest] = subnets
+        self._lists = {digest: each for digest, each in self._lists.items() if digest in used}
+
+    def _note_digest(self, peer: Peer, digest: bytes, now: float) -> None:
+        if digest != peer.subnets_digest:
+            peer.subnets_digest = digest
+            self._requests.pop(peer.address, None)
+            self._apply(peer, now)
+
+    def _apply(self, peer: Peer, now: float) -> None:
+        """Update a peer from its list, and request what is still missing."""
+        theirs = self._lists.get(peer.subnets_digest)
+        peer.pool = theirs.pool if theirs is not None else None
+        if not self._requests and not self._warn_at:
+            self._due_at = math.inf
+        if theirs is not None:
+            peer.served = None if self._context.authenticator.is_outsider(peer.address) else theirs.served
+            peer.differences = differences(self._own, theirs)
+            before, peer.compared = peer.compared, (self._own.settings, theirs.settings)
+            if peer.differences and peer.compared != before:
+                self._context.count("swarm.plans_differ")
+                self._warn_at[peer.address] = now + WARN_AFTER_S
+                self._due_at = min(self._due_at, now + WARN_AFTER_S)
+        if theirs is not None and peer.confirmed is None:
+            self._requests.pop(peer.address, None)
+        elif peer.address not in self._requests:
+            request = self._requests[peer.address] = _Request(peer)
+            self._send(request, now)
+
+    def _send(self, request: _Request, now: float) -> None:
+        peer = request.peer
+        offset = _NO_PAGE if peer.subnets_digest in self._lists else len(request.entries)
+        if self._context.link_up:
+            self._context.tell(peer.address, Subnets(self._own.digest, peer.subnets_digest, True, offset))
+        request.due_at, request.wait_s = now + request.wait_s, min(MAX_RETRY_S, 2 * request.wait_s)
+        self._due_at = min(self._due_at, request.due_at)
+
+    def deadline(self) -> float:
+        """When :meth:`run` is due; infinity if never."""
+        return self._due_at if self._requests or self._warn_at else math.inf
+
+    def run(self, now: float) -> None:
+        """Repeat unanswered requests, and log differences that last."""
+        if now < self._due_at:
+            return
+        for address, request in list(self._requests.items()):
+            if self._peers.get(address) is not request.peer:
+                del self._requests[address]
+            elif request.due_at <= now:
+                self._send(request, now)
+        for address in [address for address, at in self._warn_at.items() if at <= now]:
+            del self._warn_at[address]
+            peer = self._peers.get(address)
+            if peer is not None and peer.differences:
+                self._context.log(logging.WARNING, "peer-plan-differs", **peer.named())
+        self._due_at = min([math.inf, *self._warn_at.values(), *(each.due_at for each in self._requests.values())])

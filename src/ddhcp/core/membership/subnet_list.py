@@ -1,0 +1,106 @@
+"""Summarise a node's subnets, and compare two such summaries."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final
+
+from ...digests import blake2b
+from ...swarm import PLAN_SIZE, SubnetEntry, pack_subnet
+from ..address_set import AddressSet
+from ..policy import Network, Policy, finder
+from ..pool import dotted
+from ..state.address_plan import AddressPlan
+
+MAX_DIFFERENCES: Final = 4  # reported for one peer
+
+
+class SubnetList:
+    """One node's subnets. ``pool``: the blocks that they touch. ``served``: the addresses of those with clients."""
+
+    def __init__(self, entries: list[SubnetEntry], block_size: int) -> None:
+        self.entries = entries
+        self.digest = blake2b(b"".join(map(pack_subnet, entries)), digest_size=PLAN_SIZE).digest()
+        # Unlike the digest, this stays the same when links come and go.
+        self.settings = zlib.crc32(
+            repr([(x.prefix, x.ranges, x.reservations, x.lease_time_s) for x in entries]).encode()
+        )
+        spans, mask = [(entry, _network(entry).span) for entry in entries], block_size - 1
+        self.pool = AddressSet([(first & ~mask, last | mask) for _, (first, last) in spans])
+        idle = AddressSet([span for entry, span in spans if not entry.is_served and not entry.is_prefix])
+        self.served = AddressSet([gap for x, (first, last) in spans if x.is_served for gap in idle.gaps(first, last)])
+
+
+def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_time_s: int) -> SubnetList:
+    """List the subnets of a plan. ``served``: the zones of those with clients. ``lease_time_s``: the default."""
+    entries: dict[int, SubnetEntry] = {}
+    for number in plan.subnet_zones():
+        network, subnet = plan.network_of(number), plan.subnet(number)
+        entry = entries[number] = SubnetEntry(network.prefix, network.prefix_len, number in served, not number)
+        entry.is_configured = 0 < number <= len(policy.subnets)
+        ranges = sorted(plan.configured_spans(zone) for zone in plan.zones_of(number))
+        entry.ranges = zlib.crc32(repr(ranges).encode())
+        if spans := AddressSet([span for each in ranges for span in each]).spans:
+            entry.first, entry.last = spans[0][0], spans[-1][1]
+            entry.size = sum(last - first + 1 for first, last in spans)
+        if subnet is not None and entry.is_configured:
+            entry.lease_time_s = subnet.profile.lease_time_s or lease_time_s
+    beside: list[SubnetEntry] = []
+    for host in policy.reservations:
+        at = plan.network_at(host.address) if host.address is not None else None
+        if at is None or host.address is None:
+            continue
+        if not host.is_shared:
+            entries[at].reservations ^= zlib.crc32(host.fingerprint())
+        if host.address not in plan.network_of(at):
+            beside.append(SubnetEntry(host.address, 32, at in served))
+    ordered = sorted([*entries.values(), *beside], key=lambda entry: (entry.prefix, entry.prefix_len))
+    return SubnetList(ordered, plan.pool.block_size)
+
+
+def differences(ours: SubnetList, theirs: SubnetList) -> tuple[str, ...]:
+    """Describe how two nodes disagree about addresses that both have."""
+    if ours.digest == theirs.digest:
+        return ()
+    return tuple(islice(_differences(ours.entries, theirs.entries), MAX_DIFFERENCES))
+
+
+def _differences(ours: list[SubnetEntry], theirs: list[SubnetEntry]) -> Iterator[str]:
+    here, there = {_network(entry): entry for entry in ours}, {_network(entry): entry for entry in theirs}
+    for network, own in here.items():
+        other = there.get(network)
+        if other is None:
+            continue
+        if own.ranges != other.ranges:
+            yield f"{network} has other ranges ({_ranges(own)} here, {_ranges(other)} there)"
+        if own.reservations != other.reservations:
+            yield f"{network} has other reservations"
+        if own.lease_time_s and other.lease_time_s and own.lease_time_s != other.lease_time_s:
+            yield f"{network} has another lease-time ({own.lease_time_s} s here, {other.lease_time_s} s there)"
+    for inner, outer in _nested(here, there):
+        yield f"{inner} here is part of {outer} there"
+    for inner, outer in _nested(there, here):
+        yield f"{inner} there is part of {outer} here"
+
+
+def _nested(one: dict[Network, SubnetEntry], other: dict[Network, SubnetEntry]) -> Iterator[tuple[Network, Network]]:
+    """The networks that only ``one`` has and that lie inside a network of ``other``, each with that network."""
+    subnets = [network for network, entry in other.items() if not entry.is_prefix]
+    prefix = next((network for network, entry in other.items() if entry.is_prefix), None)
+    subnet_at = finder(subnets)
+    for network, entry in one.items():
+        at = subnet_at(network.prefix)
+        # The network of a link in a common prefix is that node's own affair.
+        outer = subnets[at] if at is not None else prefix if entry.is_configured or entry.is_prefix else None
+        if network not in other and outer is not None and network.prefix in outer and network.last in outer:
+            yield network, outer
+
+
+def _network(entry: SubnetEntry) -> Network:
+    return Network(entry.prefix, entry.prefix_len)
+
+
+def _ranges(entry: SubnetEntry) -> str:
+    return f"{entry.size} addresses in {dotted(entry.first)}-{dotted(entry.last)}" if entry.size else "none"

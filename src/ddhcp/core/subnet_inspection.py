@@ -1,0 +1,123 @@
+"""Answer questions about a node's subnets and relays."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+
+from ..dhcp import constants as c
+from .address_set import Span, merge_spans
+from .clients.subnets.network_options import addresses_in
+from .policy import Network
+from .pool import Pool
+from .state.component import Component
+from .wiring import Components
+
+
+@dataclass(slots=True)
+class SubnetUsage:
+    """The dynamic addresses of a subnet in the whole swarm. ``is_served``: this node has clients there."""
+
+    zone: int
+    network: Network
+    size: int
+    used: int
+    free: int
+    is_served: bool
+
+
+@dataclass(slots=True)
+class SubnetView:
+    """A subnet with its effective settings. ``servers``: the server link addresses of the nodes that serve it."""
+
+    name: str
+    usage: SubnetUsage
+    ranges: tuple[Span, ...]
+    reservations: int
+    lease_time_s: int
+    routers: list[int]
+    dns_servers: list[int]
+    interfaces: list[str]
+    relays: tuple[Network, ...]
+    servers: list[bytes]
+
+
+class SubnetInspection(Component):
+    """Read-only queries, at most linear in the size of the configuration."""
+
+    def __init__(self, components: Components) -> None:
+        super().__init__(components)
+        self._policies = components.policies
+        self._usage = components.usage
+        self._relays = components.server.relays
+
+    @property
+    def pool(self) -> Pool:
+        """The pool in use. Block indices refer to it, not to the configured one."""
+        return self._context.pool
+
+    def free_here(self) -> int:
+        """The number of addresses that this node can lease without claiming a block."""
+        return sum(map(self._leases.free_in_zone, range(self._leases.plan.zone_count)))
+
+    def usage(self, now: float) -> list[SubnetUsage]:
+        """Count the addresses of each subnet."""
+        plan, served = self._leases.plan, self._policies.places.served()
+        found = []
+        for number in plan.subnet_zones():
+            counts = [self._usage.count(zone, now) for zone in plan.zones_of(number)]
+            size, used, free = sum(x[0] for x in counts), sum(x[1] for x in counts), sum(x[2] for x in counts)
+            found.append(SubnetUsage(number, plan.network_of(number), size, used, free, number in served))
+        return found
+
+    def views(self, now: float) -> list[SubnetView]:
+        """Describe each subnet, in the order of their addresses."""
+        hosts = self._context.config.policy.reservations
+        reserved = Counter([self._leases.plan.network_at(host.address) for host in hosts if host.address is not None])
+        ordered = sorted(self.usage(now), key=lambda usage: usage.network.prefix)
+        return [self._view(usage, reserved[usage.zone]) for usage in ordered]
+
+    def _view(self, usage: SubnetUsage, reservations: int) -> SubnetView:
+        context, plan, links = self._context, self._leases.plan, self._policies.links
+        subnet, address = plan.subnet(usage.zone), plan.address_in(usage.zone)
+        interfaces = [name for name, zones in self._policies.places.on_links.items() if usage.zone in zones]
+        link = links[interfaces[0]] if interfaces else next(iter(links.values()), None)
+        options = self._policies.subnet_options(link, usage.zone)
+        servers = [peer.address for peer in self._peers if peer.serves(address) and not peer.has_left]
+        return SubnetView(
+            name=subnet.name if subnet is not None else str(usage.network),
+            usage=usage,
+            ranges=merge_spans([span for zone in plan.zones_of(usage.zone) for span in plan.configured_spans(zone)]),
+            reservations=reservations,
+            lease_time_s=(subnet.profile.lease_time_s if subnet is not None else None) or context.lease_time_s,
+            routers=addresses_in(options.get(c.OPT_ROUTER, b"")),
+            dns_servers=addresses_in(options.get(c.OPT_DNS, b"")),
+            interfaces=interfaces,
+            relays=subnet.relays if subnet is not None else (),
+            servers=[context.address, *servers] if usage.is_served else servers,
+        )
+
+    def network_at(self, address: int) -> Network | None:
+        """The subnet or client link network that contains an address."""
+        plan = self._leases.plan
+        zone = plan.network_at(address)
+        if zone:
+            return plan.network_of(zone)
+        return next((each for each in plan.networks if address in each), plan.prefix if zone == 0 else None)
+
+    def unserved_links(self) -> list[str]:
+        """The client interfaces that are in no subnet."""
+        return [name for name, zones in self._policies.places.on_links.items() if not zones]
+
+    def dropped_relays(self, now: float) -> list[tuple[int, str, str]]:
+        """Address, interface and reason of each recently rejected relay, the latest last."""
+        return self._relays.dropped(now)
+
+    def differences(self) -> dict[bytes, tuple[str, ...]]:
+        """How each peer's subnets conflict with this node's, by its address."""
+        unnamed = ("it has other subnets or reservations",)  # older versions send only a digest
+        return {
+            x.address: x.differences or unnamed
+            for x in self._peers
+            if x.plan_differs and x.has_share and not x.has_left
+        }

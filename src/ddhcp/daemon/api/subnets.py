@@ -1,0 +1,95 @@
+"""The ``subnets`` command, and the health problems of subnets and relays."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ...core import Node
+from ...core.pool import dotted
+from ...core.subnet_inspection import SubnetUsage
+from .health import FAILING, WARNING, Problem
+from .rows import address_text
+
+NEARLY_FULL = 0.9  # share of a subnet's dynamic addresses
+MAX_NAMED = 4  # subnets, relays or peers in one status
+
+_RELAY_ADVICE = {
+    "relay-not-allowed": 'it is not configured. To admit it, add relays = ["{relay}"] to {subnet}',
+    "relay-elsewhere": "the route to it uses another interface. If the routing is asymmetric and no untrusted host is "
+    'on {link}, set dhcp.relay-interfaces = ["{link}"]',
+    "no-subnet": 'no subnet matches it. Add a [[subnet]] for its clients with relays = ["{relay}"]',
+    "own-giaddr": "that address is this node's own. Stop relaying on that interface, or remove it from "
+    "client-interfaces",
+}
+
+
+def subnet_rows(node: Node, now: float) -> list[dict[str, object]]:
+    """Describe each subnet."""
+    return [
+        {
+            "name": view.name,
+            "network": str(view.usage.network),
+            "ranges": [f"{dotted(first)}-{dotted(last)}" for first, last in view.ranges],
+            "size": view.usage.size,
+            "used": view.usage.used,
+            "free": view.usage.free,
+            "reservations": view.reservations,
+            "lease_time_s": view.lease_time_s,
+            "routers": list(map(dotted, view.routers)),
+            "dns_servers": list(map(dotted, view.dns_servers)),
+            "interfaces": view.interfaces,
+            "relays": [str(relay).removesuffix("/32") for relay in view.relays],
+            "servers": [_name(node, address) for address in view.servers],
+        }
+        for view in node.subnets.views(now)
+    ]
+
+
+def subnet_problems(node: Node, usage: list[SubnetUsage], now: float) -> list[Problem]:
+    """Report exhausted subnets, unserved interfaces, dropped relays and disagreements with peers."""
+    return [*_exhaustion(usage), *_unserved(node), *_relays(node, now), *_differences(node)]
+
+
+def _exhaustion(usage: list[SubnetUsage]) -> Iterator[Problem]:
+    served = [each for each in usage if each.is_served and each.size]
+    if full := [each for each in served if not each.free]:
+        yield Problem(
+            "pool-full", FAILING if len(full) == len(served) else WARNING,
+            f"No address is free in {_listed(full)}, so new clients there get none. Enlarge the range or shorten the "
+            "leases.",
+        )  # fmt: skip
+    if short := [each for each in served if 0 < each.free <= (1 - NEARLY_FULL) * each.size]:
+        yield Problem("pool-nearly-full", WARNING, f"Few addresses are free in {_listed(short)}.")
+
+
+def _listed(usage: list[SubnetUsage]) -> str:
+    named = ", ".join(f"{each.network} ({each.size - each.free} of {each.size} taken)" for each in usage[:MAX_NAMED])
+    return named if len(usage) <= MAX_NAMED else f"{named} and {len(usage) - MAX_NAMED} more subnets"
+
+
+def _unserved(node: Node) -> Iterator[Problem]:
+    names = node.subnets.unserved_links()
+    if names and not node.config.policy.has_relays:
+        yield Problem(
+            "interface-unserved", WARNING,
+            f"Clients on {', '.join(names)} get no address, because no subnet is there. Add a [[subnet]] or a --range.",
+        )  # fmt: skip
+
+
+def _relays(node: Node, now: float) -> Iterator[Problem]:
+    for address, link, reason in node.subnets.dropped_relays(now)[-MAX_NAMED:]:
+        relay, network = dotted(address), node.subnets.network_at(address)
+        is_configured = any(subnet.network == network for subnet in node.config.policy.subnets)
+        subnet = f"the [[subnet]] {network}" if is_configured else "a [[subnet]] for its clients"
+        advice = _RELAY_ADVICE[reason].format(relay=relay, link=link, subnet=subnet)
+        yield Problem("relay-dropped", WARNING, f"Messages from relay {relay} on {link} are dropped: {advice}.")
+
+
+def _differences(node: Node) -> Iterator[Problem]:
+    for address, found in list(node.subnets.differences().items())[:MAX_NAMED]:
+        text = f"Node {_name(node, address)} is configured differently: {'; '.join(found)}. Make both agree."
+        yield Problem("plans-differ", WARNING, text)
+
+
+def _name(node: Node, address: bytes) -> str:
+    return node.inspect.name_of(address) or str(address_text(address))

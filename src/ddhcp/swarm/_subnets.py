@@ -1,0 +1,98 @@
+"""The SUBNETS message, with which nodes compare their subnets and report how many addresses are in use."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Final
+
+from . import constants as c
+from ._errors import DecodeError
+
+SUBNETS_FIXED: Final = struct.Struct("!8s8sII")
+SUBNETS_PER_MESSAGE: Final = 32  # 33 bytes each
+USAGES_PER_MESSAGE: Final = 96  # 11 bytes each
+_ENTRY: Final = struct.Struct("!IBBIIIIII")
+_USAGE: Final = struct.Struct("!II")
+_ENTRY_FIELD: Final = 1
+_USAGE_FIELD: Final = 2
+_IS_REQUEST: Final = 1
+_IS_SERVED: Final = 1
+_IS_PREFIX: Final = 2
+_IS_CONFIGURED: Final = 4
+
+
+@dataclass(slots=True, unsafe_hash=True)
+class SubnetEntry:
+    """A summary of one of the sender's subnets.
+
+    ``is_served``: the sender has clients there. ``is_prefix``: this is its ``network``, which other entries may lie in.
+    ``is_configured``: it is a ``[[subnet]]``. ``first``, ``last``, ``size``: bounds and number of the addresses in its
+    ranges. ``ranges``, ``reservations``: CRC-32 of each.
+    """
+
+    prefix: int
+    prefix_len: int
+    is_served: bool
+    is_prefix: bool = False
+    is_configured: bool = False
+    first: int = 0
+    last: int = 0
+    size: int = 0
+    ranges: int = 0
+    reservations: int = 0
+    lease_time_s: int = 0
+
+
+@dataclass(slots=True, unsafe_hash=True)
+class Subnets:
+    """SUBNETS: a request for a page of the receiver's subnet list, such a page, or a usage report.
+
+    ``digest``: of the sender's list (8 bytes). ``seen``: the receiver's digest as the sender knows it. ``offset``: of
+    the page in a list of ``total`` entries. ``usage``: pairs of an address that identifies a range and the number of
+    addresses that are in use there, in the blocks that the sender announces.
+    """
+
+    digest: bytes
+    seen: bytes = bytes(8)
+    is_request: bool = False
+    offset: int = 0
+    total: int = 0
+    entries: tuple[SubnetEntry, ...] = ()
+    usage: tuple[tuple[int, int], ...] = ()
+
+
+def pack_subnet(entry: SubnetEntry) -> bytes:
+    """Encode one entry."""
+    flags = _IS_SERVED * entry.is_served | _IS_PREFIX * entry.is_prefix | _IS_CONFIGURED * entry.is_configured
+    return _ENTRY.pack(
+        entry.prefix, entry.prefix_len, flags, entry.first, entry.last, entry.size, entry.ranges, entry.reservations,
+        entry.lease_time_s,
+    )  # fmt: skip
+
+
+def _unpack_subnet(value: bytes) -> SubnetEntry:
+    prefix, prefix_len, flags, first, last, size, ranges, reservations, lease_time_s = _ENTRY.unpack_from(value)
+    if prefix_len > 32 or prefix & (0xFFFFFFFF >> prefix_len):
+        raise DecodeError("extension-malformed")
+    return SubnetEntry(
+        prefix, prefix_len, bool(flags & _IS_SERVED), bool(flags & _IS_PREFIX), bool(flags & _IS_CONFIGURED), first,
+        last, size, ranges, reservations, lease_time_s,
+    )  # fmt: skip
+
+
+def write_subnets(message: Subnets) -> tuple[int, int, bytes, Iterable[tuple[int, bytes]]]:
+    """Return command, flags, fixed part and fields."""
+    fields = [(_ENTRY_FIELD, pack_subnet(entry)) for entry in message.entries]
+    fields += [(_USAGE_FIELD, _USAGE.pack(address, used)) for address, used in message.usage]
+    fixed = SUBNETS_FIXED.pack(message.digest, message.seen, message.offset, message.total)
+    return c.SUBNETS, _IS_REQUEST * message.is_request, fixed, fields
+
+
+def read_subnets(flags: int, fixed: tuple[bytes, bytes, int, int], fields: list[tuple[int, bytes]]) -> Subnets:
+    """Decode a message from its parts."""
+    digest, seen, offset, total = fixed
+    entries = tuple(_unpack_subnet(value) for kind, value in fields if kind == _ENTRY_FIELD)
+    usage = tuple(_USAGE.unpack_from(value) for kind, value in fields if kind == _USAGE_FIELD)
+    return Subnets(digest, seen, bool(flags & _IS_REQUEST), offset, total, entries, usage)
