@@ -71,7 +71,6 @@ def start(lan: Lan, realm: int, server: NameServer, directory: Path, more: str =
 
 
 @pytest.mark.parametrize("server", ["bind"], indirect=True)
-@pytest.mark.xfail(reason="replicas do not store their renewals yet", strict=True)
 def test_records_outlive_the_granting_node_but_not_the_lease(lan: Lan, server: NameServer, tmp_path: Path) -> None:
     mesh = lan.mesh
     nodes = [start(lan, realm, server, tmp_path, "dhcp.lease-time = 20") for realm in range(3)]
@@ -133,7 +132,6 @@ class FqdnClient(DhcpClient):
 
 
 @pytest.mark.parametrize("server", ["knot"], indirect=True)
-@pytest.mark.xfail(reason="leases do not store the flags yet", strict=True)
 def test_option_81_flags_are_answered_and_honoured(lan: Lan, server: NameServer, tmp_path: Path) -> None:
     nodes = [start(lan, realm, server, tmp_path) for realm in range(2)]
     clients = [FqdnClient(bytes((2, 0, 0, 9, 0, flags)), random.Random(flags)) for flags in (8, 0, 1)]

@@ -68,7 +68,7 @@ class Directory:
     def _lease_at(self, address: int) -> NamedLease | None:
         remote = self._remote[address][1] if address in self._remote else None
         leases = [lease for lease in (self._reserved.get(address), self._local.get(address), remote) if lease]
-        if len(leases) > 1:  # reservations and replicas do not record when the client last renewed
+        if len(leases) > 1:  # not every source knows when the client last renewed
             return replace(leases[0], renewed_at=max(lease.renewed_at for lease in leases))
         return leases[0] if leases else None
 
