@@ -90,8 +90,12 @@ def test_every_shared_setting_of_the_schema_survives_a_backup() -> None:
 
 
 def test_local_settings_are_neither_sent_nor_accepted(cluster: Cluster) -> None:
-    toml = 'hook.command = "true"\nsubnet = [{ network = "10.0.5.0/24", interface = "eth7" }]'
-    assert cluster.run(0, "config-apply", toml=toml)["ignored"] == ["hook.command", "subnet.interface"]
+    toml = 'hook.command = "true"\noptions.54 = "10.0.0.1"\nsubnet = [{ network = "10.0.5.0/24", interface = "eth7" }]'
+    assert cluster.run(0, "config-apply", toml=toml)["ignored"] == [
+        "hook.command",
+        "subnet.interface",
+        "options.server-identifier",
+    ]
     assert cluster.run(1, "config-show")["toml"] == '[[subnet]]\nnetwork = "10.0.5.0/24"\n'
     manager = cluster.hosts[1].shared_config
     manager.merge(lambda: [Record("hook.command", '"true"', 1, "00" * 8)])
@@ -197,6 +201,19 @@ def test_a_device_denied_on_another_node_cannot_renew_until_it_is_allowed(cluste
         cluster.run(0, name, mac=PHONE)
         replies = cluster.swarm.client_sends(2, request, source=address, destination=SERVER_ID)
         assert any(reply.message_type == c.ACK for reply in replies) == (name != "deny")
+
+
+def test_a_replica_releases_a_lease_only_if_its_owner_is_unreachable(cluster: Cluster) -> None:
+    address = lease(cluster.swarm, 2, 2)
+    reload(cluster.hosts[2], "swarm.shared-config = false")
+    with pytest.raises(RequestError, match=r"yard.* did not confirm"):
+        cluster.run(0, "release", address=address)
+    cluster.hosts[2].api.exchange.shares_leases = False
+    with pytest.raises(RequestError, match="not leased"):
+        cluster.run(0, "release", address=address)
+    cluster.isolate(2)
+    assert cluster.run(0, "release", address=address)["mac"] == PHONE
+    assert cluster.run(0, "leases", copies=True, state="leased")["leases"] == []
 
 
 def test_editing_one_field_keeps_the_others(cluster: Cluster) -> None:

@@ -53,7 +53,7 @@ class ClusterDispatcher:
         self.confirmations = Confirmations(config, self._sync)
         self._responder = LeaseResponder(node, names)
         self._history_polls: Polls[tuple[HistoryRow, ...]] = Polls()
-        self._lease_polls: Polls[tuple[m.Client, ...]] = Polls()
+        self._lease_polls: Polls[m.LeaseReply] = Polls()
         self._timed = (self.survey, self._sync, self.confirmations, self._history_polls, self._lease_polls)
         self._tokens, self._filled_at = float(BURST), -math.inf
         self._waiting: list[tuple[float, Deferred[float]]] = []  # for the end of a lease query, with their deadlines
@@ -103,7 +103,7 @@ class ClusterDispatcher:
             case m.LeaseRequest():
                 self._reply_lease(source, message, now)
             case m.LeaseReply():
-                self._lease_polls.handle_reply(source, message.number, message.clients)
+                self._lease_polls.handle_reply(source, message.number, message)
                 self._lease_polls.run(now)
             case m.HistoryRequest():
                 self._reply_history(source, message)
@@ -146,14 +146,26 @@ class ClusterDispatcher:
     # --- one lease ------------------------------------------------------------------------------
 
     def find_lease(self, address: int, now: float) -> Deferred[tuple[bytes, m.Client] | None]:
-        """Find the active lease of an address, and the peer that holds it (empty for this node)."""
-        if (client := self._responder.active(address, now)) is not None:
+        """Find the active lease of an address, and the peer that holds it (empty for this node).
+
+        If the owner does not reply, this node's replica stands in.
+        """
+        client = self._responder.active(address, now)
+        if client is not None:
             return settled((b"", client))
         peers = self._reachable(now)
         if len(peers) > SMALL_SWARM:
             peers = self._remote_owner(address, now)
         poll = self._lease_polls.begin(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
-        return poll.made(lambda found: next(((peer, c[0]) for peer, c in found[0].items() if c), None))
+
+        def choose(found: tuple[dict[bytes, m.LeaseReply], set[bytes]]) -> tuple[bytes, m.Client] | None:
+            replies, _ = found
+            is_owner_silent = replies.keys().isdisjoint(self._remote_owner(address, now))
+            replica = self._responder.replica(address, now) if is_owner_silent else None
+            holders = ((peer, lease) for peer, reply in replies.items() for lease in reply.clients)
+            return next(holders, (b"", replica) if replica else None)
+
+        return poll.made(choose)
 
     def has_ended(self, address: int, mac: bytes, now: float) -> Deferred[bool]:
         """Whether a device is known to have lost its lease. False if the block's owner does not reply."""
@@ -161,7 +173,11 @@ class ClusterDispatcher:
             return settled(client.mac != mac)
         owner = self._remote_owner(address, now)
         poll = self._lease_polls.begin(owner, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
-        return poll.made(lambda found: not found[1] and all(c.mac != mac for reply in found[0].values() for c in reply))
+
+        def is_over(reply: m.LeaseReply) -> bool:
+            return not reply.is_private and all(lease.mac != mac for lease in reply.clients)
+
+        return poll.made(lambda found: not found[1] and all(map(is_over, found[0].values())))
 
     def _remote_owner(self, address: int, now: float) -> list[bytes]:
         pool, inspect = self._node.subnets.pool, self._node.inspect
@@ -176,10 +192,11 @@ class ClusterDispatcher:
         poll = self._lease_polls.begin(
             [holder], lambda peer, number: self._send(peer, m.LeaseRequest(number, client.address, client.mac)), now
         )
-        return poll.made(lambda found: any(found[0].values()))
+        return poll.made(lambda found: any(reply.clients for reply in found[0].values()))
 
     def _reply_lease(self, source: bytes, request: m.LeaseRequest, now: float) -> None:
         if not self.shares_leases:
+            self._send(source, m.LeaseReply(request.number, is_private=True))
             return
         client = self._responder.active(request.address, now)
         if client is not None and request.release:

@@ -41,6 +41,11 @@ class LeaseResponder:
         lease = self._node.inspect.lease(address)
         return self._client(lease, now) if lease is not None and lease.state == "leased" else None
 
+    def replica(self, address: int, now: float) -> Client | None:
+        """Return this node's replica of another node's active lease, if it has one."""
+        leases, _ = self._node.inspect.leases(address, 1, copies=True)
+        return next((self._client(x, now) for x in leases if x.address == address and x.state == "leased"), None)
+
     def _client(self, lease: StoredLease, now: float) -> Client:
         seen = self._node.inspect.sighting(lease.address)
         left_s = math.ceil(max(-_MAX_DURATION_S, min(_MAX_DURATION_S, lease.expires_at - now)))

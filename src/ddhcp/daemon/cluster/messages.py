@@ -40,6 +40,7 @@ _SUMMARY: Final = struct.Struct(f"!?B{BUCKETS}Q")  # wants reply, state, digests
 _CONFIG_REQUEST: Final = struct.Struct(f"!I{BUCKETS}Q")  # offset, digests
 _CHUNK: Final = struct.Struct("!III")  # checksum, size, offset; followed by the data
 _LEASE_REQUEST: Final = struct.Struct("!II")  # number, address; followed by a MAC address to release the lease
+_LEASE_REPLY: Final = struct.Struct("!I?")  # number, is private
 
 CLIENTS_BYTES: Final = MAX_MEMO_BYTES - 1 - _CLIENTS_REPLY.size  # available for clients in one reply
 HISTORY_PER_MESSAGE: Final = (MAX_MEMO_BYTES - 1 - _NUMBER.size) // _HISTORY_ROW.size
@@ -98,6 +99,7 @@ class LeaseReply:
 
     number: int
     clients: tuple[Client, ...] = ()
+    is_private: bool = False
 
 
 @dataclass(slots=True, frozen=True)
@@ -273,6 +275,11 @@ def _read_lease_request(data: bytes) -> LeaseRequest:
     return LeaseRequest(number, address, data[_LEASE_REQUEST.size :][:_MAC_SIZE])
 
 
+def _read_lease_reply(data: bytes) -> LeaseReply:
+    number, is_private = _LEASE_REPLY.unpack_from(data)
+    return LeaseReply(number, _read_clients(data, _LEASE_REPLY.size), is_private)
+
+
 # Type byte, decoder and encoder of each message.
 _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any], bytes]]]] = {
     ClientsRequest: (
@@ -307,8 +314,8 @@ _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any],
     LeaseRequest: (10, _read_lease_request, lambda m: _LEASE_REQUEST.pack(m.number, m.address) + m.release),
     LeaseReply: (
         11,
-        lambda data: LeaseReply(_NUMBER.unpack_from(data)[0], _read_clients(data, _NUMBER.size)),
-        lambda m: _NUMBER.pack(m.number) + _write_clients(m.clients),
+        _read_lease_reply,
+        lambda m: _LEASE_REPLY.pack(m.number, m.is_private) + _write_clients(m.clients),
     ),
 }
 _DECODERS: Final = {kind: decoder for kind, decoder, _ in _CODECS.values()}

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Settings, combine, dhcp, parse
 from ...settings.document import plain
 from ...settings.kinds import toml, toml_key
@@ -38,6 +39,8 @@ def read(text: str, source: str) -> Document:
     for name, tables in settings.entries.items():
         fields = {field for entry in tables for field in entry.values}
         ignored += sorted(f"{name}.{field}" for field in fields.difference(FIELDS.get(name, ())))
+    if OPT_SERVER_ID in settings[dhcp.OPTIONS_OF_ALL]:
+        ignored.append(option_key(OPT_SERVER_ID))
     root = tomllib.loads(decode(text.encode()))
 
     def as_written(place: tuple[str | int, ...], parsed: object) -> object:
@@ -60,7 +63,7 @@ def values_of(settings: Settings) -> Values:
 def _values(settings: Settings, raw: Callable[[tuple[str | int, ...], object], Any]) -> Values:
     found = {key: raw(each.place, settings[each]) for key, each in SCALARS.items() if settings.is_given(each)}
     options = raw(dhcp.OPTIONS_OF_ALL.place, settings[dhcp.OPTIONS_OF_ALL])
-    found |= {option_key(code_of(name)): value for name, value in options.items()}
+    found |= {option_key(code_of(name)): value for name, value in options.items() if code_of(name) != OPT_SERVER_ID}
     found |= {DENY + mac.hex(":"): True for mac in settings[dhcp.DENY]}
     for name, table in TABLES.items():
         keys = []

@@ -13,6 +13,7 @@ from ipaddress import IPv4Address
 from typing import Any, Final
 
 from ...dhcp import OPTIONS, option_name
+from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Entries, Entry, Setting, dhcp, schema
 from ...settings.addresses import MAC
 from ...settings.kinds import INTERFACE, PATH, ListOf, toml
@@ -83,7 +84,10 @@ def parse(key: str, value: str) -> Any:
     if key in SCALARS:
         return SCALARS[key].kind.read(raw)
     if key.startswith(OPTION):
-        return dhcp.OPTIONS_OF_ALL.kind.read({key.removeprefix(OPTION): raw})
+        options = dhcp.OPTIONS_OF_ALL.kind.read({key.removeprefix(OPTION): raw})
+        if OPT_SERVER_ID in options:
+            raise ValueError("each node has its own server identifier; set it in the node's file")
+        return options
     if key.startswith(DENY):
         return MAC.read(key.removeprefix(DENY))
     if key.startswith(ORDER) and isinstance(raw, list):

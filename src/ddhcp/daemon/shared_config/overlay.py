@@ -186,8 +186,9 @@ class _Merge:
             place = problem.place[:2]
             if len(place) == 2 and place[0] == dhcp.OPTIONS_OF_ALL.key and is_option(str(place[1])):
                 place = (place[0], code_of(str(place[1])))
-            if place in self._keys:
-                blamed[self._keys[place]] = re.sub(r"\w+\[\d+\]", lambda m: labels.get(m[0], m[0]), str(problem))
+            if key := self._keys.get(place):
+                reason = str(problem).removeprefix(f"{key}: ")
+                blamed[key] = re.sub(r"\w+\[\d+\]", lambda m: labels.get(m[0], m[0]), reason)
         return blamed
 
 
