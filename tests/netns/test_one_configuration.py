@@ -26,7 +26,7 @@ PRINTER, CAMERA = "02:00:5e:10:00:01", "02:00:5e:10:00:02"
 POLICY = """
 dhcp.lease-time = "20m"
 options.dns-servers = ["10.0.0.53"]
-subnet = [{ network = "10.0.0.0/20", ranges = ["10.0.8.0-10.0.8.255"] }]
+subnet = [{ network = "10.0.0.0/20", ranges = ["10.0.8.0-10.0.8.255"] }, { network = "172.16.5.0/24", name = "lab" }]
 """
 
 
@@ -98,6 +98,7 @@ def test_each_task_is_one_command_while_a_node_is_away(swarm: Swarm) -> None:
     swarm.wait(2, "config-show", lambda reply: reply["toml"] and reply["toml"] in backup)
     assert "9.9.9.9" in ctl(2, "options")
     assert CAMERA.upper() in ctl(2, "deny")
+    assert "172.16.5.0/24 lab" in ctl(2, "subnets")
     assert "strict mode" in ctl(2, "status")
     client = mesh.join(2, UDHCPC)
     address = mesh.wait_for_lease(client, TIMEOUT_S)
@@ -130,12 +131,12 @@ def test_each_task_is_one_command_while_a_node_is_away(swarm: Swarm) -> None:
 
 
 def test_ten_thousand_reservations_reach_every_node(swarm: Swarm) -> None:
-    swarm.file.write_text(swarm.file.read_text() + 'network = "10.0.0.0/16"\n')
     swarm.start(0, 1)
+    swarm.ctl(1, "config", "set", "network=10.0.0.0/16")
     rows = [f"02:00:00:01:{n >> 8:02X}:{n & 255:02X},10.0.{100 + n // 250}.{1 + n % 250},h{n}" for n in range(10_000)]
     assert "10000 added.\nConfirmed by 2 of 2" in swarm.ctl(0, "reserve", "--import", "-", stdin="\n".join(rows))
     swarm.start(2)
-    swarm.wait(2, "status", lambda reply: reply["config"]["entries"] == len(rows))
+    swarm.wait(2, "status", lambda reply: reply["config"]["entries"] == len(rows) + 1)
     assert swarm.ctl(2, "reserve", "--csv").splitlines() == ["mac,address,name", *rows]
     assert "No changes" in swarm.ctl(1, "config", "apply", "-", stdin=swarm.ctl(2, "config", "show"))
     swarm.ctl(1, "reserve", "--remove", "h9999")

@@ -89,6 +89,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     leases.add_argument("--copies", action="store_true", help="this node's replicas of other nodes' leases")
     leases.add_argument("--csv", action="store_true", help="print all matching leases as CSV")
     _add_limit(leases)
+    add("subnets", commands.subnets, "show used and free addresses per subnet, for all nodes")
     add("peers", commands.peers, "list the other nodes and their state")
     add("stats", commands.stats, "show counters of packets, decisions and drops")
     events = add(

@@ -131,6 +131,14 @@ def leases(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     return None
 
 
+def subnets(daemon: Daemon, options: argparse.Namespace) -> Object:
+    from . import views
+
+    found = daemon.ask("subnets")
+    show(options, lambda: views.subnets(found["subnets"]))
+    return found
+
+
 def peers(daemon: Daemon, options: argparse.Namespace) -> Object:
     from . import views
 

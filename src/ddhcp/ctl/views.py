@@ -26,6 +26,7 @@ from .text import (
 )
 
 Object = dict[str, Any]
+_INFINITE_S = 0xFFFFFFFF  # RFC 2131 3.3
 HEALTH_STYLES = {"ok": "bold green", "warning": "bold yellow", "failing": "bold red"}
 STATE_STYLES = {"leased": "green", "ours": "green", "offered": "yellow", "tentative": "yellow", "claiming": "yellow"}
 OUTCOME_STYLES = {"granted": "green", "offered": "green", "refused": "red", "ignored": "red", "waiting": "yellow"}
@@ -43,7 +44,7 @@ def pairs(rows: Iterable[tuple[str, RenderableType]]) -> RenderableType:
 
 def status(found: Object) -> RenderableType:
     """Render the node's status."""
-    pool, blocks, leases, peers = found["pool"], found["blocks"], found["leases"], found["peers"]
+    blocks, leases, peers = found["blocks"], found["leases"], found["peers"]
     state = "stopping" if found["stopping"] else _waits(found) or "serving"
     clients = ", ".join(map(safe, found["client_interfaces"])) or "none"
     others = peers["known"] - peers["ddhcp"] - peers["classic"]  # known from others, or from before a restart
@@ -54,13 +55,7 @@ def status(found: Object) -> RenderableType:
         ("state", text(f"{state}, up {duration(found['uptime_s'])}, ddhcp {_software(found)}")),
         ("links", text(f"server {safe(found['server_interface'])} ({found['server_link']}), clients {clients}")),
         ("store", text(found["store"])),
-        (
-            "pool",
-            text(
-                f"{pool['network']}, {count(pool['addresses'])} addresses in {count(pool['blocks'])} blocks "
-                f"of {pool['block_size']}"
-            ),
-        ),
+        ("pool", text(_pool(found))),
         (
             "blocks",
             text(f"{count(blocks['ours'])} ours, {count(blocks['claimed'])} of others, {count(blocks['free'])} free"),
@@ -228,6 +223,28 @@ def missing_nodes(nodes: Object) -> Iterator[str]:
         yield f"missing, {_WHY_MISSING.get(why, safe(why))}: {', '.join(names[:_NAMED])}{more}"
     if nodes.get("too_many_clients"):
         yield "the list is truncated: too many clients"
+
+
+def subnets(rows: Sequence[Object]) -> RenderableType:
+    """Render the utilisation of each subnet."""
+    numbers = ("used", "free", "full", "reserved", "lease")
+    made = table("subnet", *numbers, "servers", right=numbers)
+    for row in rows:
+        name = row["network"] if row["name"] in (None, "", row["network"]) else f"{row['network']} {row['name']}"
+        full = f"{100 * (row['size'] - row['free']) // row['size']} %" if row["size"] else None
+        lease = "infinite" if row["lease_time_s"] == _INFINITE_S else duration(row["lease_time_s"])
+        cells = (name, row["used"], row["free"], full, row["reservations"], lease, _few(row["servers"]) or None)
+        made.add_row(*(text(count(cell)) for cell in cells))
+    return made if rows else Text("No subnet is served.", "dim")
+
+
+def _pool(found: Object) -> str:
+    pool, usage = found["pool"], found.get("addresses")
+    if usage is None:  # a daemon before version 0.3
+        blocks = f"{count(pool['blocks'])} blocks of {pool['block_size']}"
+        return f"{pool['network']}, {count(pool['addresses'])} addresses in {blocks}"
+    where = "1 subnet" if usage["subnets"] == 1 else f"{count(usage['subnets'])} subnets"
+    return f"{count(usage['size'])} addresses in {where}: {count(usage['used'])} used, {count(usage['free'])} free"
 
 
 def peers(rows: Sequence[Object]) -> RenderableType:

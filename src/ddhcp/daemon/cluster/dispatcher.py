@@ -150,9 +150,9 @@ class ClusterDispatcher:
 
         If the owner does not reply, this node's replica stands in.
         """
-        client = self._responder.active(address, now)
-        if client is not None:
-            return settled((b"", client))
+        if self._node.inspect.lease(address) is not None:
+            client = self._responder.active(address, now)
+            return settled((b"", client) if client else None)
         peers = self._reachable(now)
         if len(peers) > SMALL_SWARM:
             peers = self._remote_owner(address, now)
