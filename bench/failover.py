@@ -86,11 +86,11 @@ def _library(name: str) -> str:
     return next((str(path) for root in _LIBRARIES for path in root.glob(f"*/kea/hooks/{name}")), name)
 
 
-def _ha_hooks(mode: str, own: str) -> list[dict[str, object]]:
-    """What a server of Kea's needs to have a partner (its manual, "High Availability")."""
+def ha_hooks(mode: str, own: str, net: str = "10.0.0") -> list[dict[str, object]]:
+    """Return the hook libraries of a Kea HA server whose peers are hosts 1 and 2 of ``net``."""
     roles = {"server1": "primary", "server2": "standby" if mode == "hot-standby" else "secondary"}
     peers = [
-        {"name": name, "url": f"http://10.0.0.{number}:8000/", "role": role}
+        {"name": name, "url": f"http://{net}.{number}:8000/", "role": role}
         for number, (name, role) in enumerate(roles.items(), 1)
     ]
     threads = {"enable-multi-threading": True, "http-dedicated-listener": True}
@@ -116,10 +116,10 @@ def _start_one_kea(lan: Lan, directory: Path, mode: str, realm: int) -> Popen[by
     ]
     settings = {
         "interfaces-config": {"interfaces": [layout.CLIENT_INTERFACE]},
-        "lease-database": {"type": "memfile", "name": str(directory / "leases.csv")},
+        "lease-database": {"type": "memfile", "name": str(directory / "leases.csv"), "lfc-interval": 0},
         "valid-lifetime": _LEASE_S,
         "multi-threading": {"enable-multi-threading": True},
-        "hooks-libraries": _ha_hooks(mode, f"server{realm + 1}"),
+        "hooks-libraries": ha_hooks(mode, f"server{realm + 1}"),
         "subnet4": [
             {"subnet": "10.0.0.0/20", "pools": halves if mode != "hot-standby" else [{"pool": "10.0.1.1 - 10.0.2.250"}]}
         ],
@@ -134,7 +134,7 @@ def _start_one_kea(lan: Lan, directory: Path, mode: str, realm: int) -> Popen[by
 
 
 def _lines(mode: str) -> int:
-    return len(json.dumps(_ha_hooks(mode, "server1"), indent=4).splitlines())
+    return len(json.dumps(ha_hooks(mode, "server1"), indent=4).splitlines())
 
 
 PAIRS = {

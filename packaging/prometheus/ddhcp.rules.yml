@@ -9,7 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "ddhcp on {{ $labels.instance }} is not there"
-          description: "Prometheus cannot reach it. Its clients keep their addresses only as long as their leases run, unless other nodes hold copies."
+          description: "Prometheus cannot reach it. Its clients keep their addresses only as long as their leases run, unless other nodes hold replicas."
       - alert: DdhcpPoolNearlyFull
         expr: 1 - ddhcp_pool_blocks{state="free"} / on (instance, job) group_left () sum by (instance, job) (ddhcp_pool_blocks) > 0.9
         for: 5m
@@ -24,6 +24,27 @@ groups:
         annotations:
           summary: "{{ $value }} clients of {{ $labels.instance }} wait for an address"
           description: "ddhcpctl status on that node says why: no free block, a server link that is down, or a learning phase that does not end."
+      - alert: DdhcpClientsUnanswered
+        expr: ddhcp_problem{name="clients-unanswered"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} leaves clients unanswered"
+          description: "ddhcpctl status on that node gives the reason, and ddhcpctl explain the details for a client."
+      - alert: DdhcpPeerUnreachable
+        expr: ddhcp_peer_state{state="unreachable"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
+          description: "Known leases are still renewed. If the peer is off and will stay off, ddhcpctl peer-down takes over its free addresses."
+      - alert: DdhcpLeasesUnreplicated
+        expr: ddhcp_leases_unreplicated > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} leases on {{ $labels.instance }} lack a replica"
+          description: "Another failure could lose them. ddhcpctl status names the missing peer; bring it back or add a server."
       - alert: DdhcpNoPeers
         expr: ddhcp_problem{name="no-peers"} == 1
         for: 5m

@@ -177,7 +177,7 @@ def test_a_claim_that_was_withheld_counts_as_not_sent(desk: Desk) -> None:
         desk.does(f.SaveBlock(StoredBlock(1, 1e6)), CLAIM)
         desk.settle()
     assert desk.sent == []
-    assert [type(event) for event in desk.script.events] == [e.Wake, e.SendFailed]
+    assert [type(event) for event in desk.script.events] == [e.Wake, e.SendFailed, e.StoreHealth]
 
 
 def test_an_ack_that_counts_on_a_claim_which_did_not_leave_is_withheld(desk: Desk) -> None:
@@ -199,13 +199,36 @@ def test_a_store_that_was_begun_anew_gets_everything_before_another_ack_leaves(d
     for suffix in ("-wal", "-shm"):
         Path(f"{desk.path}{suffix}").unlink(missing_ok=True)
     known = [StoredLease(number, b"i", bytes(16), "leased", 1e6) for number in (1, 2)]
-    desk.script.leases = lambda: known  # type: ignore[attr-defined]
-    desk.script.claims = lambda: [StoredClaim(4, bytes(8), bytes(16), 1e6)]  # type: ignore[attr-defined]
-    desk.script.peers_of_ours = lambda: [StoredPeer(bytes(16), bytes(8), 1e6)]  # type: ignore[attr-defined]
-    desk.script.block_views = lambda now: []  # type: ignore[attr-defined]
+    others = [f.SaveClaim(StoredClaim(4, bytes(8), bytes(16), 1e6)), f.SavePeer(StoredPeer(bytes(16), bytes(8), 1e6))]
+    desk.script.snapshot = lambda now: [*map(f.SaveLease, known), *others]  # type: ignore[attr-defined]
     desk.does(row(2), ack(2))
     desk.settle()
     with contextlib.closing(sqlite3.connect(desk.path)) as db:
         assert db.execute("select address from lease order by address").fetchall() == [(1,), (2,)]
         assert db.execute("select first_address from claim").fetchall() == [(4,)]
         assert db.execute("select address from peer").fetchall() == [(bytes(16),)]
+
+
+def store_health(desk: Desk) -> list[bool]:
+    return [event.is_writable for event in desk.script.events if isinstance(event, e.StoreHealth)]
+
+
+def test_the_node_learns_of_a_failing_store_and_of_its_recovery_without_traffic(desk: Desk) -> None:
+    with desk.failing():
+        for address in (1, 2):
+            desk.does(row(address))
+            desk.settle()
+    assert store_health(desk) == [False]
+    while desk.performer.store_error is not None:
+        assert select.select([desk.committer.fileno()], [], [], PATIENCE_S)[0]
+        desk.performer.on_committed(0.0)
+    assert store_health(desk) == [False, True]
+
+
+def test_a_hanging_commit_counts_as_a_failure_until_it_completes(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+    desk.does(row(1), ack(1))
+    monkeypatch.setattr("ddhcp.store.committer.STALLED_AFTER_S", -1.0)
+    desk.does()
+    assert store_health(desk) == [False]
+    desk.settle()
+    assert (store_health(desk), desk.sent) == ([False, True], [ack(1)])

@@ -10,7 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from ddhcp.testbed.audit import Noted
 from ddhcp.testbed.soak.nodes import GROWTH_BYTES, GROWTH_FILES, TROUBLE, Samples
+from ddhcp.testbed.soak.outages import lease_losses
 from ddhcp.testbed.soak.verdict import Holders, Verdict
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -171,3 +173,25 @@ def test_wrong_arguments_are_refused(arguments: tuple[str, ...]) -> None:
     result = run(*arguments)
     assert result.returncode == 2
     assert "Traceback" not in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("reason", "address", "blackouts", "losses"),
+    [
+        ("REBIND", MINE, [], 0),
+        ("BOUND", YOURS, [], 1),
+        ("EXPIRE", MINE, [50], 1),
+        ("EXPIRE", MINE, [99], 0),
+        ("NAK", MINE, [99], 1),
+    ],
+)
+def test_a_pair_may_lose_a_lease_only_while_both_are_off(
+    reason: str, address: str, blackouts: list[float], losses: int
+) -> None:
+    assert len(lease_losses([Noted(0, "BOUND", MINE, 100), Noted(100, reason, address, 100)], blackouts)) == losses
+
+
+@pytest.mark.netns
+def test_a_short_outage_sequence_finds_no_failure() -> None:
+    result = run("--pair", "--minutes", "0.02", "--clients", "10")
+    assert result.stdout.endswith("1 outages in 0.02 minutes, seed 1\nNo failure.\n"), result.stdout + result.stderr

@@ -133,6 +133,14 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     )  # fmt: skip
     options.add_argument("change", nargs="?", choices=("set", "remove", "list"), help="default: show the options")
     options.add_argument("option", nargs="?", metavar="NAME[=VALUE]", help="the option, by name or code")
+    peer_down = add(
+        "peer-down", commands.peer_down, "declare a dead peer down, to take over its free addresses",
+        "  ddhcpctl peer-down gateway2\n"
+        "  ddhcpctl peer-down 192.168.1.3\n"
+        "Make sure that the peer is off: if it still serves clients, addresses can be\n"
+        "assigned twice. It rejoins by itself when it returns.",
+    )  # fmt: skip
+    peer_down.add_argument("node", metavar="NODE", help="the peer's name, address or node ID")
     add("drain", commands.drain, "hand all blocks over to other nodes, then stop the daemon")
     add("reload", commands.reload, "reload this node's configuration file")
 

@@ -16,6 +16,7 @@ from typing import Any, NoReturn
 from .. import output
 from ..control_protocol.client_search import about, address_of, is_called, only_address, with_maker, with_whereabouts
 from ..control_protocol.protocol import Command, Request
+from ..durations import duration
 from .connection import CtlError, find_socket
 from .daemon import PAGE, ClassicDaemon, Daemon, map_of_blocks
 from .lease_commands import (
@@ -297,6 +298,15 @@ def _act(daemon: Daemon, options: argparse.Namespace, command: str, text: str, *
         from .text import safe
 
         print(safe(text.format_map(found)))
+    return found
+
+
+def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """Declare a peer down."""
+    done = "The peer at {address} is declared down."
+    found = _act(daemon, options, "peer-down", done, node=options.node)
+    if not options.json and not found["already_down"]:
+        print(f"Its free addresses are taken over after the lead time ({duration(found['lead_time_s'])}).")
     return found
 
 

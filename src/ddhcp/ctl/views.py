@@ -72,6 +72,8 @@ def status(found: Object) -> RenderableType:
     ]
     if found["promise_margin_s"] is None:
         rows.pop()
+    if "redundancy" in found:
+        rows += _redundancy(found["redundancy"])
     if registry := found.get("registry"):
         state = f"has not answered for {duration(registry['away_s'])}" if registry["is_away"] else "answers"
         rows.append(("registry", text(f"{state}; registration valid for {duration(registry['left_s'])}")))
@@ -80,6 +82,20 @@ def status(found: Object) -> RenderableType:
         rows.append(("key", text(f"{key['id']}, {key['mode']} mode" if key else "none: peers are not authenticated")))
         rows.append(("config", text(summary(found["config"]))))
     return Group(pairs(rows), *problem_lines(found["problems"]))
+
+
+def _redundancy(found: Object) -> list[tuple[str, RenderableType]]:
+    """Return the status rows on replication: the totals, partners and missing peers."""
+    totals = f"{count(found['leases'])} leases stored, {count(found['unreplicated'])} lack a replica"
+    rows: list[tuple[str, RenderableType]] = [("replicas", text(totals if found["peers"] else "none on other nodes"))]
+    for peer in found["peers"]:
+        if peer["partner"] or peer["state"] != "up":
+            silence = "" if peer["state"] == "up" else f", silent for {duration(peer['silent_s'])}"
+            label = " at ".join(filter(None, (peer["name"], peer["address"])))
+            rows.append(("partner" if peer["partner"] else "missing", text(f"{label}: {peer['state']}{silence}")))
+    if found["lease_cap_s"]:
+        rows.append(("lease cap", text(f"{duration(found['lease_cap_s'])} while classic or older nodes are present")))
+    return rows
 
 
 def _waits(found: Object) -> str:

@@ -15,7 +15,7 @@ from ..core import config as defaults
 from ..core.policy import Network, Policy
 from ..core.pool import MIN_PREFIX_LEN
 from ..errors import StartError
-from ..settings import Settings, blaming, dhcp, names, refuse, schema
+from ..settings import Settings, blaming, dhcp, failover, names, refuse, schema
 from ..settings.policy import make_policy, pool_problems
 from ..settings.routers import router_problems
 from ..settings.setting import Problem
@@ -168,6 +168,8 @@ def node_config(
             serves_clients=bool(settings[schema.CLIENT_INTERFACES]),
             renewal_slack_s=settings[schema.RENEWAL_SLACK],
             policy=policy,
+            lead_time_s=settings[failover.LEAD_TIME],
+            peer_down_after_s=failover.peer_down_after_s(settings),
             replicas=settings[schema.REPLICAS],
             replicas_before_ack=settings[schema.REPLICAS_BEFORE_ACK],
         )

@@ -7,12 +7,10 @@ from collections.abc import Callable, MutableMapping
 from time import perf_counter
 from typing import Final, Protocol
 
+from ..clock import boot_time
 from ..core import effects as f
 from ..core import events as e
 from ..core.outbox import Outbox
-from ..core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
-from ..core.state.blocks import BlockState
-from ..core.views import BlockView
 from ..histogram import HANDLING_BOUNDS_S, Histogram
 from ..store.committer import Committer
 from ..store.database import Store
@@ -20,6 +18,7 @@ from .hooks import Hooks
 from .logs.event_log import EventLog
 
 TELL_AGAIN_S = 60.0  # between log lines about the same disk error
+_STALLED: Final = "the disk does not respond"
 _perf_counter: Final = perf_counter  # a name that compiled code need not look up
 
 
@@ -29,25 +28,16 @@ class Driven(Protocol):
     def handle(self, event: e.Event, now: float) -> list[f.Effect]:
         """Handle one event and return its effects in order."""
 
-    def leases(self) -> list[StoredLease]:
-        """Every binding of its blocks."""
-
-    def claims(self) -> list[StoredClaim]:
-        """What it knows of other nodes' blocks."""
-
-    def peers_of_ours(self) -> list[StoredPeer]:
-        """Which other nodes of its kind it knows."""
-
-    def block_views(self, now: float) -> list[BlockView]:
-        """Every block that is not free."""
+    def snapshot(self, now: float) -> list[f.StoreEffect]:
+        """Return the effects that write the node's whole state into an empty store."""
 
 
 class EffectRunner(Outbox):
     """Feeds one node and executes its effects. Rows accumulate until :meth:`flush`.
 
     ``send`` transmits a datagram; ``report`` logs an exception from the node. ``listeners`` see every hook call, even
-    without a hook command. ``on_memo`` receives management messages. ``others()`` returns the rows that the node does
-    not hold. ``handling``: DHCP processing time without the commit. ``store_error``: why the latest commit failed, or
+    without a hook command. ``on_memo`` receives management messages.
+    ``handling``: DHCP processing time without the commit. ``store_error``: why the latest commit failed, or
     None.
     """
 
@@ -126,6 +116,10 @@ class EffectRunner(Outbox):
 
     def flush(self) -> None:
         """Submit this loop iteration's rows and deferred effects to the committer."""
+        if self.store_error is None and self._committer.is_stalled:
+            now = boot_time()
+            self._on_failed(_STALLED, 0, now)
+            self._set_store_error(_STALLED, now)
         batch = self.take_batch()
         if batch is not None:
             self._committer.put(*batch)
@@ -133,12 +127,12 @@ class EffectRunner(Outbox):
     def on_committed(self, now: float) -> None:
         """Process the completed batches."""
         for batch in self._committer.take_done():
-            self.store_error = batch.error
             if batch.error is not None:
                 datagrams, event = self.failed(batch.waiting)
                 self._on_failed(batch.error, datagrams, now)
                 if event is not None:
                     self.feed(event, now)
+                self._set_store_error(batch.error, now)
                 continue
             if self._failing_since is not None:
                 self._log.write(logging.WARNING, "store-recovered", {"seconds": round(now - self._failing_since)})
@@ -147,6 +141,14 @@ class EffectRunner(Outbox):
             if batch.is_first:
                 self._save_everything(now)
             self.written(batch.waiting, now)
+            self._set_store_error(None, now)
+
+    def _set_store_error(self, error: str | None, now: float) -> None:
+        """Record the state of the store, and notify the node when it changes."""
+        has_changed = (error is None) != (self.store_error is None)
+        self.store_error = error
+        if has_changed:
+            self.take(e.StoreHealth(error is None), now)
 
     def _on_failed(self, error: str, withheld: int, now: float) -> None:
         """Count a failed commit and its ``withheld`` datagrams, and log it at a limited rate."""
@@ -163,15 +165,8 @@ class EffectRunner(Outbox):
 
     def _save_everything(self, now: float) -> None:
         """Write the node's whole state into a recreated store."""
-        leases = self._node.leases()
-        self._log.write(logging.ERROR, "store-begun-anew", {"leases": len(leases)})
-        for lease in leases:
-            self.store(f.SaveLease(lease))
-        for claim in self._node.claims():
-            self.store(f.SaveClaim(claim))
-        for peer in self._node.peers_of_ours():
-            self.store(f.SavePeer(peer))
-        for block in self._node.block_views(now):
-            if block.state == BlockState.OURS:
-                # Views count whole seconds, rounded up: what is remembered must not exceed what was promised.
-                self.store(f.SaveBlock(StoredBlock(block.index, now + block.timeout_s - 1)))
+        rows = self._node.snapshot(now)
+        leases = sum(isinstance(row, f.SaveLease) and row.lease.state == "leased" for row in rows)
+        self._log.write(logging.ERROR, "store-begun-anew", {"leases": leases})
+        for row in rows:
+            self.store(row)

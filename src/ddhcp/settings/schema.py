@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 from ..core import Pool, PoolError
 from ..core import config as core
 from ..swarm import MAX_NAME_BYTES
-from . import dhcp, names
+from . import dhcp, failover, names
 from .addresses import NETWORK
 from .durations import Seconds
 from .hook_events import EVENT_NAMES
@@ -323,6 +323,7 @@ TABLES = {
     "": "",
     "claiming": "How this node claims blocks of the pool.",
     "swarm": "What the servers share.",
+    "failover": "What happens while a peer is unreachable.",
     "registry": "An etcd in which blocks are claimed, for servers that share no link.",
     "dhcp": "What clients get.",
     "conflicts": "Addresses that somebody else uses.",
@@ -343,6 +344,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     TENTATIVE_TIMEOUT, BLOCK_TIMEOUT, NEEDLESS_TIMEOUT, SPARE_LEASES, LEARNING_PHASE, PREFER_AVAILABILITY,
     MAX_NEW_BLOCKS,
     KEY_FILE, KEY_MODE, REPLICAS, REPLICAS_BEFORE_ACK, SHARE_CLIENTS, SHARED_CONFIG, SHARED_RESERVATIONS,
+    *failover.SETTINGS,
     REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_SWARM, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
     REGISTRY_PASSWORD_FILE,
     HOOK, HOOK_EVENTS, STORE_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,

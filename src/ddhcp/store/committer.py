@@ -14,6 +14,7 @@ from .database import Store
 from .writer import Result, Writer, WriterEnded
 
 MAX_WAITING = 24576  # effects waiting for a commit, three per reply; the excess is dropped and clients retransmit
+STALLED_AFTER_S = 5.0  # a commit that takes longer counts as failing: its clients have retransmitted by then
 CLOSE_WITHIN_S = 5.0  # for the final commit; a hung disk must not block shutdown
 
 
@@ -44,6 +45,7 @@ class Committer:
         self._pending = Batch()
         self._in_flight: Batch | None = None
         self._unwritten: dict[Key, StoreEffect] = {}
+        self._began_at = 0.0
         self.dropped = 0
         self.failure = ""
         self.durations = Histogram(COMMIT_BOUNDS_S)
@@ -67,6 +69,11 @@ class Committer:
     def is_clean(self) -> bool:
         """Whether every submitted row is on disk."""
         return self.is_idle and not self._unwritten
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether the current commit has been running for more than ``STALLED_AFTER_S``."""
+        return self._in_flight is not None and time.monotonic() - self._began_at > STALLED_AFTER_S
 
     def put(self, rows: Iterable[StoreEffect], waiting: Iterable[Effect]) -> None:
         """Queue rows for commit; ``waiting`` is returned with the completed batch."""
@@ -104,6 +111,7 @@ class Committer:
         if self._in_flight is not None or self.failure or not (self._pending.rows or self._pending.waiting):
             return
         self._in_flight, self._pending = self._pending, Batch()
+        self._began_at = time.monotonic()
         if self._writer is None:
             os.eventfd_write(self._event, 1)
             return

@@ -124,6 +124,7 @@ class SqliteStore:
         self.path: Path = path
         self._pool = pool
         self._db: sqlite3.Connection | None = None
+        self._is_recreated = False  # reported with the next successful commit
         self._inode: int | None = None
         self._is_preallocated = False
         self._contents = StoreContents()
@@ -154,11 +155,10 @@ class SqliteStore:
         if self._db is not None and self._inode != _inode(self.path):
             self.disconnect()
         clock = self._wall_minus_boot, self._is_clock_saved
-        is_new = False
         try:
             with _detect_corruption():
                 if self._db is None:
-                    is_new = self._connect()
+                    self._is_recreated |= self._connect()
                 if not self._is_preallocated:
                     self._preallocate_log()
                 self._commit(self._connection(), Changes(effects))
@@ -168,6 +168,7 @@ class SqliteStore:
             if isinstance(error, _CorruptError):
                 raise OSError(f"{error}; the file is now {self._move_aside()}") from None
             raise
+        is_new, self._is_recreated = self._is_recreated, False
         return is_new
 
     def close(self) -> None:

@@ -64,18 +64,16 @@ def read_pool(db: sqlite3.Connection) -> PoolRow | None:
 
 
 def follow_pool(db: sqlite3.Connection, pool: Pool) -> None:
-    """Make the stored blocks match ``pool``, and delete those outside it. Writes nothing if they match already."""
+    """Make the stored blocks match ``pool``. Those outside it are kept, since subnets can be added later."""
     former = read_pool(db)
-    db.execute("begin")
+    if former == row_of(pool):
+        return
+    db.execute("begin immediate")
     if db.execute("select 1 from pool").fetchone() is None:
         _key_by_address(db, pool)
     elif former is not None and former[2] != pool.block_size:
         _resize(db, former[2], pool)
-    for table in _BLOCK_TABLES:
-        keys = db.execute(f"select first_address from {table} where first_address between 0 and {_MAX_ADDRESS}")
-        db.executemany(f"delete from {table} where first_address = ?", [key for key in keys if key[0] not in pool])
-    if former != row_of(pool):
-        save_pool(db, row_of(pool))
+    save_pool(db, row_of(pool))
     db.execute("commit")
 
 
@@ -120,10 +118,9 @@ def _coverage(rows: Iterable[tuple[int, object, bytes, bytes]], old_size: int, p
         if not isinstance(until, float):
             continue
         for address in range(first, first + old_size, step):
-            if address in pool:
-                part = found.setdefault(address & -pool.block_size, _Coverage(0, until, (owner_id, owner)))
-                part.count += step
-                part.until = max(part.until, until)
-                if part.owner != (owner_id, owner):
-                    part.owner = None
+            part = found.setdefault(address & -pool.block_size, _Coverage(0, until, (owner_id, owner)))
+            part.count += step
+            part.until = max(part.until, until)
+            if part.owner != (owner_id, owner):
+                part.owner = None
     return found

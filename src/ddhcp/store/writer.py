@@ -25,8 +25,7 @@ from ..threads import shorten_switch_interval
 from .changes import pack, unpack
 from .database import Handover, SqliteStore
 
-FIRST_RETRY_S = 0.5  # after a commit that failed; doubled each time up to MAX_RETRY_S
-MAX_RETRY_S = 30.0
+RETRY_S = 1.0  # after a failed commit; the node offers nothing until one succeeds
 SMALL_BYTES = 512 << 20  # of memory: a machine with less is small
 _NAME = "ddhcp-store"  # the process name
 _SIZE = struct.Struct("@Q")
@@ -202,23 +201,20 @@ class Writable(Protocol):
 
 
 def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writable]) -> None:
-    """Commit batches until the daemon disconnects. Failed rows are retried with backoff or with the next batch."""
+    """Commit batches until the daemon disconnects. Failed rows are retried every second or with the next batch."""
     if not (handover := _receive(sock)):
         return
     store = take_over(marshal.loads(handover))
     unwritten: dict[Key, StoreEffect] = {}
-    retry_s = FIRST_RETRY_S
     while True:
-        is_retry = bool(unwritten) and not select.select([sock], [], [], retry_s)[0]
+        is_retry = bool(unwritten) and not select.select([sock], [], [], RETRY_S)[0]
         if not is_retry:
             if not (size := _receive(sock)):
                 break
             unwritten |= {key_of(row): row for row in unpack(os.pread(memory, _SIZE.unpack(size)[0], 0))}
         error, is_first, seconds = _commit(store, unwritten)
         if error is None:
-            unwritten, retry_s = {}, FIRST_RETRY_S
-        else:
-            retry_s = min(retry_s * 2, MAX_RETRY_S)
+            unwritten = {}
         with contextlib.suppress(BrokenPipeError):  # the next receive detects the disconnect
             sock.send(marshal.dumps((is_retry, error, is_first, seconds)))
     _commit(store, unwritten)

@@ -70,6 +70,25 @@ class Decisions:
         """What was decided about this client, the oldest first."""
         return [Decision(*entry) for entry in self._latest.get(chaddr, ())]
 
+    def repeated(self, reasons: frozenset[str], since: float, times: int) -> list[tuple[bytes, Decision]]:
+        """Return the clients active after ``since`` whose last ``times`` messages ended in one of ``reasons``.
+
+        Each comes with its latest decision, the most recent client first.
+        """
+        found: list[tuple[bytes, Decision]] = []
+        for chaddr in reversed(self._latest):
+            kept, count = self._latest[chaddr], 0
+            if kept[-1][0] < since:
+                break
+            for entry in reversed(kept):
+                if entry[3] not in reasons:
+                    break
+                if entry[3] == kept[-1][3]:  # one message can lead to decisions with different reasons
+                    count += entry[5]
+            if count >= times:
+                found.append((chaddr, Decision(*kept[-1])))
+        return found
+
     def about(self, address: int) -> list[tuple[bytes, Decision]]:
         """What was decided about an address, each with its client, the oldest first: the latest
         :data:`KEPT_PER_CLIENT`. Looks through everything that is remembered."""

@@ -36,6 +36,7 @@ from .config_commands import ConfigCommands
 from .explain import explain_address, explain_client
 from .health import FAILING, Facts, level_of, problems
 from .lease_list import LeaseList
+from .redundancy import declare_peer_down, redundancy_problems, redundancy_status, unanswered_problems
 from .reservation_list import MAX_SHOWN, ReservationList
 from .rows import (
     address_text,
@@ -132,6 +133,7 @@ class Api:
             "config-resolve": lambda arguments: self._config.resolve(arguments),
             "subnet-settings": lambda arguments: self._config.subnet_settings(arguments),
             "set-subnet": lambda arguments: self._config.set_subnet(arguments),
+            "peer-down": lambda arguments: declare_peer_down(node, host.feed_event, arguments, clock()),
             "drain": self._drain,
             "reload": self._reload,
         }
@@ -193,6 +195,8 @@ class Api:
         usage = node.subnets.usage(now)
         wrong += self._config.problems() + subnet_problems(node, usage, now)
         wrong.sort(key=lambda problem: problem.level != FAILING)
+        redundancy = inspect.redundancy(now)
+        wrong += [*unanswered_problems(node, now), *redundancy_problems(redundancy)]
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
         return {
@@ -236,6 +240,7 @@ class Api:
                 "free": sum(each.free for each in usage),
             },
             "peers": _peer_counts(peers),
+            "redundancy": redundancy_status(redundancy),
             "registry": registry
             and {
                 "is_away": bool(registry.problem),

@@ -17,6 +17,7 @@ DISPUTED_WITHIN_S = 600.0  # how long a lost block is told as a problem
 SILENT_AFTER = 3  # a peer that let so many block timeouts pass unheard is away
 
 PROBLEM_NAMES = (
+    "peer-missing", "peer-partitioned", "leases-unreplicated", "recovering", "clients-unanswered",
     "server-link-down", "client-link-down", "store-failing", "pool-full", "pool-nearly-full", "clients-waiting",
     "registry-away", "registry-degraded", "peers-unreachable",
     "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",
@@ -99,7 +100,7 @@ def _links(facts: Facts) -> Iterable[Problem]:
         yield Problem(
             "server-link-down", FAILING,
             f"The server interface {facts.server_interface} carries no packets: {why}. Meanwhile no block can be "
-            "claimed or refreshed, and leases are only renewed for as long as was promised before.",
+            "claimed and no lease replicated. Only a node with a failover partner keeps serving indefinitely.",
         )  # fmt: skip
     is_any_up = not set(facts.client_interfaces) <= set(facts.clients_missing)
     for name in facts.clients_missing:
@@ -151,7 +152,9 @@ def _waiting(totals: Totals) -> Iterable[Problem]:
 def _peers(
     node: NodeView, address: bytes, peers: list[PeerView], others: Sequence[str], facts: Facts
 ) -> Iterable[Problem]:
-    heard = [peer for peer in peers if peer.heard_ago_s <= SILENT_AFTER * node.block_timeout_s]
+    # With long leases a healthy peer announces rarely, so it counts until it is overdue by its own schedule.
+    limit_s = SILENT_AFTER * node.block_timeout_s
+    heard = [peer for peer in peers if peer.heard_ago_s <= limit_s or (peer.is_ours and peer.state == "up")]
     if not heard and others:
         yield Problem(
             "other-swarm", WARNING,

@@ -105,6 +105,7 @@ class _Snapshot(Collector):
 
     def collect(self) -> Iterator[Metric]:
         yield from _node(self._status)
+        yield from _redundancy(self._status["redundancy"])
         yield from _counters(Counters(self._status["statistics"]))
         yield _histogram(
             "ddhcp_dhcp_handling_seconds", "Processing time of a DHCP message, excluding disk writes",
@@ -156,6 +157,21 @@ def _node(status: Mapping[str, Any]) -> Iterable[Metric]:
     yield _gauges(
         "ddhcp_problem", "Whether a health problem is present", "name", {name: name in found for name in PROBLEM_NAMES}
     )
+
+
+def _redundancy(status: Mapping[str, Any]) -> Iterable[Metric]:
+    yield _gauge("ddhcp_leases_stored", "Active leases on this node, replicas included", status["leases"])
+    yield _gauge("ddhcp_leases_unreplicated", "Stored leases that lack a reachable replica", status["unreplicated"])
+    yield _gauge("ddhcp_recovering_seconds", "Time until allocation resumes after data loss", status["recovering_s"])
+    yield _gauge("ddhcp_lease_cap_seconds", "Lease limit due to older nodes; 0 if none", status["lease_cap_s"] or 0)
+    states = GaugeMetricFamily(
+        "ddhcp_peer_state", "State of each peer that shares leases", labels=("peer", "address", "state")
+    )
+    for peer in status["peers"]:
+        address = peer["address"] or ""
+        for state in ("up", "unreachable", "down"):
+            states.add_metric((peer["name"] or address, address, state), peer["state"] == state)
+    yield states
 
 
 def _counters(found: Counters) -> Iterable[Metric]:

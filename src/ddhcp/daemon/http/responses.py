@@ -73,6 +73,23 @@ STATUS = response(
     blocks=_counts(*STATE_NAMES),
     leases=_counts("leased", "offered", "free", "remembered", "waiting"),
     peers=_counts("known", "ddhcp", "classic"),
+    redundancy=record(
+        leases=unsigned("Active leases stored on this node, replicas included"),
+        unreplicated=unsigned("Those on fewer reachable nodes than intended"),
+        peers=array(
+            record(
+                name=_NODE_NAME,
+                address=_NODE_ADDRESS,
+                state=string(enum=["up", "unreachable", "down"]),
+                silent_s=unsigned("Time since its last message"),
+                partner=boolean("Whether it serves the same clients"),
+                on_client_link=boolean("Whether it is heard only on the client link"),
+            ),
+            "Peers that share leases with this node",
+        ),
+        recovering_s=unsigned("Time until this node allocates again after losing data"),
+        lease_cap_s=nullable(unsigned("Longest lease in the prefix shared with classic or older nodes")),
+    ),
     registry=nullable(
         record(
             is_away=boolean("Whether etcd is unreachable"),
@@ -206,6 +223,9 @@ PEER = record(
     has_key=boolean("Whether its messages are authenticated with the swarm key"),
 )
 PEERS = response(peers=array(PEER), left_out=unsigned())
+PEER_DOWN = response(
+    name=_NODE_NAME, address=_NODE_ADDRESS, already_down=boolean(), lead_time_s=unsigned("Configured lead time")
+)
 DRAINING = response(draining=boolean(), blocks=integer("Blocks to hand over"), takers=integer("Eligible peers"))
 
 EVENT = record(

@@ -114,6 +114,10 @@ ENDPOINTS = (
         "DELETE", "/hosts/{mac}", "unreserve-host", "Remove a reservation on all nodes", responses.SHARED_HOSTS, _MAC,
         errors=(409,),
     ),
+    Endpoint(
+        "POST", "/peers/{node}/down", "peer-down", "Declare an unreachable peer down", responses.PEER_DOWN,
+        {"node": string("Name, address or ID of the peer", minLength=1, maxLength=MAX_SEARCH)}, errors=(409,),
+    ),
     Endpoint("POST", "/drain", "drain", "Hand over all blocks, then stop", responses.DRAINING),
     Endpoint("POST", "/reload", "reload", "Reload the configuration file", responses.response(), errors=(409,)),
 )  # fmt: skip

@@ -1,4 +1,4 @@
-"""python -m ddhcp.testbed.soak [--minutes N] [--clients N] [--seed N] [--logs DIRECTORY]"""
+"""python -m ddhcp.testbed.soak [--pair] [--minutes N] [--clients N] [--seed N] [--logs DIRECTORY]"""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import contextlib
 import random
 import shutil
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -15,8 +16,10 @@ from .. import audit, hook, kernel
 from ..links import Netlink
 from ..mesh import Mesh
 from ..network import TestbedError
+from ..pair import DdhcpPair
 from . import REALMS
 from .nodes import RESTARTED_REALM, START_PATIENCE_S, Nodes
+from .outages import OutageSequence
 from .real_clients import RealClients
 from .roaming_clients import RoamingClients
 from .verdict import Holders, Verdict
@@ -56,6 +59,25 @@ def soak(minutes: float, clients: int, seed: int, logs: Path | None = None) -> i
     print(f"real clients: {real.moves} moves; node {RESTARTED_REALM}: {nodes.restarts} restarts")
     faults = ", ".join(f"{count} {kind}" for kind, count in nodes.injector.done.items()) or "none"
     print(f"faults: {faults}; {verdict.excused} complaints while something failed")
+    return _report(verdict)
+
+
+def soak_pair(minutes: float, clients: int, seed: int, logs: Path | None = None) -> int:
+    """Like :func:`soak`, but run random outages on two servers that share a LAN."""
+    kernel.isolate()
+    verdict = Verdict()
+    with Mesh(2) as mesh, tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
+        pair = stack.enter_context(contextlib.closing(DdhcpPair(mesh, Path(directory))))
+        if logs is not None:
+            logs.mkdir(parents=True, exist_ok=True)
+            stack.callback(_copy_logs, mesh, logs)
+        sequence = OutageSequence(pair, random.Random(seed), verdict)
+        sequence.run(minutes * 60, clients)
+    print(f"{sequence.count} outages in {minutes:g} minutes, seed {seed}")
+    return _report(verdict)
+
+
+def _report(verdict: Verdict) -> int:
     if verdict.failures:
         print(f"{len(verdict.failures)} failures")
         return 1
@@ -93,14 +115,17 @@ _positive.__name__ = "number of minutes"  # argparse puts it into its message
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the soak test and return the exit status."""
     parser = argparse.ArgumentParser(
-        prog="soak", description="Run a mesh of three nodes and watch for broken promises."
+        prog="soak", description="Run real daemons and clients under random faults, and check every lease."
     )
+    parser.add_argument("--pair", action="store_true", help="two servers on one LAN instead of a mesh of three")
     parser.add_argument("--minutes", type=_positive, default=60.0, help="how long (60)")
     parser.add_argument("--clients", type=int, choices=range(1, 1001), metavar="N", default=40, help="simulated (40)")
     parser.add_argument("--seed", type=int, default=1, help="of everything random (1)")
     parser.add_argument("--logs", type=Path, metavar="DIRECTORY", help="keep the logs there")
     given = parser.parse_args(argv)
     try:
+        if given.pair:
+            return soak_pair(given.minutes, given.clients, given.seed, given.logs and given.logs / "pair")
         return soak(given.minutes, given.clients, given.seed, given.logs)
     except (TestbedError, OSError) as error:  # TimeoutError is an OSError
         print(f"soak: {error}", file=sys.stderr)

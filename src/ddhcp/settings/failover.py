@@ -1,0 +1,53 @@
+"""The settings of the ``[failover]`` table."""
+
+from __future__ import annotations
+
+from ..core.config import DEFAULT_LEAD_TIME_S, NEVER
+from .durations import Seconds
+from .kinds import BadValue
+from .setting import Setting, Settings
+
+_KEYWORDS = {"auto": None, "never": NEVER}
+_TIMER = Seconds(30, 365 * 86400)  # at least twice the time that failure detection takes
+
+
+class _PeerDownTimer:
+    """A duration, "auto" or "never"."""
+
+    metavar = "TIME"
+
+    def read(self, value: object) -> int | str:
+        """See :class:`~.kinds.Kind`."""
+        if isinstance(value, str) and (word := value.strip().lower()) in _KEYWORDS:
+            return word
+        try:
+            return _TIMER.read(value)
+        except BadValue as error:
+            raise BadValue(f'{error}, or "auto" or "never"') from None
+
+    def parse(self, text: str) -> int | str:
+        """See :class:`~.kinds.Kind`."""
+        return self.read(text)
+
+    def describe(self) -> str:
+        """See :class:`~.kinds.Kind`."""
+        return f'"auto", "never", {_TIMER.describe()}'
+
+
+LEAD_TIME = Setting(
+    "failover.lead-time", Seconds(1, 86400), DEFAULT_LEAD_TIME_S,
+    "Longest lease granted before a replica has stored it (MCLT). Must be the same on all nodes",
+)  # fmt: skip
+PEER_DOWN_AFTER: Setting[int | str] = Setting(
+    "failover.peer-down-after", _PeerDownTimer(), "auto",
+    'When a silent peer is declared down. "auto": after two lease times plus 100 s. "never": only by '
+    "`ddhcpctl peer-down NODE`",
+    reloadable=True,
+)  # fmt: skip
+SETTINGS: tuple[Setting[object], ...] = (LEAD_TIME, PEER_DOWN_AFTER)
+
+
+def peer_down_after_s(settings: Settings) -> int | None:
+    """Return the peer-down timer as :class:`~ddhcp.core.NodeConfig` takes it."""
+    value = settings[PEER_DOWN_AFTER]
+    return _KEYWORDS[value] if isinstance(value, str) else value

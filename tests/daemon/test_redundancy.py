@@ -1,0 +1,104 @@
+"""What the operator sees of failover, and the peer-down command."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from test_api import CONFIG, SERVER_ID, Host, problem_names
+
+from ddhcp.core import events as e
+from ddhcp.core.config import NEVER
+from ddhcp.daemon.api.arguments import RequestError
+from ddhcp.daemon.http.metrics import exposition
+from ddhcp.histogram import COMMIT_BOUNDS_S, Histogram
+from ddhcp.settings import failover
+from ddhcp.settings.kinds import BadValue
+from support.segment import discover, request
+from support.virtual_swarm import VirtualSwarm
+
+PEER = "fe80::2"
+
+
+def lease(swarm: VirtualSwarm, node: int, client: int) -> None:
+    swarm.client_sends(node, discover(client))
+    swarm.run_for(3)
+    swarm.client_sends(node, request(client, o50=swarm.answers[-1].message.yiaddr, o54=SERVER_ID))
+    swarm.run_for(1)
+
+
+@pytest.fixture
+def host() -> Host:
+    """Return one of two nodes with 12-hour leases and one client each."""
+    options = {51: (12 * 3600).to_bytes(4, "big")}
+    swarm = VirtualSwarm(2, replace(CONFIG, name="Gateway", options=options, peer_down_after_s=NEVER))
+    swarm.run_for(10)
+    for node in (0, 1):
+        lease(swarm, node, node)
+    swarm.run_for(10)
+    return Host(swarm, 0)
+
+
+def lose_peer(host: Host) -> None:
+    """Stop the other node, and give this one a lease to replicate so that it notices."""
+    host.swarm.stopped.add(1)
+    lease(host.swarm, 0, 9)
+    host.swarm.run_for(60)
+
+
+def test_quiet_healthy_nodes_never_warn(host: Host) -> None:
+    host.uptime_s = 86400.0
+    for _ in range(60):
+        host.swarm.run_for(200)
+        assert problem_names(host) == set()
+
+
+def test_status_and_metrics_name_the_missing_peer(host: Host) -> None:
+    assert host.ask("status")["redundancy"]["unreplicated"] == 0
+    lose_peer(host)
+    assert problem_names(host) == {"peer-missing", "leases-unreplicated"}
+    histograms = dict.fromkeys(("handling", "commit"), Histogram(COMMIT_BOUNDS_S))
+    metrics = exposition(host.ask("status"), histograms, {}).decode()
+    assert "ddhcp_leases_unreplicated 3.0" in metrics
+    assert f'ddhcp_peer_state{{address="{PEER}",peer="Gateway-0101",state="unreachable"}} 1.0' in metrics
+
+
+@pytest.mark.parametrize("spelling", [PEER, "FE80:0::2%eth0", " gateway-0101", "0200000001010000"])
+def test_only_an_unreachable_peer_can_be_declared_down(host: Host, spelling: str) -> None:
+    with pytest.raises(RequestError, match="is up"):
+        host.ask("peer-down", node=spelling)
+    lose_peer(host)
+    assert host.ask("peer-down", node=spelling)["address"] == PEER
+    assert "peer-missing" not in problem_names(host)
+
+
+@pytest.mark.parametrize("node", ["", None, 7, "fe80::1", "0.0.0.0", "x" * 5000])
+def test_an_unknown_peer_is_refused(host: Host, node: object) -> None:
+    lose_peer(host)
+    with pytest.raises(RequestError):
+        host.ask("peer-down", node=node)
+
+
+def test_a_node_that_leaves_a_client_unanswered_is_not_ok(host: Host) -> None:
+    host.feed_event(e.StoreHealth(False))
+    for _ in range(3):
+        assert "clients-unanswered" not in problem_names(host)
+        assert host.swarm.client_sends(0, discover(9)) == []
+        host.swarm.run_for(4)
+    assert "clients-unanswered" in problem_names(host)
+    host.feed_event(e.StoreHealth(True))
+    host.swarm.client_sends(0, discover(9))
+    host.swarm.run_for(2)
+    assert problem_names(host) == set()
+
+
+@pytest.mark.parametrize(("given", "seconds"), [("auto", None), ("Never", NEVER), ("1h", 3600), (90, 90)])
+def test_the_peer_down_timer_is_a_keyword_or_a_duration(given: object, seconds: int | None) -> None:
+    setting = failover.PEER_DOWN_AFTER
+    assert failover.peer_down_after_s({setting: setting.kind.read(given)}) == seconds
+
+
+@pytest.mark.parametrize("given", [0, False, "soon", []])
+def test_a_bad_timer_is_refused_with_the_alternatives(given: object) -> None:
+    with pytest.raises(BadValue, match='"auto" or "never"'):
+        failover.PEER_DOWN_AFTER.kind.read(given)

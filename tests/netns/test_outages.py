@@ -1,0 +1,107 @@
+"""Outages of a real pair of daemons, as clients and the operator see them."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from bench import outages
+from ddhcp.testbed import layout
+from ddhcp.testbed.links import Netlink
+from ddhcp.testbed.mesh import Mesh
+from ddhcp.testbed.pair import SERVERS, DdhcpPair
+
+pytestmark = pytest.mark.netns
+
+ROOT = Path(__file__).resolve().parents[2]
+TIMEOUT_S = 60
+
+
+@pytest.fixture
+def pair(make_mesh: Callable[[int], Mesh], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[DdhcpPair]:
+    monkeypatch.setattr(outages, "TIMEOUT_S", TIMEOUT_S)
+    quick = "claiming = { learning-phase = false, tentative-timeout = 2 }\n"
+    with closing(DdhcpPair(make_mesh(2), tmp_path, quick)) as made:
+        yield made
+        assert made.duplicates() == []
+        assert not any("Traceback" in node.read_log() for node in made.lan.mesh.nodes.values())
+
+
+def ctl(pair: DdhcpPair, server: int, *arguments: str) -> subprocess.CompletedProcess[str]:
+    command = [Path(sys.executable).with_name("ddhcpctl"), "-C", pair.lan.mesh.nodes[server].socket, *arguments]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+def problems(pair: DdhcpPair, server: int) -> set[str]:
+    return {problem["name"] for problem in pair.status(server).get("problems", ())}
+
+
+@pytest.mark.parametrize("name", [name for name in outages.OUTAGES if name != "stays-dead"])  # that takes 15 minutes
+def test_every_client_is_served(pair: DdhcpPair, name: str) -> None:
+    result = outages.OUTAGES[name](pair)
+    assert result.served == result.clients
+
+
+def test_a_survivor_starts_without_carrier_and_takes_over_on_command(pair: DdhcpPair) -> None:
+    pair.has_sync_cable = True
+    pair.settings += 'failover = { lead-time = 3, peer-down-after = "never" }'
+    clients = outages.populate(pair, 20)
+    assert problems(pair, 1) == set()
+    assert "is up" in ctl(pair, 1, "peer-down", "10.0.0.1").stderr
+
+    for server in SERVERS:
+        pair.power_off(server)
+    pair.start(1)
+    assert pair.rebind(clients, TIMEOUT_S) == clients
+    assert {client.changes[-1].lease_s for client in clients} == {pair.lease_s}
+    assert pair.run_until(lambda: {"peer-missing", "leases-unreplicated"} <= problems(pair, 1), TIMEOUT_S)
+    assert "20 leases stored, 20 lack a replica" in ctl(pair, 1, "status").stdout
+
+    assert pair.run_until(lambda: "declared down" in ctl(pair, 1, "peer-down", "10.0.0.1").stdout, TIMEOUT_S)
+    more_than_its_share = pair.join(100)
+    assert len(pair.bound(more_than_its_share, TIMEOUT_S)) == 100
+    pair.start(0)
+    pair.settle()
+    assert pair.status(0)["redundancy"]["leases"] == 120
+
+
+def test_a_broken_sync_cable_is_not_taken_for_a_death(pair: DdhcpPair) -> None:
+    pair.has_sync_cable = True
+    outages.populate(pair, 4)
+    with Netlink() as main:
+        for server in SERVERS:
+            main.set_down(main.links()[layout.server_port(server)].index)
+    assert pair.run_until(lambda: all("peer-partitioned" in problems(pair, server) for server in SERVERS), TIMEOUT_S)
+    refused = ctl(pair, 1, "peer-down", "10.0.0.1")
+    assert refused.returncode != 0
+    assert "still heard on the client link" in refused.stderr
+    assert len(pair.bound(pair.join(10), TIMEOUT_S)) == 10
+
+
+@pytest.mark.parametrize("release", ["7812f38", "9f28d78"])
+def test_a_rolling_upgrade_costs_no_client_its_address(pair: DdhcpPair, tmp_path: Path, release: str) -> None:
+    archive = subprocess.run(["git", "-C", ROOT, "archive", release, "src"], capture_output=True, check=False)
+    assert archive.returncode == 0, f"this test needs the git history (git fetch --unshallow): {archive.stderr!r}"
+    subprocess.run(["tar", "-xC", tmp_path], input=archive.stdout, check=True)
+    pair.sources = dict.fromkeys(SERVERS, tmp_path / "src")
+    pair.lease_s = 3600
+    pair.start(*SERVERS)
+    pair.lan.mesh.wait_for_blocks(TIMEOUT_S)
+    assert "redundancy" not in pair.status(0), "the released daemon is running"
+    pair.lan.wait(pair.join(20), TIMEOUT_S)
+    for server in SERVERS:
+        pair.stop(server)
+        del pair.sources[server]
+        pair.start(server)
+        assert pair.run_until(lambda server=server: pair.status(server), TIMEOUT_S)
+        pair.lan.wait(pair.join(10), TIMEOUT_S)
+        assert pair.rebind(pair.clients, TIMEOUT_S) == pair.clients
+    assert pair.run_until(lambda: all(pair.status(n)["redundancy"]["leases"] == 40 for n in SERVERS), TIMEOUT_S)
+    pair.settle()
+    pair.power_off(0)
+    assert pair.rebind(pair.clients, TIMEOUT_S) == pair.clients
