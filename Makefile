@@ -8,6 +8,8 @@ JOBS ?= $(shell nproc)
 NETNS_JOBS ?= 4
 PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
+# A process with threads, as pytest's workers are, cannot enter a user namespace by itself.
+AS_ROOT := $(if $(filter 0,$(shell id -u)),,LOGNAME=$(shell id -un) unshare --map-root-user --net --mount)
 SOAK_ARGS ?=
 EVALUATION_ARGS ?=
 SIM_ARGS ?= --seeds 20 --nodes 5 --clients 12
@@ -89,7 +91,7 @@ demo: venv ## watch a client keep its address while it moves through a mesh of t
 test: venv-dev ## run the quick tests, with real DHCP clients in network namespaces
 	@tools/unpack test
 	@$(PYTEST) -n $(JOBS) -m "not slow and not netns" $(PYTEST_ARGS)
-	@$(PYTEST) -n $(NETNS_JOBS) -m "not slow and netns" $(PYTEST_ARGS)
+	@$(AS_ROOT) $(PYTEST) -n $(NETNS_JOBS) -m "not slow and netns" $(PYTEST_ARGS)
 
 test-all: test test-slow test-compiled ## run all tests: also packages, browser, emulators, other servers (as root)
 

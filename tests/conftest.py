@@ -15,6 +15,7 @@ from ddhcp.testbed.mesh import Mesh
 
 PROGRAMS = Path(__file__).resolve().parents[1] / "build" / "programs" / "bin"  # filled by tools/unpack
 os.environ["PATH"] = f"{PROGRAMS}:{os.environ['PATH']}:/usr/sbin:/sbin"
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # or every daemon that a test starts compiles all its modules
 
 hypothesis.settings.register_profile("busy-machine", deadline=None)  # how long an example takes is not what is tested
 hypothesis.settings.load_profile("busy-machine")
@@ -26,10 +27,16 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if "isolated" in getattr(item, "fixturenames", ()):
+        item.add_marker("netns")
+
+
 @pytest.fixture(scope="session")
-def isolated() -> None:
+def isolated(tmp_path_factory: pytest.TempPathFactory) -> None:
     """The test process has a network and a /run of its own, so nothing that a test does is seen outside, and nothing
     outside disturbs it. It stays so to the end of the session."""
+    tmp_path_factory.getbasetemp()  # named after the real user, not after the root of a user namespace
     kernel.isolate()
     kernel.make_mount_points("/var/lib", ("dhcp", "dhcpcd"))
     kernel.mount("tmpfs", "/var/lib/dhcp", "tmpfs", 0)  # where dhclient keeps leases unless told otherwise
