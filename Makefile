@@ -152,9 +152,10 @@ PACKETS ?= 1000000
 flood: venv-dev ## a million malformed packets (PACKETS=20000 for fewer) on both links of a daemon that logs everything (as root)
 	@$(BIN)/python -m bench.flood --debug --packets $(PACKETS)
 
-soak: venv-dev ## an hour of a mesh at work (SOAK_ARGS="--minutes 5" for a short one)
+soak: venv-dev ## an hour each of a mesh and of a pair under faults (SOAK_ARGS="--minutes 5" for a short one)
 	@tools/unpack test
 	@$(BIN)/python -m ddhcp.testbed.soak $(SOAK_ARGS)
+	@$(BIN)/python -m ddhcp.testbed.soak --pair $(SOAK_ARGS)
 
 $(VENV)/docs.stamp: requirements-docs.lock $(VENV)/dev.stamp
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements-docs.lock

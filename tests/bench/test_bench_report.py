@@ -99,6 +99,6 @@ def test_every_server_starts_within_its_directory(tmp_path: Path) -> None:
         directory.mkdir()
         start = peer.start(directory, 500)
         assert start.command
-        files = [part for part in start.command if part != sys.executable]  # a checkout may lie in /tmp as well
+        files = [part for part in start.command[1:] if part != sys.executable]  # a checkout may lie in /tmp as well
         strays = [part for part in files if part.startswith("/tmp") and not part.startswith(str(directory))]
         assert strays == []

@@ -9,6 +9,7 @@ from bench import failover
 pytestmark = pytest.mark.netns
 
 
+@pytest.mark.slow
 def test_nobody_notices_that_one_of_two_servers_is_killed(isolated: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(failover, "CLIENTS", 5)
     monkeypatch.setattr(failover, "LEAST_NEW", 3)

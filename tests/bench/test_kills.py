@@ -19,6 +19,7 @@ KILLS = 20
 
 
 @pytest.mark.netns
+@pytest.mark.slow
 def test_no_acknowledged_lease_is_lost_in_twenty_kills(isolated: None) -> None:
     tally = kills.run(KILLS, seed=1, tell=False)
     assert tally.failures == 0, tally.summary()

@@ -27,6 +27,7 @@ def test_every_new_client_and_every_renewal_is_answered() -> None:
     assert all(value > 0 for value in found.values())
 
 
+@pytest.mark.slow
 def test_every_pool_is_measured_with_blocks_of_every_size_among_few_and_many_peers() -> None:
     found = compare(["10.0.0.0/24", "10.0.0.0/8"], [3, 5], [1, 3], 1)
     assert [(case["block_size"], case["network"], case["peers"]) for case in found] == [

@@ -14,6 +14,7 @@ pytestmark = pytest.mark.netns
 ROOT = Path(__file__).parents[2]
 
 
+@pytest.mark.slow
 def test_measure_the_generator_itself(tmp_path: Path) -> None:
     path = tmp_path / "results" / "bench.json"
     command = [sys.executable, "-m", "bench", "--only", CEILING, "--clients", "60", "--rounds", "2", "--runs", "1"]

@@ -176,6 +176,7 @@ def test_a_directory_that_the_environment_names_is_the_only_one(
     daemon: Daemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("DDHCP_RUNTIME_DIR", str(tmp_path / "none"))
+    monkeypatch.setattr(connection, "SYSTEM_DIRECTORY", tmp_path / "absent")
     monkeypatch.setattr(connection, "CLASSIC_SOCKET_PATH", daemon.path)
     assert ctl.main(["-b"]) == 2
     assert f"no control socket at {tmp_path}/none/ddhcp.sock;" in capsys.readouterr().err
@@ -245,6 +246,7 @@ def test_what_a_stranger_may_have_put_in_place_of_the_classic_socket_is_not_trus
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     default_socket_at(tmp_path / "none", monkeypatch)
+    monkeypatch.setattr(connection, "SYSTEM_DIRECTORY", tmp_path / "absent")
     path = tmp_path / "planted"
     if planted == "a file":
         path.touch()

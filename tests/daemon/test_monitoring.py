@@ -61,16 +61,19 @@ def expressions() -> list[str]:
     return rules + panels + notes + variables
 
 
+@pytest.mark.slow
 def test_promtool_accepts_the_rules() -> None:
     checked = subprocess.run(["promtool", "check", "rules", RULES], capture_output=True, text=True)
     assert checked.returncode == 0, checked.stdout + checked.stderr
 
 
+@pytest.mark.slow
 def test_promtool_accepts_the_metrics() -> None:
     checked = subprocess.run(["promtool", "check", "metrics"], input=exposed(), capture_output=True, text=True)
     assert checked.returncode == 0, checked.stdout + checked.stderr
 
 
+@pytest.mark.slow
 def test_promtool_accepts_every_expression(tmp_path: Path) -> None:
     """Expressions of the dashboard, with its variables filled in, as rules."""
     lines = ["groups:", "- name: dashboard", "  rules:"]

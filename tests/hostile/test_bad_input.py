@@ -489,6 +489,7 @@ _HEAD = st.builds(
     data=_HEAD | st.binary(max_size=600), source=st.integers(0, 0xFFFFFFFF),
     to=st.sampled_from([SERVER, EVERYBODY]), wait_s=st.sampled_from([0.0, 0.0, 0.3, 20.0]),
 )  # fmt: skip
+@pytest.mark.slow
 def test_i36_no_datagram_raises_and_every_answer_is_sound(data: bytes, source: int, to: int, wait_s: float) -> None:
     SHARED.replies.clear()
     SHARED.effects.clear()

@@ -170,9 +170,10 @@ def test_rebind(make_mesh: Callable[[int], Mesh]) -> None:
     clients = {mesh.join(0, program): program for program in REAL_PROGRAMS}
     addresses = {client: mesh.wait_for_lease(client, LEASE_PATIENCE_S) for client in clients}
     captures = {client: mesh.capture_at_client(client) for client in clients}
+    for client in clients:
+        block_unicast_renewals(mesh, client)
     seen = {client: len(mesh.clients.events(client)) for client in clients}
     for client, program in clients.items():
-        block_unicast_renewals(mesh, client)
         if program is UDHCPC:
             mesh.clients.renew(client)
     for client, program in clients.items():

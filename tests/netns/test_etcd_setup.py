@@ -21,7 +21,7 @@ from ddhcp.testbed.sites import Sites
 from ddhcp.testbed.waiting import wait_until
 from support.machine import run
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "how-to" / "sites.md"
 URLS = tuple(f"http://10.{site}.0.1:2379" for site in (1, 2, 3))

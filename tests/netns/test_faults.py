@@ -26,7 +26,7 @@ from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.programs import REAL_PROGRAMS
 from ddhcp.testbed.waiting import wait_until
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 TIMERS = ("-L", "-t", "2", "-B", "4", "-n", "10")
 NODE = (*TIMERS, "-b", "3", "-o", "51:4:0.0.0.120")

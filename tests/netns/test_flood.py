@@ -8,7 +8,7 @@ import pytest
 
 from bench import flood
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 PACKETS = 20_000
 MOST_GROWTH_KIB = 1024  # of some 40 000: the tables are full before it is measured

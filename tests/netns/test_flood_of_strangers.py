@@ -20,7 +20,7 @@ from ddhcp.testbed.dhcpclient import Crowd
 from ddhcp.testbed.lan import new_clients
 from ddhcp.testbed.mesh import Mesh
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 FLOODER = Path(__file__).parent.parent / "support" / "flooder.py"
 SO_ATTACH_FILTER = 26

@@ -16,7 +16,7 @@ from bench import flood
 from ddhcp.clock import boot_time
 from ddhcp.swarm import command_of
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 CLIENTS = 20
 

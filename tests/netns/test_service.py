@@ -94,6 +94,7 @@ def test_what_keeps_it_from_the_background_is_told_at_once(
     assert "pid" in second.stderr
 
 
+@pytest.mark.slow
 def test_another_user_has_its_files_where_root_has_them(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh, state, pid_file = make_mesh(1), Path("/var/lib"), Path("/run/ddhcp/ddhcp.pid")
     environment = {**mesh.network.node_environment(0), "PYTHONPATH": str(SOURCE)}
@@ -135,6 +136,7 @@ def for_everyone(paths: Iterable[str], below: Path) -> list[Path]:
     return places
 
 
+@pytest.mark.slow
 def test_it_needs_no_more_than_two_capabilities(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh = make_mesh(1)
     home = tmp_path / "home"

@@ -123,6 +123,7 @@ def status_of(pid: int) -> dict[str, str]:
     return {name: value.strip() for name, _, value in rows}
 
 
+@pytest.mark.slow
 def test_an_ordinary_user_with_two_capabilities_serves(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     place = Path("/run/ddhcp-user")
@@ -156,6 +157,7 @@ def test_an_ordinary_user_with_two_capabilities_serves(make_mesh: Callable[[int]
     assert node.stop() == 0
 
 
+@pytest.mark.slow
 def test_a_hook_of_an_ordinary_user_has_no_capabilities(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     place = Path("/run/ddhcp-hook")
@@ -175,6 +177,7 @@ def test_a_hook_of_an_ordinary_user_has_no_capabilities(make_mesh: Callable[[int
     assert int(seen["CapEff"], 16) == int(seen["CapPrm"], 16) == 0
 
 
+@pytest.mark.slow
 def test_an_ordinary_user_has_all_that_is_configured(make_mesh: Callable[[int], Mesh]) -> None:
     """Also where Python lies in root's home, which that user cannot read."""
     mesh = make_mesh(1)

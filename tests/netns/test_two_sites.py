@@ -17,7 +17,7 @@ from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.sites import Sites
 from ddhcp.testbed.waiting import wait_until
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 PATIENCE_S = 60
 SITES, MEMBERS = (0, 1), (0, 1, 2)

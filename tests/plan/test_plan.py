@@ -99,6 +99,7 @@ def test_what_cannot_be_planned_exits_with_2(capsys: pytest.CaptureFixture[str])
     assert capsys.readouterr().err == "ddhcp-plan: clients: 0 is not positive; give 1 or more\n"
 
 
+@pytest.mark.slow
 def test_life_cycle_packets_are_as_planned() -> None:
     """An idle swarm whose every node has a client says as much as the plan predicts."""
     plan = make_plan(Demand(nodes=5, clients=5, lease_s=300))

@@ -35,6 +35,7 @@ def tell(*command: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.parametrize("client", ["dhclient", "udhcpc", "dhcpcd"])
+@pytest.mark.slow
 def test_every_step_happens(isolated: None, client: str) -> None:
     told = tell(str(ROOT / "network-test"), "demo", "--client", client)
     assert told.returncode == 0, told.stdout + told.stderr

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 import sys
@@ -125,7 +126,7 @@ def test_too_few_samples_are_not_judged(verdict: Verdict) -> None:
 
 
 def test_a_sample_counts_after_the_warm_up_only() -> None:
-    taken = Samples(pid=1, from_at=time.monotonic() + 1000)
+    taken = Samples(pid=os.getpid(), from_at=time.monotonic() + 1000)
     taken.take()
     assert taken.memory == []
     taken.from_at = 0
@@ -158,6 +159,7 @@ def run(*arguments: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.netns
+@pytest.mark.slow
 def test_a_short_soak_finds_no_failure_and_keeps_the_logs(tmp_path: Path) -> None:
     result = run("--minutes", "0.25", "--clients", "20", "--seed", "3", "--logs", str(tmp_path / "logs"))
     assert result.returncode == 0, result.stdout + result.stderr
@@ -192,6 +194,7 @@ def test_a_pair_may_lose_a_lease_only_while_both_are_off(
 
 
 @pytest.mark.netns
+@pytest.mark.slow
 def test_a_short_outage_sequence_finds_no_failure() -> None:
     result = run("--pair", "--minutes", "0.02", "--clients", "10")
     assert result.stdout.endswith("1 outages in 0.02 minutes, seed 1\nNo failure.\n"), result.stdout + result.stderr
