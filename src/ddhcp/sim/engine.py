@@ -14,6 +14,7 @@ class Engine:
     def __init__(self) -> None:
         self.now = 0.0
         self.steps = 0
+        self.is_halted = False  # no further action runs
         self._heap: list[tuple[float, int, Callable[..., object], tuple[Any, ...]]] = []
         self._sequence = 0
 
@@ -30,7 +31,7 @@ class Engine:
         """Run all actions up to and including ``instant``."""
         heap = self._heap
         pop = heapq.heappop
-        while heap and heap[0][0] <= instant:
+        while heap and heap[0][0] <= instant and not self.is_halted:
             self.now, _, action, arguments = pop(heap)
             self.steps += 1
             action(*arguments)

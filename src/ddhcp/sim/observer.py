@@ -81,6 +81,7 @@ class Observer:
 
     The callbacks are ``on_inquire(node, blocks)``, ``on_claims(node, [(block, timeout_s)])``, ``on_ack(node, message,
     granter)`` for a DHCPACK and ``on_lease_ack(node, address, lease_s)`` for a LEASEACK.
+    ``on_unicast(node, receiver)`` sees every unicast.
     """
 
     def __init__(self, engine: Engine, setup: Setup, file: Sink | None = None) -> None:
@@ -92,6 +93,7 @@ class Observer:
         self.sent: dict[str, int] = {}
         self.multicasts = 0  # of our swarm
         self.discovers = 0
+        self.on_unicast: list[Callable[[int, bytes], None]] = []
         self.on_inquire: list[Callable[[int, list[int]], None]] = []
         self.on_claims: list[Callable[[int, list[tuple[int, int]]], None]] = []
         self.on_ack: list[Callable[[int, Message, int], None]] = []
@@ -134,7 +136,11 @@ class Observer:
             self.trace.log(f"n{number} > {to} {name} {self._describe(command, data)}")
         if data[8:14] != self._swarm:
             return
-        self.multicasts += receiver is None
+        if receiver is None:
+            self.multicasts += 1
+        else:
+            for on_unicast in self.on_unicast:
+                on_unicast(number, receiver)
         if command == UPDATECLAIM:
             self._claims(number, list(_read_claims(data)), rate)
         elif command == INQUIRE:

@@ -141,7 +141,7 @@ def rush_in_a_partition(stage: Stage) -> bool:
     return stage.duplicate_seconds() > 0
 
 
-@_scenario("death in a partition", Remedy.MISSING_PEERS, TINY.replaced(nodes=3))
+@_scenario("death in a partition", Remedy.MISSING_PEERS, TINY.replaced(nodes=3), aside=(Remedy.REPLICATION,))
 def death_in_a_partition(stage: Stage) -> bool:
     """A dead owner's claim expires while the survivors are partitioned, and both sides adopt its block."""
     stage.crash_owner_of(2)
@@ -153,7 +153,7 @@ def death_in_a_partition(stage: Stage) -> bool:
     return stage.duplicate_seconds() > 0
 
 
-@_scenario("restart in a partition", Remedy.CLAIM_MEMORY)
+@_scenario("restart in a partition", Remedy.CLAIM_MEMORY, aside=(Remedy.REPLICATION,))
 def restart_in_a_partition(stage: Stage) -> bool:
     """A node restarts in a partition and does not know the other nodes' claims."""
     stage.start(0, 1)
@@ -187,7 +187,7 @@ def dispute_after_a_heal(stage: Stage) -> bool:
     return any(duplicate.began_at > healed_at for duplicate in stage.simulation.addresses.duplicates)
 
 
-@_scenario("S5", Remedy.CORRECT_OWNER, ROOMY)
+@_scenario("S5", Remedy.CORRECT_OWNER, ROOMY, aside=(Remedy.REPLICATION,))
 def renewal_by_anybody(stage: Stage) -> bool:
     """A client requests another client's address through a peer, and the owner acknowledges it."""
     stage.start(0, 1)
@@ -389,7 +389,7 @@ def clients_that_say_nothing(stage: Stage) -> bool:
 
 @_scenario("prolonged elsewhere", Remedy.ENDED_LEASES, TINY.replaced(nodes=3))
 def lease_that_a_replica_prolonged(stage: Stage) -> bool:
-    """A replica renews a lease during a partition; then the owner's record expires while clients wait."""
+    """A replica renews a lease during a partition; the owner's record expires while clients wait."""
     stage.start(0, 1, 2)
     (client,) = stage.join(0)
     stage.run(100)
@@ -397,7 +397,6 @@ def lease_that_a_replica_prolonged(stage: Stage) -> bool:
     stage.move(client, 1)
     stage.run(30)
     client.go_off()  # it keeps the address until expiry
-    stage.cut()
     stage.join(0, 20)
     stage.run(LEASE_S - 60)
     return stage.duplicate_seconds() > 0
@@ -409,7 +408,7 @@ def clients_of_a_dead_owner_for_long(stage: Stage) -> bool:
     clients, addresses = stage.crash_owner_of(2)
     for client, host in zip(clients, (1, 5), strict=True):
         stage.move(client, host)
-    stage.run(2.0 * stage.simulation.setup.claim_lifetime_s)
+    stage.run(3.0 * stage.simulation.setup.claim_lifetime_s)
     return [client.address for client in clients] != addresses
 
 

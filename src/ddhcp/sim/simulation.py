@@ -10,6 +10,7 @@ from ..dhcp import Message
 from .checks.claims import ClaimChecker
 from .checks.ownership import HealChecker, IdleChecker, LeakChecker, OwnerChecker
 from .checks.service import NakChecker, OfferChecker
+from .checks.storms import StormChecker
 from .client import CLIENT_DELAY_S, Client
 from .fault import Fault
 from .injector import FaultInjector
@@ -95,6 +96,7 @@ def run(simulation: World, *, progress: Progress | None = None, stop_at_violatio
     ``progress(phase, virtual time, end of the phase)`` is called periodically.
     """
     setup = simulation.setup
+    simulation.observer.on_unicast.append(StormChecker(simulation.observer).on_unicast)
     simulation.schedule()
 
     def advance(phase: str, end: float) -> bool:
@@ -104,7 +106,7 @@ def run(simulation: World, *, progress: Progress | None = None, stop_at_violatio
             simulation.engine.run_until(min(end, simulation.now + step_s))
             if progress is not None:
                 progress(phase, simulation.now, end)
-            if stop_at_violation and simulation.observer.violations:
+            if simulation.engine.is_halted or (stop_at_violation and simulation.observer.violations):
                 return False
         return True
 

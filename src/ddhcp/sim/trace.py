@@ -14,6 +14,7 @@ from .engine import Engine
 
 _STAMP = struct.Struct("!dH")
 _ADDRESS_FIELDS = frozenset(("address", "addresses", "first", "last"))
+_OMITTED = frozenset(("incarnation", "addressee", "identity", "fqdn_flags"))
 _NODE_PREFIX = b"\xfe\x80" + bytes(10)
 
 
@@ -67,7 +68,9 @@ def describe(value: object, name: str = "", clock_offset_s: float = 0.0) -> str:
     """Format a message or stored record compactly. Empty fields are omitted, instants shown in virtual time."""
     if dataclasses.is_dataclass(value):
         fields = ((field.name, getattr(value, field.name)) for field in dataclasses.fields(value))
-        text = " ".join(f"{key}={describe(item, key, clock_offset_s)}" for key, item in fields if item)
+        text = " ".join(
+            f"{key}={describe(item, key, clock_offset_s)}" for key, item in fields if item and key not in _OMITTED
+        )
         return f"{type(value).__name__}({text})"
     if isinstance(value, (tuple, list, frozenset)):
         return f"[{' '.join(describe(item, name, clock_offset_s) for item in value)}]"
@@ -79,4 +82,6 @@ def describe(value: object, name: str = "", clock_offset_s: float = 0.0) -> str:
         return value.removesuffix(bytes(10)).hex()
     if isinstance(value, float):
         return f"{value - clock_offset_s if name.endswith(('_at', '_until')) else value:.1f}"
+    if value == 0xFFFFFFFF:
+        return "-"
     return dotted(value) if isinstance(value, int) and name in _ADDRESS_FIELDS else str(value)
