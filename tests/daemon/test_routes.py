@@ -50,3 +50,13 @@ def test_what_is_remembered_is_bounded(links: tuple[IPRoute, int, int]) -> None:
     for relay in range(MAX_REMEMBERED + 10):
         ways.leads_elsewhere(number("10.77.0.0") + relay, links[1], 1.0)
     assert len(ways._known) == MAX_REMEMBERED
+
+
+def test_multipath_and_backup_routes_count(links: tuple[IPRoute, int, int]) -> None:
+    route, first, second = links
+    route.route("add", dst="10.81.0.0/24", multipath=[{"gateway": "10.77.0.8"}, {"gateway": "10.77.0.9"}])
+    route.route("add", dst="10.82.0.0/24", multipath=[{"gateway": "10.77.0.8"}, {"gateway": "10.78.0.9"}])
+    route.route("add", dst="10.79.0.0/16", gateway="10.77.0.9", priority=50)
+    route.route("add", dst="default", gateway="10.78.0.254")
+    for relay, accepted in (("10.81.0.1", [first]), ("10.82.0.1", [first, second]), ("10.79.0.1", [first, second])):
+        assert [x for x in (first, second) if not RouteLookup().leads_elsewhere(number(relay), x, 1.0)] == accepted

@@ -104,7 +104,7 @@ def _are_all_ready(settings: Settings, clients: Sequence[Interface]) -> bool:
 
 
 def network_warnings(settings: Settings, config: NodeConfig, clients: Sequence[Interface]) -> list[Problem]:
-    """Find routers and reservations outside the networks, and uplinks to relays that would be served as client networks."""
+    """Find routers and reservations outside all networks, and relay uplinks that would be served."""
     policy, home = config.policy, ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
     found = router_problems(settings, _client_networks(settings, home, clients))
     if not _are_all_ready(settings, clients):
