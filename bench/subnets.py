@@ -1,7 +1,7 @@
 """Measure how a pair of servers scales with the number of relayed subnets.
 
-Usage: python -m bench.subnets [--json] [COUNT ...]. Two cores run in virtual time, without sockets or a store. Times are
-CPU times of one server; an exchange includes its replication to the other.
+Usage: python -m bench.subnets [--json] [COUNT ...]. Two cores run in virtual time, without sockets or a store. Times
+are CPU times of one server; an exchange includes its replication to the other.
 """
 
 from __future__ import annotations

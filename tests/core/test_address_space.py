@@ -248,3 +248,28 @@ def test_only_a_new_address_is_pinged_behind_a_relay() -> None:
     segment = Segment(Policy(subnets=(LAB,)))
     offers = [segment.send(discover(1, giaddr=LAB.network.prefix + 1), wait_s=5)[0].address for _ in range(2)]
     assert [x.address for x in segment.effects if isinstance(x, f.ProbeAddress) and not x.link] == offers[:1]
+
+
+@pytest.mark.parametrize("delay_s", [0, 0.1])
+@pytest.mark.parametrize("kept", [[], [TINY[-1]]])
+def test_a_reload_renumbers_zones_while_a_client_waits(delay_s: float, kept: list[Subnet]) -> None:
+    swarm = servers(2, config(*TINY, relayed("9.0.0.0/8")))
+    for client, giaddr in enumerate((TINY[-1].network.prefix + 1, address("9.0.0.1"))):
+        swarm.feed(0, e.DhcpReceived("client0", discover(client, giaddr=giaddr).encode(), giaddr, 0))
+    if delay_s:
+        swarm.run_for(delay_s)
+    swarm.feed(0, e.Reconfigure(config(*kept)))
+    swarm.run_for(120)
+    assert swarm.nodes[0].statistics()["dhcp.waiting"] == 0
+    assert (lease(swarm, 0, 0, TINY[-1]) is not None) == bool(kept)
+
+
+def test_a_reload_renumbers_zones_during_a_probe() -> None:
+    segment = Segment(Policy(subnets=(*TINY, LAB)))
+    segment.send(discover(1, giaddr=LAB.network.prefix + 1), wait_s=5)
+    message = discover(2, giaddr=LAB.network.prefix + 1).encode()
+    effects = segment.node.handle(e.DhcpReceived(segment.link.name, message, 0, 0), segment.now)
+    (probe,) = [each for each in effects if isinstance(each, f.ProbeAddress)]
+    segment.feed(e.Reconfigure(replace(segment.config, policy=Policy(subnets=(LAB,)))))
+    segment.feed(e.AddressProbed("", probe.address, True, mac(2)))
+    assert segment.replies[-1].address == probe.address

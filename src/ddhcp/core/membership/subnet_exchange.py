@@ -22,6 +22,7 @@ from .subnet_list import SubnetList, differences, summarise
 
 RETRY_S: Final = 1.0  # before a request is repeated; doubles each time
 MAX_RETRY_S: Final = 60.0
+FEW_PEERS: Final = 16  # up to so many peers confirm every change; in larger swarms a lost HELLO delays the others
 WARN_AFTER_S: Final = 15.0  # nodes differ for a moment whenever the shared configuration changes
 MAX_ENTRIES: Final = 1 << 17  # in all peers' lists together; a peer whose list does not fit counts for every subnet
 _NO_PAGE: Final = 0xFFFFFFFF  # the offset of a request that only asks for confirmation
@@ -63,7 +64,7 @@ class SubnetExchange(Component):
         has_grown = any(before.pool.gaps(first, last) for first, last in own.pool.spans)
         for peer in self._peers:
             if peer.can(CAN_SUBNETS) and peer.subnets_digest:
-                if has_grown and peer.confirmed is None:
+                if peer.confirmed is None and (has_grown or peer.partner_address or len(self._peers) <= FEW_PEERS):
                     self._peers.set_confirmed(peer, before.pool)
                 self._apply(peer, now)
         return True
