@@ -38,6 +38,7 @@ nav:
       - how-to/two-servers.md
       - how-to/mesh.md
       - how-to/sites.md
+      - how-to/vlans.md
       - how-to/relays.md
       - how-to/openwrt.md
       - how-to/change-over.md

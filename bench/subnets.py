@@ -122,7 +122,7 @@ def measure(count: int, clients: int = CLIENTS) -> dict[str, float]:
     pair.sent_bytes = 0
     pair.run(IDLE_S)
     figures["idle_bytes_per_s"] = pair.sent_bytes / IDLE_S
-    return {name: round(value, 1) for name, value in figures.items()}
+    return {name: round(value, 2) for name, value in figures.items()}
 
 
 def main() -> None:

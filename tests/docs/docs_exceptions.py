@@ -46,6 +46,7 @@ NOT_RUN = {
     "python -m bench.outages": f"{HOURS}tests/netns/test_outages.py",
     "ddhcpctl peer-down NODE": "it needs a dead partner; tests/netns/test_outages.py runs it",
     "python -m bench.sites": f"{HOURS}tests/bench/test_sites_bench.py",
+    "python -m bench.subnets": "tests/bench/test_subnets_bench.py",
     "python -m bench.seal": "tests/bench/test_seal.py",
     "python -m bench.simulator": "it simulates for minutes; tests/sim run what it measures",
     "apt install make python3-venv iproute2 isc-dhcp-client": "what the machine that runs the tests starts from",

@@ -199,7 +199,7 @@ class Offers(Component):
         if current is None or not self._is_bound_to(x, address) or not self._can_lease(x, address, now):
             return
         user = self._arp_probes.user(address, now)
-        if user and not (user == x.mac and self._leases.taken_by(x.chaddr, x.terms.zone) <= 1):
+        if user and not (user == x.mac and self._leases.taken_by(x.chaddr, current.terms.zone) <= 1):
             self._termination.take_out(address, user, now)
             self.offer_own(current, now)
             return
