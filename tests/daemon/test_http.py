@@ -173,6 +173,9 @@ CHANGES = [
     ("/api/v1/options/6", "PUT"),
     ("/api/v1/options/6", "DELETE"),
     ("/api/v1/leases/10.0.0.5", "DELETE"),
+    ("/api/v1/denied/02:00:00:00:00:01", "PUT"),
+    ("/api/v1/subnets/10.0.0.0/20", "PATCH"),
+    ("/api/v1/config", "PUT"),
     ("/api/v1/drain", "POST"),
     ("/api/v1/reload", "POST"),
 ]
@@ -209,6 +212,12 @@ def test_changes_with_the_token(server: HttpServer, daemon: Daemon) -> None:
 @pytest.mark.parametrize("body", [b"", b"[]", b"{", b'{"value": 5}', b'{"value": "0"}', b"[" * 5000, b"\xff"])
 def test_bad_bodies(server: HttpServer, body: bytes) -> None:
     assert act(server, "/api/v1/options/6", "PUT", body)[0] == 400
+
+
+@pytest.mark.parametrize(("query", "body"), [("?dry_run=true", b""), ("", b'{"dryrun": true}')])
+def test_a_misspelled_dry_run_is_rejected(server: HttpServer, query: str, body: bytes) -> None:
+    status, answer, _ = act(server, f"/api/v1/config/rollback{query}", "POST", body)
+    assert (status, answer["error"]["text"].split()[0]) == (400, "unknown")
 
 
 def test_reading_needs_get(server: HttpServer) -> None:

@@ -18,6 +18,7 @@ from schemathesis.specs.openapi.checks import (
     response_schema_conformance,
     status_code_conformance,
 )
+from test_shared_config import KEYED
 
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
@@ -47,7 +48,7 @@ class Daemon:
 
     def __init__(self) -> None:
         self._log = EventLog(logging.NullHandler(), logging.INFO)
-        self._node = Node(NodeConfig(Pool(0x0A000000, 20, 32), learning_phase=False), random.Random(1))
+        self._node = Node(NodeConfig(Pool(0x0A000000, 20, 32), learning_phase=False, keys=KEYED.keys), random.Random(1))
         self._lease()
         self.shared_config = config_manager(self._node, self.feed_event)
         self._bridge = Bridge(Api(self._node, self, self._log.recent, clock=lambda: 40.0))
@@ -132,3 +133,26 @@ def test_the_api_does_what_its_description_says(case: schemathesis.Case, daemon:
             response_schema_conformance,
         ],
     )
+
+
+def test_successful_changes_match_the_description(daemon: Daemon) -> None:
+    """Generated requests rarely contain a valid MAC address or TOML document."""
+    mac, network, toml = {"mac": "02:00:00:00:09:09"}, {"network": "10.0.0.0/20"}, '[dhcp]\nlease-time = "3h"'
+    for method, path, arguments in (
+        ("PUT", "/config", {"body": {"toml": toml, "dry_run": True}}),
+        ("PUT", "/config", {"body": {"toml": toml}}),
+        ("POST", "/config/rollback", {"body": {}}),
+        ("PUT", "/hosts/{mac}", {"path_parameters": mac, "body": {"address": "10.0.9.9"}}),
+        ("PUT", "/denied/{mac}", {"path_parameters": mac}),
+        ("GET", "/reservations", {}),
+        ("DELETE", "/denied/{mac}", {"path_parameters": mac}),
+        ("DELETE", "/hosts/{mac}", {"path_parameters": mac}),
+        ("PATCH", "/subnets/{network}", {"path_parameters": network, "body": {"lease_time": "3600"}}),
+        ("GET", "/subnets/{network}", {"path_parameters": network}),
+        ("GET", "/subnets", {}),
+        ("GET", "/status", {}),
+    ):
+        case = schema[path][method].Case(**arguments)
+        response = case.call(base_url=daemon.url, headers={"Authorization": f"Bearer {TOKEN}"}, timeout=20)
+        assert response.status_code == 200, (method, path, response.text)
+        case.validate_response(response, checks=[response_schema_conformance])

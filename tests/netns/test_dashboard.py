@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import shutil
+import re
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -12,9 +13,10 @@ from pathlib import Path
 from typing import TypeVar
 
 import pytest
-from playwright.sync_api import Browser, Page, Route, expect, sync_playwright
+from playwright.sync_api import Browser, Locator, Page, Route, expect, sync_playwright
 
 from ddhcp.core import dotted
+from ddhcp.ctl.daemon import Daemon
 from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC
@@ -45,8 +47,12 @@ class Site:
         token.write_text(TOKEN)
         token.chmod(0o600)
         self._http = ("--http", f"unix:{directory}/http.sock", "--http-token-file", str(token))
+        key = directory / "key"
+        key.write_text("5a" * 32)
+        key.chmod(0o600)
+        self._common = ("-L", "-t", "2", "-b", "3", "--key-file", str(key))
         self.start()
-        mesh.start(1, "-L", "-t", "2", "-b", "3", "--name", "cellar")
+        self.start_peer()
         mesh.wait_for_blocks(10)
         self.forwarder = Forwarder(directory / "http.sock")
         self.url = f"http://127.0.0.1:{self.forwarder.port}/"
@@ -70,7 +76,10 @@ class Site:
         return self.do(join)
 
     def start(self) -> None:
-        self.mesh.start(0, "-L", "-t", "2", "-b", "3", "--name", "roof", *self._http)
+        self.mesh.start(0, *self._common, "--name", "roof", *self._http)
+
+    def start_peer(self) -> None:
+        self.mesh.start(1, *self._common, "--name", "cellar")
 
 
 @pytest.fixture
@@ -102,7 +111,7 @@ def page(browser: Browser, site: Site) -> Iterator[Page]:
         assert complaints == []
 
 
-def lease_row(page: Page, text: str):  # type: ignore[no-untyped-def]
+def lease_row(page: Page, text: str) -> Locator:
     return page.locator("#leases tr", has_text=text)
 
 
@@ -133,8 +142,9 @@ def test_the_page_survives_the_daemons_restart(site: Site, page: Page) -> None:
     expect(lease_row(page, address)).to_be_visible()
     site.mesh.nodes[0].process.kill()
     site.mesh.nodes[0].process.wait()
-    expect(page.locator("#problems")).to_contain_text("does not answer")
+    expect(page.locator("#problems")).to_contain_text("not responding")
     expect(page.locator("#link")).to_have_text("reconnecting")
+    expect(page.locator("#redundancy-state")).to_have_text("Unknown")
     expect(lease_row(page, address)).to_be_visible()  # what was known last
     site.do(site.start)
     expect(page.locator("#link")).to_have_text("live")
@@ -168,13 +178,13 @@ def test_a_lease_is_explained_and_ended(site: Site, page: Page) -> None:
     lease_row(page, address).get_by_role("button", name=address, exact=True).click()
     dialog = page.get_by_role("dialog")
     expect(dialog).to_contain_text("this node decides here")
+    dialog.get_by_role("button", name="Release").click()
     dialog.get_by_label("Token").fill("wrong")
-    dialog.get_by_role("button", name="End the lease").click()
+    dialog.get_by_role("button", name="Release").click()
     expect(dialog).to_contain_text("wrong API token")
     dialog.get_by_label("Token").fill(TOKEN)
-    dialog.get_by_role("button", name="End the lease").click()
-    expect(dialog).to_contain_text("was given back")
-    page.keyboard.press("Escape")
+    dialog.get_by_role("button", name="Release").click()
+    expect(page.locator("#notice")).to_contain_text(f"{address} released")
     expect(dialog).to_be_hidden()
     expect(lease_row(page, address)).to_contain_text("released")
 
@@ -187,7 +197,7 @@ def explain(page: Page, subject: str) -> None:
 def test_no_lease_but_the_one_that_is_explained_can_be_ended(site: Site, page: Page) -> None:
     _, address = site.lease()
     dialog = page.get_by_role("dialog")
-    end = dialog.get_by_role("button", name="End the lease")
+    end = dialog.get_by_role("button", name="Release")
     explain(page, address)
     expect(end).to_be_visible()
     page.keyboard.press("Escape")
@@ -199,7 +209,7 @@ def test_no_lease_but_the_one_that_is_explained_can_be_ended(site: Site, page: P
     held: list[Route] = []
     page.route(f"**/explain/{address}", lambda route: held.append(route))
     explain(page, address)
-    expect(dialog).to_contain_text("asking")
+    expect(dialog).to_contain_text("Loading")
     page.keyboard.press("Escape")
     explain(page, "10.0.15.7")
     expect(dialog).to_contain_text("is free")
@@ -250,7 +260,139 @@ def test_it_fits_every_screen_in_dark_and_light(page: Page) -> None:
         assert page.evaluate("document.documentElement.scrollWidth") <= width
     page.emulate_media(color_scheme="dark")
     expect(page.locator("html")).to_have_attribute("data-theme", "dark")
-    page.get_by_role("button", name="Change between dark and light").click()
+    page.get_by_role("button", name="Toggle dark mode").click()
     expect(page.locator("html")).to_have_attribute("data-theme", "light")
     page.reload()
     expect(page.locator("html")).to_have_attribute("data-theme", "light")  # the choice is kept
+
+
+def bind(realm: int, number: int, hostname: str = "") -> DhcpClient:
+    """Get a lease for the client with MAC address 02:00:00:00:00:NUMBER."""
+    client = DhcpClient(bytes((2, 0, 0, 0, 0, number)), random.Random(number), hostname=hostname.encode())
+    with closing(Crowd(f"clt{realm}", [client])) as crowd:
+        client.start(time.monotonic())
+        assert crowd.run(lambda: client.address != 0, 4 * LEASE_PATIENCE_S)
+    return client
+
+
+def submit(page: Page, opener: str, **values: str) -> None:
+    """Open a form with the button ``opener``, fill in fields by name, and submit it."""
+    page.get_by_role("button", name=opener, exact=True).click()
+    expect(page.locator("#change")).to_be_visible()
+    for name, value in values.items():
+        page.locator(f"#change [name={name}]").fill(value)
+    if page.locator("#token").is_visible():
+        page.locator("#token").fill(TOKEN)
+    page.locator("#change-submit").click()
+
+
+def test_a_reservation_is_added_edited_and_removed(site: Site, page: Page) -> None:
+    rows, peer = page.locator("#reservations li"), Daemon(site.mesh.nodes[1].socket)
+    submit(page, "Add reservation", mac="02-00-00-00-00-0a", address="10.0.9", name="printer")
+    expect(page.locator("#change-error")).to_contain_text("IPv4 address")
+    page.get_by_label("IP address").fill(" 10.0.9.9 ")
+    page.keyboard.press("Enter")
+    expect(page.locator("#notice")).to_contain_text("Confirmed by roof, cellar")
+    expect(rows).to_contain_text("printer")
+    assert dotted(bind(1, 10).address) == "10.0.9.9"
+
+    submit(page, "Edit reservation of 02:00:00:00:00:0A", mac="02:00:00:00:00:0b", name="")
+    expect(page.locator("#notice")).to_contain_text("10.0.9.9 is still leased")
+    (shared,) = peer.ask("reservations")["shared"]
+    assert (shared["mac"], shared["address"], shared["name"]) == ("02:00:00:00:00:0B", "10.0.9.9", None)
+
+    submit(page, "Remove reservation of 02:00:00:00:00:0B")
+    expect(page.locator("#notice")).to_contain_text("Reservation removed")
+    expect(rows).to_have_count(0)
+    assert peer.ask("reservations")["shared"] == []
+
+
+def test_a_peers_client_is_denied_released_and_allowed(site: Site, page: Page) -> None:
+    address, peer = dotted(bind(1, 7).address), Daemon(site.mesh.nodes[1].socket)
+    page.get_by_role("button", name=address, exact=True).click()
+    submit(page, "Deny")
+    expect(page.locator("#notice")).to_contain_text("Device denied")
+    expect(lease_row(page, address)).to_contain_text("denied")
+    assert peer.ask("reservations")["denied"] == [{"mac": "02:00:00:00:00:07", "shared": True}]
+    page.get_by_role("button", name=address, exact=True).click()
+    submit(page, "Release")
+    submit(page, "Allow 02:00:00:00:00:07")
+    expect(page.locator("#notice")).to_contain_text("Device allowed")
+    expect(page.locator("#denied li")).to_have_count(0)
+    assert peer.ask("reservations")["denied"] == []
+    assert peer.ask("leases", state="leased")["leases"] == []
+
+
+def test_a_subnet_is_edited_while_a_peer_is_down(site: Site, page: Page) -> None:
+    expect(page.locator("#peers tr")).to_contain_text("cellar")
+    site.mesh.nodes[1].process.kill()
+    site.mesh.nodes[1].process.wait()
+    submit(page, "Edit subnet 10.0.0.0/20", ranges="10.9.0.1-10.9.0.9")
+    expect(page.locator("#change-error")).to_contain_text("10.9.0.1")
+    page.keyboard.press("Escape")
+    submit(
+        page, "Edit subnet 10.0.0.0/20",
+        ranges="10.0.4.10 - 10.0.4.209", routers="10.0.0.254", dns_servers="10.0.0.53, 10.0.0.54", lease_time="2h",
+    )  # fmt: skip
+    expect(page.locator("#notice")).to_contain_text("Not confirmed by cellar")
+    site.do(site.start_peer)
+    site.mesh.wait_for_blocks(30)
+    peer = Daemon(site.mesh.nodes[1].socket)
+    wait_until(lambda: peer.ask("subnets")["subnets"][0]["lease_time_s"] == 7200, 30, "the change at the peer")
+    (subnet,) = peer.ask("subnets")["subnets"]
+    assert (subnet["routers"], subnet["dns_servers"]) == (["10.0.0.254"], ["10.0.0.53", "10.0.0.54"])
+    client = bind(1, 1)
+    assert dotted(client.address).startswith("10.0.4.")
+    expect(page.locator("#subnets")).to_contain_text("1 of 200 used")
+    expect(page.locator("#leases .expiry")).to_have_text(re.compile(r"\d+[hm]"))
+    page.get_by_role("button", name="Edit subnet").click()
+    expect(page.get_by_label("DNS servers")).to_have_value("10.0.0.53, 10.0.0.54")
+
+
+def test_long_names_and_many_subnets_leave_clients_on_the_first_screen(site: Site, page: Page) -> None:
+    networks = ["10.0.0.0/20", *(f"192.168.{number}.0/24" for number in range(12))]
+    toml = "".join(f'[[subnet]]\nnetwork = "{each}"\nname = "{"w" * 40}{n}"\n' for n, each in enumerate(networks))
+    toml += "".join(
+        f'[[reservation]]\nmac = "02:00:00:01:{n >> 8:02x}:{n & 255:02x}"\nhostname = "{"w" * 50}{n}"\n'
+        for n in range(1200)
+    )
+    applied = page.request.put(
+        f"{site.url}api/v1/config", data={"toml": toml}, headers={"Authorization": f"Bearer {TOKEN}"}
+    )
+    assert applied.ok, applied.text()
+    bind(0, 1, "W" * 250)
+    bind(0, 2, "short")
+    rows = page.locator("#leases tr")
+    expect(rows).to_have_count(2)
+    expect(page.locator("#subnets li")).to_have_count(len(networks))
+    expect(page.locator("#reservations-total")).to_have_text("1,200")
+    for width, height in ((1280, 720), (360, 640)):
+        page.set_viewport_size({"width": width, "height": height})
+        expect(rows.last.locator(".expiry")).to_be_in_viewport(ratio=0.9)
+        assert page.evaluate("document.documentElement.scrollWidth") <= width
+        first, second = rows.evaluate_all("rows => rows.map(row => row.offsetHeight)")
+        assert first == pytest.approx(second, abs=1)
+    page.get_by_label("Filter by subnet").select_option(networks[1])
+    expect(page.locator("#leases-empty")).to_contain_text("No client matches")
+    page.get_by_label("Filter by subnet").select_option(networks[0])
+    expect(rows).to_have_count(2)
+    page.get_by_label("Search reservations").fill("w1199")
+    expect(page.locator("#reservations li")).to_have_count(1)
+
+
+def test_each_replication_state_has_its_headline(site: Site, page: Page) -> None:
+    status = Daemon(site.mesh.nodes[0].socket).ask("status")
+    page.route("**/api/v1/status", lambda route: route.fulfill(json=status))
+    for states, unreplicated, headline, detail in (
+        (["up", "up"], 0, "Redundant", "3 of 3 nodes up"),
+        (["up", "down"], 0, "Degraded", "peer-1: down"),
+        (["up"], 2, "Degraded", "No replica for 2 of 9 leases"),
+        (["up"], 9, "Not redundant", "No replica for 9 of 9 leases"),
+        (["unreachable"], 0, "Not redundant", "No peer is reachable"),
+        ([], 9, "Not redundant", "Start a second"),
+    ):
+        peers = [{"name": f"peer-{n}", "state": state, "silent_s": 5} for n, state in enumerate(states)]
+        status["redundancy"] = {"leases": 9, "unreplicated": unreplicated, "peers": peers}
+        page.reload()
+        expect(page.locator("#redundancy")).to_contain_text(detail)
+        expect(page.locator("#redundancy-state")).to_have_text(headline)

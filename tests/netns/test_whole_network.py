@@ -124,21 +124,21 @@ def test_any_node_shows_where_everybody_is(village: Village, browser: Browser) -
     reserve_with_one_click(village, pages[0], address)
     village.mesh.nodes[2].process.kill()
     village.mesh.nodes[2].process.wait()
-    expect(pages[0].locator("#missing")).to_contain_text("yard does not answer")
+    expect(pages[0].locator("#missing")).to_contain_text("yard is not responding")
     pages[0].locator("#search").fill("yard-3")
     expect(pages[0].locator("#leases tr")).to_have_count(1)  # as that node told it before
 
 
 def reserve_with_one_click(village: Village, page: Page, address: str) -> None:
     """A lease is reserved in the dashboard of one node, and the others keep it for that client."""
-    page.get_by_role("button", name=f"Reserve {address} on all nodes").click()
+    page.get_by_role("button", name=f"Reserve {address}", exact=True).click()
     dialog = page.get_by_role("dialog")
-    expect(dialog).to_contain_text("wrong API token")
     dialog.get_by_label("Token").fill(TOKEN)
-    dialog.get_by_role("button", name="Reserve it on all nodes").click()
-    expect(dialog).to_contain_text("This swarm reserves it for")
-    page.keyboard.press("Escape")
-    expect(page.get_by_role("button", name=f"Reserve {address} no more")).to_be_visible()
+    dialog.get_by_role("button", name="Save").click()
+    expect(page.get_by_role("button", name=f"Edit reservation of {address}")).to_be_visible()
+    page.locator("#search").fill("roof-6")
+    page.locator("#leases tr", has_text="roof-6").get_by_role("button", name="Reserve").click()  # the token is known
+    expect(page.locator("#reservations li")).to_have_count(2)
 
     def is_known(number: int) -> bool:
         return any(

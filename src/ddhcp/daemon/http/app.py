@@ -18,7 +18,7 @@ from ..api.bridge import Busy
 from . import metrics
 from .endpoint import Endpoint
 from .event_stream import EventStreams
-from .middleware import MAX_BODY, TooLarge, error_response
+from .middleware import TooLarge, error_response
 from .openapi import description
 from .queries import Queries, Unavailable
 from .routes import ENDPOINTS, EVENT_STREAM, PREFIX
@@ -47,7 +47,7 @@ def make_app(
         Route("/readyz", partial(_readiness, queries)),
         Route(f"{PREFIX}/openapi.json", _openapi),
         Route(PREFIX + EVENT_STREAM, streams.handle),
-        *(Route(PREFIX + each.path, partial(_dispatch, queries, each), methods=[each.method]) for each in ENDPOINTS),
+        *(Route(PREFIX + each.pattern, partial(_dispatch, queries, each), methods=[each.method]) for each in ENDPOINTS),
     ]
     handled = (ValueError, Busy, Unavailable, TooLarge, TimeoutError, ClientDisconnect, HTTPException, Exception)
     return Starlette(routes=routes, exception_handlers=dict.fromkeys(handled, partial(_on_error, report)))
@@ -103,7 +103,7 @@ async def _on_error(report: Callable[[Exception], None], request: Request, error
         case Busy() | Unavailable():
             return error_response(503, "busy", str(error), {"retry-after": "1"})
         case TooLarge():
-            return error_response(413, "too-large", f"the request body is limited to {MAX_BODY} bytes")
+            return error_response(413, "too-large", str(error))
         case TimeoutError():
             return error_response(408, "too-slow", "timed out reading the request body")
         case ClientDisconnect():

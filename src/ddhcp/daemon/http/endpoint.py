@@ -26,6 +26,11 @@ class Endpoint:
     body: Schema | None = None  # a record; the control command validates its values
     errors: tuple[int, ...] = ()  # status codes besides those that every endpoint can return
 
+    @property
+    def pattern(self) -> str:
+        """The path in Starlette's syntax. A network in CIDR notation contains a slash."""
+        return self.path.replace("{network}", "{network:path}")
+
     def is_in_path(self, name: str) -> bool:
         """Return whether a parameter is a path segment."""
         return f"{{{name}}}" in self.path
@@ -38,8 +43,9 @@ class Endpoint:
 
     def _query(self, query: Iterable[tuple[str, str]]) -> dict[str, str]:
         known = [name for name in self.parameters if not self.is_in_path(name)]
-        if not known and self.method != "GET":
-            return {}
+        is_strict = self.body is not None and self.body.get("additionalProperties") is False
+        if not (known or is_strict or self.method == "GET"):
+            return {}  # these endpoints have always ignored the query
         given: dict[str, str] = {}
         for name, value in query:
             if name not in known:

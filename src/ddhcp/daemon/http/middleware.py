@@ -11,10 +11,13 @@ from starlette.responses import JSONResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from .access import Access
+from .routes import CONFIG, PREFIX
 
 MAX_HEAD = 16384  # bytes of request line and headers
 MAX_BODY = 16384  # bytes
 BODY_TIMEOUT_S = 5.0
+MAX_CONFIG_BODY = 4 << 20  # 10,000 reservations take about 1 MB
+CONFIG_TIMEOUT_S = 60.0
 SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 PROBES = frozenset({"/healthz", "/readyz"})  # need no token: they reveal no client data
 HEADERS = (
@@ -53,7 +56,7 @@ def host_is_known(host: str, names: Collection[str]) -> bool:
 
 
 class TooLarge(Exception):
-    """Raised while reading a request body that exceeds :data:`MAX_BODY`."""
+    """Raised while reading a request body that exceeds its limit."""
 
 
 class RequestGuard:
@@ -78,13 +81,15 @@ class RequestGuard:
                 message["headers"] = [*message["headers"], *HEADERS]
             await send(message)
 
-        rejection = _check_header_size(scope) or self._check(scope["method"], scope["path"], headers)
+        is_config = (scope["method"], scope["path"]) == ("PUT", PREFIX + CONFIG)
+        max_body, timeout_s = (MAX_CONFIG_BODY, CONFIG_TIMEOUT_S) if is_config else (MAX_BODY, BODY_TIMEOUT_S)
+        rejection = _check_header_size(scope) or self._check(scope["method"], scope["path"], headers, max_body)
         if rejection is not None:
             await rejection(scope, receive, send_with_headers)
             return
         received = 0
         has_body = False
-        until = asyncio.get_running_loop().time() + BODY_TIMEOUT_S
+        until = asyncio.get_running_loop().time() + timeout_s
 
         async def receive_bounded() -> Message:
             nonlocal received, has_body
@@ -94,19 +99,19 @@ class RequestGuard:
                 message = await receive()
             has_body = not message.get("more_body", False)
             received += len(message.get("body", b""))
-            if received > MAX_BODY:
-                raise TooLarge
+            if received > max_body:
+                raise TooLarge(f"the request body is limited to {max_body} bytes")
             return message
 
         await self._app(scope, receive_bounded, send_with_headers)
 
-    def _check(self, method: str, path: str, headers: Headers) -> JSONResponse | None:
+    def _check(self, method: str, path: str, headers: Headers, max_body: int) -> JSONResponse | None:
         if self._check_host and not host_is_known(headers.get("host", ""), self._names):
             return error_response(
                 421, "unknown-host", "unknown host name; use the IP address, or allow the name with --http-name"
             )
-        if not _is_length_allowed(headers):
-            return error_response(413, "too-large", f"the request body is limited to {MAX_BODY} bytes")
+        if not _is_length_allowed(headers, max_body):
+            return error_response(413, "too-large", f"the request body is limited to {max_body} bytes")
         given = headers.get("authorization", "")
         if method in SAFE_METHODS:
             return None if path in PROBES or self._access.may_read(given) else self._reject_reading()
@@ -144,6 +149,6 @@ def _check_header_size(scope: Scope) -> JSONResponse | None:
     )
 
 
-def _is_length_allowed(headers: Headers) -> bool:
+def _is_length_allowed(headers: Headers, max_body: int) -> bool:
     text = headers.get("content-length", "0")
-    return text.isascii() and text.isdigit() and len(text) <= 9 and int(text) <= MAX_BODY
+    return text.isascii() and text.isdigit() and len(text) <= 9 and int(text) <= max_body

@@ -43,7 +43,31 @@ ERROR = record("Error", error=record(kind=_IDENTIFIER, text=string("Human-readab
 PROBLEM = record(
     "Problem", name=_IDENTIFIER, level=string(enum=["warning", "failing"]), text=string("Cause and remedy")
 )
-STATUS = response(
+REDUNDANCY = record(
+    "Redundancy",
+    leases=unsigned("Leases on this node"),
+    unreplicated=unsigned("Leases without a replica"),
+    peers=array(
+        record(
+            name=_NODE_NAME,
+            address=_NODE_ADDRESS,
+            state=string(enum=["up", "unreachable", "down"]),
+            silent_s=nullable(number("Time since its last message")),
+        )
+    ),
+)
+CONFIG_STATE = record(
+    "ConfigState",
+    enabled=boolean("Whether this node uses the shared configuration"),
+    editable=boolean("Whether this node can change it"),
+    version=unsigned(),
+    changed_at=nullable(number("Unix time")),
+    changed_by=_NODE_NAME,
+    entries=unsigned(),
+    overridden=unsigned("Entries that this node's file overrides"),
+    conflicts=unsigned("Edits that lost to concurrent ones"),
+)
+_STATUS = response(
     "Status",
     version=string(),
     build=string(enum=["compiled", "pure Python"]),
@@ -104,9 +128,12 @@ STATUS = response(
     claiming=record(
         prefers=string(enum=["safety", "availability"]), only_own_share=boolean(), orphans=unsigned(), held=unsigned()
     ),
+    key=nullable(record(id=string("Fingerprint of the swarm key"), mode=string())),
+    config=CONFIG_STATE,
     latest_event=unsigned(),
     statistics=mapping("All counters", additionalProperties=integer()),
 )
+STATUS = with_optional(_STATUS, redundancy=REDUNDANCY)
 SAMPLES = response(every_s=unsigned("Sampling interval"), samples=array(mapping()))
 
 BLOCK = record(
@@ -256,26 +283,81 @@ OPTIONS = response(
     ),
 )
 
+_NODE_RESULT = {"name": _NODE_NAME, "address": _NODE_ADDRESS, "note": nullable(string("Human-readable detail"))}
+_DIFFERENCE = response(
+    version=unsigned("Version of the shared configuration"),
+    changes=array(record(key=string(), before=nullable(string()), after=nullable(string()))),
+    changes_left_out=unsigned(),
+    counts=_counts("added", "changed", "removed"),
+)
+_OUTCOME = {  # absent after a dry run
+    "superseded": array(string(), "Keys that a concurrent change overwrote"),
+    "nodes": record(
+        confirmed=array(record(**_NODE_RESULT)), unconfirmed=array(record(**_NODE_RESULT, why=_IDENTIFIER))
+    ),
+}
+CHANGE = with_optional(record("Change", **_DIFFERENCE["properties"]), **_OUTCOME)
+CONFIG = response(toml=string(), version=unsigned(), local_only=unsigned("Omitted entries of this node's file"))
+CONFIG_APPLIED = with_optional(
+    _DIFFERENCE,
+    **_OUTCOME,
+    ignored=array(string(), "Local settings, which are never shared"),
+    kept=unsigned("Entries kept although the document omits them"),
+)
+
+SUBNET_LISTS = {"ranges": array(string("FIRST-LAST")), "routers": array(ipv4()), "dns_servers": array(ipv4())}
+SUBNET = record(
+    "Subnet",
+    name=nullable(string()),
+    network=string(),
+    **SUBNET_LISTS,
+    size=unsigned("Assignable addresses"),
+    used=unsigned("Addresses in use on all nodes"),
+    free=unsigned(),
+    reservations=unsigned(),
+    lease_time_s=unsigned("4294967295 means infinite"),
+    interfaces=array(string()),
+    relays=array(string()),
+    servers=array(string(), "Nodes that serve it"),
+)
+SUBNETS = response(subnets=array(SUBNET))
+SUBNET_SETTINGS = response(
+    network=string(),
+    **SUBNET_LISTS,
+    lease_time=nullable(string()),
+    local=array(string(), "Fields set in this node's file"),
+)
+
 _HELD = array(ipv4(), "Addresses that an operator withholds from allocation")
 _SHARED_HOSTS = array(
     record(
         mac=MAC,
         address=nullable(ipv4()),
         name=nullable(string()),
+        deny=boolean(),
         in_force=boolean(),
         why_not=nullable(string("Why this node ignores the reservation")),
     ),
     "Reservations shared by all nodes",
 )
 HELD = response(held=_HELD)
-SHARED_HOSTS = response(shared=_SHARED_HOSTS)
+_BLOCKING_LEASE = record(address=ipv4(), mac=MAC, hostname=nullable(string()), expires_in_s=integer())
+SHARED_HOSTS = with_optional(record(**CHANGE["properties"], shared=_SHARED_HOSTS), blocked_by=nullable(_BLOCKING_LEASE))
 RESERVATIONS = response(
     hosts=array(
-        record(name=string(), address=nullable(ipv4()), macs=array(MAC), deny=boolean(), shared=boolean()),
+        record(
+            name=string(),
+            hostname=nullable(string()),
+            address=nullable(ipv4()),
+            macs=array(MAC),
+            deny=boolean(),
+            shared=boolean(),
+        ),
         "Reservations in force on this node",
     ),
     left_out=unsigned(),
     shared=_SHARED_HOSTS,
     held=_HELD,
+    denied=array(record(mac=MAC, shared=boolean("False if it comes from this node's file"))),
     next=nullable(integer('Value of "skip" for the next page')),
 )

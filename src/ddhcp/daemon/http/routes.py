@@ -13,6 +13,7 @@ from .queries import Queries
 
 PREFIX = "/api/v1"
 EVENT_STREAM = "/events/stream"  # server-sent events rather than JSON, so not in the table
+CONFIG = "/config"
 MAX_SKIPPED = 65536  # a sorted client list keeps all skipped rows in memory
 MAX_BLOCKS = 1 << 32
 
@@ -23,6 +24,10 @@ _ADDRESS = {"address": ipv4()}
 _MAC = {"mac": responses.MAC}
 _CODE = {"code": responses.OPTION_CODE}
 _SUBJECT = {"subject": string("IPv4 address, MAC address or host name", minLength=1)}
+_NETWORK = {"network": string("CIDR notation", examples=["10.0.0.0/20"])}
+_DRY_RUN = boolean("Only validate, and report the changes")
+_LEASE_TIME = {"type": ["string", "integer"], "description": 'Seconds, or a duration such as "12h"'}
+_NO_OTHER_KEYS = {"additionalProperties": False}
 
 ENDPOINTS = (
     Endpoint("GET", "/status", Queries.status, "Get the node's state and health", responses.STATUS),
@@ -107,16 +112,47 @@ ENDPOINTS = (
             record(),
             address=ipv4("Unchanged if omitted"),
             name=string("Host name; unchanged if omitted", maxLength=MAX_NAME_BYTES),
+            replace=boolean("Clear omitted fields"),
+            old_mac=string("Move the reservation from this MAC address"),
         ),
         errors=(409,),
     ),
     Endpoint(
-        "DELETE", "/hosts/{mac}", "unreserve-host", "Remove a reservation on all nodes", responses.SHARED_HOSTS, _MAC,
-        errors=(409,),
+        "DELETE", "/hosts/{mac}", "unreserve-host", "Remove a reservation on all nodes", responses.SHARED_HOSTS,
+        {**_MAC, "address": ipv4("Only the reservation of this address")}, errors=(409,),
     ),
     Endpoint(
         "POST", "/peers/{node}/down", "peer-down", "Declare an unreachable peer down", responses.PEER_DOWN,
         {"node": string("Name, address or ID of the peer", minLength=1, maxLength=MAX_SEARCH)}, errors=(409,),
+    ),
+    Endpoint("PUT", "/denied/{mac}", "deny", "Deny a device on all nodes", responses.CHANGE, _MAC, errors=(409,)),
+    Endpoint("DELETE", "/denied/{mac}", "allow", "Allow a denied device again", responses.CHANGE, _MAC, errors=(409,)),
+    Endpoint("GET", "/subnets", "subnets", "List subnets and their utilisation", responses.SUBNETS),
+    Endpoint(
+        "GET", "/subnets/{network}", "subnet-settings", "Get a subnet's own settings; empty ones are inherited",
+        responses.SUBNET_SETTINGS, _NETWORK, errors=(409,),
+    ),
+    Endpoint(
+        "PATCH", "/subnets/{network}", "set-subnet", "Change a subnet on all nodes; an empty value resets a setting",
+        responses.CHANGE, _NETWORK, errors=(409,),
+        body=with_optional(record(), **responses.SUBNET_LISTS, lease_time=_LEASE_TIME) | _NO_OTHER_KEYS,
+    ),
+    Endpoint(
+        "GET", CONFIG, "config-show", "Get the shared configuration", responses.CONFIG,
+        {"effective": boolean("Include the DHCP policy of this node's file")}, errors=(409,),
+    ),
+    Endpoint(
+        "PUT", CONFIG, "config-apply", "Apply a configuration on all nodes", responses.CONFIG_APPLIED, errors=(409,),
+        body=with_optional(
+            record(toml=string()),
+            source=string("File name for error messages"),
+            dry_run=_DRY_RUN,
+            prune=boolean("Remove all reservations and denied devices if the document has none"),
+        ) | _NO_OTHER_KEYS,
+    ),
+    Endpoint(
+        "POST", f"{CONFIG}/rollback", "config-rollback", "Restore the previous shared configuration", responses.CHANGE,
+        body=with_optional(record(), dry_run=_DRY_RUN) | _NO_OTHER_KEYS, errors=(404, 409),
     ),
     Endpoint("POST", "/drain", "drain", "Hand over all blocks, then stop", responses.DRAINING),
     Endpoint("POST", "/reload", "reload", "Reload the configuration file", responses.response(), errors=(409,)),

@@ -1,0 +1,119 @@
+// The client table, with search, subnet filter and sorting.
+
+import { get, SLOW_TIMEOUT_MS } from "./api.js";
+import { button, byId, clipped, element, renderList, setNote, setText } from "./dom.js";
+import { explain } from "./explain.js";
+import { count, duration, nodeName, plain, shortList } from "./format.js";
+import { isDenied, reserveWithOneClick } from "./reservations.js";
+
+const PAGE = 100;
+const MAX_PER_REQUEST = 1000;
+const MAX_ROWS = 2000;
+const DEBOUNCE_MS = 200;
+const MISSING = {
+  silent: "is not responding",
+  private: "does not share its clients",
+  classic: "runs ddhcpd",
+  older: "runs an older version",
+  endless: "did not finish its list",
+};
+
+let query = { search: "", subnet: "", sort: "address", descending: false };
+let wantedRows = PAGE;
+let previous = null; // fingerprints of the rows shown, to highlight changes
+let lastRequested = 0;
+let lastShown = 0;
+
+export async function refreshClients() {
+  const requestedQuery = query;
+  const request = ++lastRequested;
+  const rows = [];
+  let page;
+  try {
+    do {
+      const paging = { skip: rows.length, limit: Math.min(MAX_PER_REQUEST, wantedRows - rows.length) };
+      page = await get(`clients?${new URLSearchParams({ ...requestedQuery, ...paging })}`, SLOW_TIMEOUT_MS);
+      rows.push(...page.clients);
+    } while (page.clients.length && rows.length < Math.min(page.total, wantedRows));
+  } catch (error) {
+    setText("missing", `Cannot load clients: ${plain(error.message)}`);
+    return;
+  }
+  if (requestedQuery !== query || request < lastShown) return;
+  lastShown = request;
+  render(rows, page);
+}
+
+const fingerprint = (row) => [row.address, row.mac, row.state, row.node, row.reserved].join();
+
+function render(rows, { total, nodes }) {
+  renderList("leases", rows.map((row) => ({ ...row, denied: isDenied(row.mac) })), clientRow);
+  previous = new Set(rows.map(fingerprint));
+  setText("leases-total", count(total));
+  byId("more").hidden = rows.length >= Math.min(total, MAX_ROWS);
+  let note = total > MAX_ROWS && rows.length >= MAX_ROWS ? "Search or filter to find the other clients." : "";
+  if (!rows.length) note = query.search || query.subnet ? "No client matches the filter." : "No leases yet.";
+  setNote("leases-empty", note);
+  const gaps = nodes.missing.map((node) => `${nodeName(node)} ${MISSING[node.why] ?? node.why}`);
+  if (nodes.too_many_clients) gaps.unshift("the swarm has more clients than one node can list");
+  setText("missing", gaps.length ? `The list may be incomplete: ${shortList(gaps)}.` : "");
+}
+
+const detailsButton = (subject) => button(subject, () => explain(subject), { class: "plain mono", title: "Details" });
+
+function reserveButton(row) {
+  const title = row.reserved ? `Edit reservation of ${row.address}` : `Reserve ${row.address}`;
+  const attributes = { class: "plain pin wide", title, "aria-label": title, "data-reserved": row.reserved };
+  return button(row.reserved ? "★" : "☆", () => reserveWithOneClick(row), attributes);
+}
+
+function expiryCell({ state, expires_in_s: seconds }) {
+  if (state !== "leased") return clipped("td", "–", "num");
+  const title = new Date(Date.now() + 1000 * seconds).toLocaleString();
+  return element("td", { class: "num expiry", title }, duration(seconds));
+}
+
+function clientRow(row) {
+  const state = row.denied ? "denied" : row.state;
+  return element("tr", { "data-state": state, class: previous && !previous.has(fingerprint(row)) && "fresh" },
+    element("td", {}, reserveButton(row), detailsButton(row.address)),
+    row.hostname ? clipped("td", row.hostname) : clipped("td", row.mac, "mono quiet"),
+    clipped("td", row.maker, "widest"),
+    element("td", { class: "wide" }, detailsButton(row.mac)),
+    clipped("td", row.node),
+    clipped("td", duration(row.there_s), "num widest"),
+    clipped("td", duration(row.heard_ago_s), "num widest"),
+    expiryCell(row),
+    element("td", { class: "wide" }, element("span", { class: "tag", "data-state": state }, state)));
+}
+
+function setQuery(changes, rows = PAGE) {
+  query = { ...query, ...changes };
+  wantedRows = rows;
+  previous = null;
+  showSortOrder();
+  setText("missing", "Loading…");
+  refreshClients();
+}
+
+function showSortOrder() {
+  for (const head of byId("columns").children) {
+    if (head.dataset.sort === query.sort) head.setAttribute("aria-sort", query.descending ? "descending" : "ascending");
+    else head.removeAttribute("aria-sort");
+  }
+}
+
+for (const head of byId("columns").children) {
+  const { sort } = head.dataset;
+  const onClick = () => setQuery({ sort, descending: sort === query.sort && !query.descending }, wantedRows);
+  head.replaceChildren(button(head.textContent, onClick, { class: "plain sort" }));
+}
+showSortOrder();
+
+let debounce = 0;
+byId("search").addEventListener("input", ({ target }) => {
+  clearTimeout(debounce);
+  debounce = setTimeout(() => setQuery({ search: target.value.trim() }), DEBOUNCE_MS);
+});
+byId("subnet-filter").addEventListener("change", ({ target }) => setQuery({ subnet: target.value }));
+byId("more").addEventListener("click", () => setQuery({}, Math.min(MAX_ROWS, wantedRows + PAGE)));

@@ -1,0 +1,85 @@
+// Subnet utilisation, the options of the subnet filter, and the subnet form.
+
+import { get, SLOW_TIMEOUT_MS } from "./api.js";
+import { openForm, showNotice } from "./change.js";
+import { button, byId, clipped, element, renderList, setNote } from "./dom.js";
+import { count, duration, plain } from "./format.js";
+
+const WARNING_PERCENT = 80;
+const CRITICAL_PERCENT = 95;
+const LABELS = { ranges: "Address ranges", routers: "Routers", dns_servers: "DNS servers", lease_time: "Lease time" };
+
+const label = ({ name, network }) => (name && name !== network ? `${network} ${plain(name)}` : network);
+const percentUsed = ({ used, size }) => (size ? Math.min(100, (100 * used) / size) : 0);
+const splitList = (text) => text.replace(/\s*[-–]\s*/g, "-").split(/[\s,;]+/).filter(Boolean);
+
+export async function refreshSubnets() {
+  const { subnets } = await get("subnets", SLOW_TIMEOUT_MS);
+  // The list scrolls, so nearly full subnets go first.
+  const urgency = (subnet) => Math.max(WARNING_PERCENT - 1, percentUsed(subnet));
+  renderList("subnets", subnets.toSorted((a, b) => urgency(b) - urgency(a)), subnetRow);
+  setNote("subnets-empty", subnets.length ? "" : "This node serves no subnet.");
+  renderFilter(subnets);
+}
+
+function renderFilter(subnets) {
+  const filter = byId("subnet-filter");
+  const selected = filter.value;
+  const options = [["All subnets", ""], ...subnets.map((subnet) => [label(subnet), subnet.network])];
+  renderList("subnet-filter", options, ([text, value]) => new Option(text, value, false, value === selected));
+  if (filter.value !== selected) filter.dispatchEvent(new Event("change"));
+}
+
+function meter(subnet) {
+  const percent = percentUsed(subnet);
+  const bar = element("div");
+  bar.style.width = `${Math.ceil(percent)}%`;
+  return element("div", {
+    class: "meter",
+    role: "meter",
+    "aria-label": `Utilisation of ${subnet.network}`,
+    "aria-valuenow": Math.floor(percent),
+    "data-state": percent >= CRITICAL_PERCENT ? "failing" : percent >= WARNING_PERCENT ? "warning" : "ok",
+  }, bar);
+}
+
+function subnetRow(subnet) {
+  const details = [subnet.ranges.join(", "), `lease time ${duration(subnet.lease_time_s)}`].filter(Boolean).join(" · ");
+  const usage = element("p", { class: "quiet clip" },
+    `${count(subnet.used)} of ${count(subnet.size)} used`,
+    element("span", { class: "wide" }, ` (${Math.floor(percentUsed(subnet))}%), ${count(subnet.free)} free`));
+  return element("li", {},
+    element("div", {}, clipped("p", label(subnet)), clipped("p", details, "quiet wide")),
+    element("div", {}, meter(subnet), usage),
+    button("Edit", () => edit(subnet).catch((error) => showNotice(error.message, true)), {
+      "aria-label": `Edit subnet ${subnet.network}`,
+    }));
+}
+
+async function edit(subnet) {
+  const path = `subnets/${subnet.network}`;
+  const settings = await get(path);
+  const effective = { ...subnet, lease_time: duration(subnet.lease_time_s) };
+  const asText = (value) => [value ?? []].flat().join(", ");
+  const fields = Object.entries(LABELS).map(([name, text]) => {
+    const disabled = settings.local.includes(name);
+    const value = asText(settings[name]);
+    const placeholder = value ? "default" : asText(effective[name]);
+    return { name, label: disabled ? `${text} (set in this node's file)` : text, value, placeholder, disabled };
+  });
+  openForm({
+    title: `Edit subnet ${label(subnet)}`,
+    help: "Applies to all nodes; clients get the change when they renew. Separate values with commas. "
+      + "An empty field uses the default.",
+    fields,
+    action: "Save",
+    done: "Subnet saved.",
+    request(values) {
+      // Only edited fields are sent, so that a concurrent change to another field survives.
+      const edited = Object.entries(values)
+        .filter(([name, text]) => text !== asText(settings[name]))
+        .map(([name, text]) => [name, name === "lease_time" ? text : splitList(text)]);
+      return edited.length ? { method: "PATCH", path, body: Object.fromEntries(edited) } : null;
+    },
+  });
+}
