@@ -29,18 +29,36 @@ sys.path.insert(0, str(ROOT / "tests"))
 
 from ddhcp.control_protocol.protocol import RUNTIME_DIR_VARIABLE  # noqa: E402
 from ddhcp.core import dotted  # noqa: E402
-from ddhcp.testbed import kernel  # noqa: E402
+from ddhcp.ctl.daemon import Daemon  # noqa: E402
+from ddhcp.testbed import kernel, layout  # noqa: E402
 from ddhcp.testbed.dhcpclient import Crowd, DhcpClient  # noqa: E402
 from ddhcp.testbed.links import Netlink  # noqa: E402
 from ddhcp.testbed.mesh import Mesh  # noqa: E402
 from support.forwarder import Forwarder  # noqa: E402
 
-REALMS = 5
+NODES = ("office", "lab", "attic", "lobby", "cafe")
+REALMS = len(NODES)
+GUEST_REALMS = (3, 4)
+VENDOR_PREFIXES = ("3c22fb", "008077", "000e58", "3c286d", "accc8e", "240ac4", "b827eb")
 HOSTNAMES = (
     "annas-laptop", "printer", "kitchen-radio", "pixel-7", "camera-east", "thermostat", "fairphone", "tv", "ereader",
     "weather", "studio-mac", "doorbell",
 )  # fmt: skip
 DENIED = b"\x02\0\0\0\0\x66"
+SETTINGS = f"""
+[dhcp]
+deny = ["{DENIED.hex(":")}"]
+
+[[subnet]]
+name = "staff"
+network = "10.0.0.0/20"
+ranges = ["10.0.1.8-10.0.1.199"]
+
+[[subnet]]
+name = "guests"
+network = "192.168.20.0/24"
+ranges = ["192.168.20.104-192.168.20.167"]
+"""
 COLUMNS = 100
 ROWS = 34
 PATIENCE_S = 30
@@ -53,7 +71,11 @@ def clients(realm: int) -> list[DhcpClient]:
     rng = random.Random(realm)
     number = 12 if realm == 0 else rng.randint(3, 9)
     return [
-        DhcpClient(bytes((2, 0, 0, 0, realm, i)), rng, hostname=HOSTNAMES[i % len(HOSTNAMES)].encode())
+        DhcpClient(
+            bytes.fromhex(VENDOR_PREFIXES[i % len(VENDOR_PREFIXES)]) + rng.randbytes(3),
+            rng,
+            hostname=(f"{HOSTNAMES[i]}-{realm}" if realm else HOSTNAMES[i]).encode(),
+        )
         for i in range(number)
     ]
 
@@ -69,13 +91,22 @@ def live(crowds: list[Crowd], seconds: float) -> None:
 @contextlib.contextmanager
 def mesh_at_work(directory: Path) -> Iterator[tuple[Mesh, str]]:
     """A mesh with clients, of which one is denied and one has moved, and the address of the latter."""
-    settings = directory / "mesh.toml"
-    settings.write_text(f'[dhcp]\ndeny = ["{DENIED.hex(":")}"]\n')
+    key = directory / "key"
+    key.touch(0o600)
+    key.write_text(os.urandom(32).hex())
     with Mesh(REALMS) as mesh, contextlib.ExitStack() as stack:
-        mesh.start(0, "-F", str(settings), *ARGUMENTS, "--http", f"unix:{directory}/http.sock")
-        for realm in range(1, REALMS):
-            mesh.start(realm, *ARGUMENTS)
+        for realm in GUEST_REALMS:
+            for change in (["flush"], ["add", "192.168.20.1/24"]):
+                subprocess.run(
+                    ["ip", "-4", "-n", layout.node_namespace(realm), "addr", *change, "dev", "client0"], check=True
+                )
+        for realm, name in enumerate(NODES):
+            http = ("--http", f"unix:{directory}/http.sock") if realm == 0 else ()
+            mesh.start(realm, *ARGUMENTS, "--name", name, "--key-file", str(key), *http)
         mesh.wait_for_blocks(PATIENCE_S)
+        daemon = Daemon(mesh.nodes[0].socket)
+        daemon.ask("config-apply", toml=SETTINGS)
+        daemon.ask("reserve-host", mac=clients(0)[1].mac.hex(":"), address="10.0.0.17", name="printer")
         crowds = [stack.enter_context(contextlib.closing(Crowd(f"clt{r}", clients(r)))) for r in range(REALMS)]
         denied = stack.enter_context(contextlib.closing(Crowd("clt0", [DhcpClient(DENIED, random.Random(0))])))
         for crowd in (*crowds, denied):
@@ -125,7 +156,7 @@ def dashboard(url: str) -> None:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=flags)
         for name, scheme, width, height in (
             ("dashboard-light", "light", 1280, 860), ("dashboard-dark", "dark", 1280, 860),
-            ("dashboard-phone", "light", 390, 1100),
+            ("dashboard-phone", "light", 390, 844),
         ):  # fmt: skip
             context = browser.new_context(viewport={"width": width, "height": height}, color_scheme=scheme)
             page = context.new_page()
@@ -133,6 +164,9 @@ def dashboard(url: str) -> None:
             page.locator("#leases tr").first.wait_for()
             page.locator("#link", has_text="live").wait_for()
             page.wait_for_timeout(2000)  # the map and the history are drawn
+            if scheme == "dark":
+                page.get_by_role("button", name="Edit subnet").first.click()
+                page.get_by_label("DNS servers").fill("10.0.0.53, 10.0.0.54")
             page.screenshot(path=str(IMAGES / f"{name}.png"))
             context.close()
         browser.close()
