@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import random
-import shutil
 import re
+import shutil
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
