@@ -324,7 +324,7 @@ def test_a_peers_client_is_denied_released_and_allowed(site: Site, page: Page) -
 
 
 def test_a_subnet_is_edited_while_a_peer_is_down(site: Site, page: Page) -> None:
-    expect(page.locator("#peers tr")).to_contain_text("cellar")
+    expect(page.locator("#redundancy-state")).to_have_text("Replicated")
     site.mesh.nodes[1].process.kill()
     site.mesh.nodes[1].process.wait()
     submit(page, "Edit subnet 10.0.0.0/20", ranges="10.9.0.1-10.9.0.9")
@@ -376,6 +376,8 @@ def test_long_names_and_many_subnets_leave_clients_on_the_first_screen(site: Sit
     expect(page.locator("#leases-empty")).to_contain_text("No client matches")
     page.get_by_label("Filter by subnet").select_option(networks[0])
     expect(rows).to_have_count(2)
+    page.get_by_label("Network shown in the block map").select_option(networks[4])
+    expect(page.locator("#map-window")).to_contain_text("192.168.3.0 – 192.168.3.255")
     page.get_by_label("Search reservations").fill("w1199")
     expect(page.locator("#reservations li")).to_have_count(1)
 
@@ -384,14 +386,15 @@ def test_each_replication_state_has_its_headline(site: Site, page: Page) -> None
     status = Daemon(site.mesh.nodes[0].socket).ask("status")
     page.route("**/api/v1/status", lambda route: route.fulfill(json=status))
     for states, unreplicated, headline, detail in (
-        (["up", "up"], 0, "Redundant", "3 of 3 nodes up"),
+        (["up", "up"], 0, "Redundant", "2 of 2 failover peers up"),
         (["up", "down"], 0, "Degraded", "peer-1: down"),
-        (["up"], 2, "Degraded", "No replica for 2 of 9 leases"),
-        (["up"], 9, "Not redundant", "No replica for 9 of 9 leases"),
-        (["unreachable"], 0, "Not redundant", "No peer is reachable"),
-        ([], 9, "Not redundant", "Start a second"),
+        (["up"], 2, "Degraded", "Too few replicas for 2 of 9 leases"),
+        (["unreachable"], 0, "Not redundant", "0 of 1 failover peer up"),
+        ([], 9, "Not redundant", "No peer shares"),
     ):
-        peers = [{"name": f"peer-{n}", "state": state, "silent_s": 5} for n, state in enumerate(states)]
+        peers = [
+            {"name": f"peer-{n}", "state": state, "silent_s": 5, "partner": True} for n, state in enumerate(states)
+        ]
         status["redundancy"] = {"leases": 9, "unreplicated": unreplicated, "peers": peers}
         page.reload()
         expect(page.locator("#redundancy")).to_contain_text(detail)

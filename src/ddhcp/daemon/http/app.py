@@ -70,7 +70,7 @@ async def _static_file(name: str, request: Request) -> Response:
 
 
 async def _metrics(queries: Queries, render: RenderMetrics, request: Request) -> Response:
-    status = {**await queries.status(), **await queries.command("subnets")}
+    status = {**await queries.status(), **await queries.subnets()}
     return Response(render(status), media_type=metrics.CONTENT_TYPE)
 
 

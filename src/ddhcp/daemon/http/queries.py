@@ -108,11 +108,13 @@ class Queries:
         """Return the node's status."""
         return await self._cached(("status",), STATUS_TTL_S, lambda: self.command("status"))
 
+    async def subnets(self) -> Object:
+        """Return the subnets and their utilisation."""
+        return await self._cached(("subnets",), STATUS_TTL_S, lambda: self.command("subnets"))
+
     async def map(self, first: int | None, count: int | None, cells: int) -> Object:
         """Return block ownership in a window of the pool."""
         blocks = (await self.status())["pool"]["blocks"]
-        if first is not None and first >= blocks:
-            raise RequestError(f"block {first} is beyond the pool")
         count = None if count is None else min(count, blocks)
         key = ("map", first, count, cells)
         return await self._cached(key, MAP_TTL_S, lambda: self._map(first, count, cells))

@@ -43,19 +43,6 @@ ERROR = record("Error", error=record(kind=_IDENTIFIER, text=string("Human-readab
 PROBLEM = record(
     "Problem", name=_IDENTIFIER, level=string(enum=["warning", "failing"]), text=string("Cause and remedy")
 )
-REDUNDANCY = record(
-    "Redundancy",
-    leases=unsigned("Leases on this node"),
-    unreplicated=unsigned("Leases without a replica"),
-    peers=array(
-        record(
-            name=_NODE_NAME,
-            address=_NODE_ADDRESS,
-            state=string(enum=["up", "unreachable", "down"]),
-            silent_s=nullable(number("Time since its last message")),
-        )
-    ),
-)
 CONFIG_STATE = record(
     "ConfigState",
     enabled=boolean("Whether this node uses the shared configuration"),
@@ -67,7 +54,7 @@ CONFIG_STATE = record(
     overridden=unsigned("Entries that this node's file overrides"),
     conflicts=unsigned("Edits that lost to concurrent ones"),
 )
-_STATUS = response(
+STATUS = response(
     "Status",
     version=string(),
     build=string(enum=["compiled", "pure Python"]),
@@ -97,6 +84,7 @@ _STATUS = response(
     blocks=_counts(*STATE_NAMES),
     leases=_counts("leased", "offered", "free", "remembered", "waiting"),
     peers=_counts("known", "ddhcp", "classic"),
+    addresses=_counts("subnets", "size", "used", "free"),
     redundancy=record(
         leases=unsigned("Active leases stored on this node, replicas included"),
         unreplicated=unsigned("Those on fewer reachable nodes than intended"),
@@ -133,7 +121,6 @@ _STATUS = response(
     latest_event=unsigned(),
     statistics=mapping("All counters", additionalProperties=integer()),
 )
-STATUS = with_optional(_STATUS, redundancy=REDUNDANCY)
 SAMPLES = response(every_s=unsigned("Sampling interval"), samples=array(mapping()))
 
 BLOCK = record(

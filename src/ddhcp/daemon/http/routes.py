@@ -127,7 +127,7 @@ ENDPOINTS = (
     ),
     Endpoint("PUT", "/denied/{mac}", "deny", "Deny a device on all nodes", responses.CHANGE, _MAC, errors=(409,)),
     Endpoint("DELETE", "/denied/{mac}", "allow", "Allow a denied device again", responses.CHANGE, _MAC, errors=(409,)),
-    Endpoint("GET", "/subnets", "subnets", "List subnets and their utilisation", responses.SUBNETS),
+    Endpoint("GET", "/subnets", Queries.subnets, "List subnets and their utilisation", responses.SUBNETS),
     Endpoint(
         "GET", "/subnets/{network}", "subnet-settings", "Get a subnet's own settings; empty ones are inherited",
         responses.SUBNET_SETTINGS, _NETWORK, errors=(409,),

@@ -52,3 +52,10 @@ export function renderList(id, rows, renderRow) {
   const successor = [...container.querySelectorAll("button")].find((node) => accessibleName(node) === focused);
   successor?.focus({ preventScroll: true });
 }
+
+// Sets the [label, value] options of a select. Fires "change" if the selected option is gone.
+export function renderOptions(id, options) {
+  const selected = byId(id).value;
+  renderList(id, options, ([label, value]) => new Option(label, value, false, value === selected));
+  if (byId(id).value !== selected) byId(id).dispatchEvent(new Event("change"));
+}

@@ -23,7 +23,7 @@ export class PoolMap {
   constructor(load) {
     this.load = load;
     this.canvas = byId("map");
-    this.window = null; // [first block, blocks], null for all
+    this.window = null; // [first block, blocks], null for the whole network
     this.pool = null;
     this.data = null;
     this.cursor = null;
@@ -43,6 +43,7 @@ export class PoolMap {
     byId("zoom-in").addEventListener("click", () => this.zoom(0.25));
     byId("zoom-out").addEventListener("click", () => this.zoom(4));
     byId("zoom-all").addEventListener("click", () => this.show(null));
+    byId("map-network").addEventListener("change", () => this.show(null));
     new ResizeObserver(() => this.draw()).observe(this.canvas);
   }
 
@@ -50,13 +51,24 @@ export class PoolMap {
     this.pool = pool;
   }
 
+  // The selected network as [first block, blocks]. Block indices count from the pool's prefix, modulo 2^32 addresses.
+  #extent() {
+    const { network, block_size: size } = this.pool;
+    const [address, length] = (byId("map-network").value || network).split("/");
+    const offset = (ipv4Number(address) - ipv4Number(network.split("/")[0])) >>> 0;
+    return [Math.floor(offset / size), Math.ceil(2 ** (32 - length) / size)];
+  }
+
+  #query() {
+    const [first, blocks] = this.window ?? this.#extent();
+    return String(new URLSearchParams({ cells: CELLS, first, count: blocks }));
+  }
+
   async refresh() {
     if (!this.pool) return;
-    const wanted = this.window;
-    const query = new URLSearchParams({ cells: CELLS });
-    if (wanted) { query.set("first", wanted[0]); query.set("count", wanted[1]); }
+    const query = this.#query();
     const data = await this.load(query);
-    if (wanted !== this.window) return; // zoomed meanwhile
+    if (query !== this.#query()) return; // zoomed meanwhile
     this.data = data;
     this.#sum();
     this.draw();
@@ -75,11 +87,12 @@ export class PoolMap {
     if (!this.data || !this.pool) return;
     const { first, end, cell_size: size } = this.data;
     const wanted = Math.max(SMALLEST, 2 ** Math.round(Math.log2((end - first) * factor)));
-    if (wanted >= this.pool.blocks) { this.show(null); return; }
+    const [lowest, blocks] = this.#extent();
+    if (wanted >= blocks) { this.show(null); return; }
     if (wanted === end - first) return;
     const middle = this.cursor === null ? (first + end) / 2 : first + (this.cursor + 0.5) * size;
     const start = Math.floor((middle - wanted / 2) / wanted * 4) / 4 * wanted;
-    this.show([Math.max(0, Math.min(this.pool.blocks - wanted, Math.floor(start))), wanted]);
+    this.show([Math.max(lowest, Math.min(lowest + blocks - wanted, Math.floor(start))), wanted]);
   }
 
   #sum() {

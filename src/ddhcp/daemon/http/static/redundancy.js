@@ -11,16 +11,16 @@ function assess(status) {
   if (!status) return ["unknown", "Unknown", "This node is not responding."];
   if (!status.redundancy) return ["unknown", "Unknown", "This node does not report its replication state."];
   const { leases, unreplicated, peers } = status.redundancy;
-  if (!peers.length) return ["warning", "Not redundant", "Start a second ddhcp node for failover."];
-  const up = peers.filter((peer) => peer.state === "up").length;
-  const nodes = `${count(up + 1)} of ${count(peers.length + 1)} nodes up.`;
-  if (!up) return ["failing", "Not redundant", `${nodes} No peer is reachable.`];
+  if (!peers.length) return ["warning", "Not redundant", "No peer shares leases with this node."];
+  const up = peers.filter((peer) => peer.state === "up");
+  const summary = `${count(up.length)} of ${plural(peers.length, "failover peer")} up.`;
+  if (!up.length) return ["failing", "Not redundant", summary];
   if (unreplicated) {
-    const detail = `${nodes} No replica for ${count(unreplicated)} of ${plural(leases, "lease")} on this node.`;
-    return ["warning", unreplicated < leases ? "Degraded" : "Not redundant", detail];
+    return ["warning", "Degraded", `${summary} Too few replicas for ${count(unreplicated)} of ${plural(leases, "lease")}.`];
   }
-  const detail = leases ? `${nodes} All leases on this node are replicated.` : nodes;
-  return up < peers.length ? ["warning", "Degraded", detail] : ["ok", "Redundant", detail];
+  if (up.length < peers.length) return ["warning", "Degraded", summary];
+  if (!up.some((peer) => peer.partner)) return ["ok", "Replicated", `${summary} None serves this node's client links.`];
+  return ["ok", "Redundant", `${summary} ${plural(leases, "lease")} replicated.`];
 }
 
 function nodePill(node) {

@@ -1,8 +1,8 @@
-// Subnet utilisation, the options of the subnet filter, and the subnet form.
+// Subnet utilisation, the subnet selectors, and the subnet form.
 
 import { get, SLOW_TIMEOUT_MS } from "./api.js";
 import { openForm, showNotice } from "./change.js";
-import { button, byId, clipped, element, renderList, setNote } from "./dom.js";
+import { button, byId, clipped, element, renderList, renderOptions, setNote } from "./dom.js";
 import { count, duration, plain } from "./format.js";
 
 const WARNING_PERCENT = 80;
@@ -10,7 +10,7 @@ const CRITICAL_PERCENT = 95;
 const LABELS = { ranges: "Address ranges", routers: "Routers", dns_servers: "DNS servers", lease_time: "Lease time" };
 
 const label = ({ name, network }) => (name && name !== network ? `${network} ${plain(name)}` : network);
-const percentUsed = ({ used, size }) => (size ? Math.min(100, (100 * used) / size) : 0);
+const percentUsed = ({ free, size }) => (size ? (100 * (size - free)) / size : 0);
 const splitList = (text) => text.replace(/\s*[-–]\s*/g, "-").split(/[\s,;]+/).filter(Boolean);
 
 export async function refreshSubnets() {
@@ -19,15 +19,9 @@ export async function refreshSubnets() {
   const urgency = (subnet) => Math.max(WARNING_PERCENT - 1, percentUsed(subnet));
   renderList("subnets", subnets.toSorted((a, b) => urgency(b) - urgency(a)), subnetRow);
   setNote("subnets-empty", subnets.length ? "" : "This node serves no subnet.");
-  renderFilter(subnets);
-}
-
-function renderFilter(subnets) {
-  const filter = byId("subnet-filter");
-  const selected = filter.value;
-  const options = [["All subnets", ""], ...subnets.map((subnet) => [label(subnet), subnet.network])];
-  renderList("subnet-filter", options, ([text, value]) => new Option(text, value, false, value === selected));
-  if (filter.value !== selected) filter.dispatchEvent(new Event("change"));
+  const options = subnets.map((subnet) => [label(subnet), subnet.network]);
+  renderOptions("subnet-filter", [["All subnets", ""], ...options]);
+  renderOptions("map-network", options);
 }
 
 function meter(subnet) {
@@ -46,7 +40,7 @@ function meter(subnet) {
 function subnetRow(subnet) {
   const details = [subnet.ranges.join(", "), `lease time ${duration(subnet.lease_time_s)}`].filter(Boolean).join(" · ");
   const usage = element("p", { class: "quiet clip" },
-    `${count(subnet.used)} of ${count(subnet.size)} used`,
+    `${count(subnet.size - subnet.free)} of ${count(subnet.size)} used`,
     element("span", { class: "wide" }, ` (${Math.floor(percentUsed(subnet))}%), ${count(subnet.free)} free`));
   return element("li", {},
     element("div", {}, clipped("p", label(subnet)), clipped("p", details, "quiet wide")),
