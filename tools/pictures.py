@@ -38,7 +38,8 @@ from support.forwarder import Forwarder  # noqa: E402
 
 NODES = ("office", "lab", "attic", "lobby", "cafe")
 REALMS = len(NODES)
-GUEST_REALMS = (3, 4)
+LINKS = ("clt0", "clt0", "clt2", "clt3", "clt3")
+ADDRESSES = ("10.0.0.1/20", "10.0.0.2/20", "10.0.0.1/20", "192.168.20.1/24", "192.168.20.2/24")
 VENDOR_PREFIXES = ("3c22fb", "008077", "000e58", "3c286d", "accc8e", "240ac4", "b827eb")
 HOSTNAMES = (
     "annas-laptop", "printer", "kitchen-radio", "pixel-7", "camera-east", "thermostat", "fairphone", "tv", "ereader",
@@ -88,6 +89,20 @@ def live(crowds: list[Crowd], seconds: float) -> None:
             crowd.run(lambda: False, 0.05)
 
 
+def connect_client_links() -> None:
+    """Put each node on its client link, so that each subnet has a failover pair."""
+    for realm, (link, address) in enumerate(zip(LINKS, ADDRESSES, strict=True)):
+        inside = f"-n {layout.node_namespace(realm)}"
+        for command in (
+            f"link set {layout.realm_uplink(realm)} master {link}",
+            f"{inside} addr flush dev client0",
+            f"{inside} link set client0 down address 02:dd:c0:06:00:{realm:02x}",
+            f"{inside} link set client0 up",
+            f"{inside} addr add {address} dev client0",
+        ):
+            subprocess.run(["ip", *command.split()], check=True)
+
+
 @contextlib.contextmanager
 def mesh_at_work(directory: Path) -> Iterator[tuple[Mesh, str]]:
     """A mesh with clients, of which one is denied and one has moved, and the address of the latter."""
@@ -95,11 +110,7 @@ def mesh_at_work(directory: Path) -> Iterator[tuple[Mesh, str]]:
     key.touch(0o600)
     key.write_text(os.urandom(32).hex())
     with Mesh(REALMS) as mesh, contextlib.ExitStack() as stack:
-        for realm in GUEST_REALMS:
-            for change in (["flush"], ["add", "192.168.20.1/24"]):
-                subprocess.run(
-                    ["ip", "-4", "-n", layout.node_namespace(realm), "addr", *change, "dev", "client0"], check=True
-                )
+        connect_client_links()
         for realm, name in enumerate(NODES):
             http = ("--http", f"unix:{directory}/http.sock") if realm == 0 else ()
             mesh.start(realm, *ARGUMENTS, "--name", name, "--key-file", str(key), *http)
@@ -107,7 +118,7 @@ def mesh_at_work(directory: Path) -> Iterator[tuple[Mesh, str]]:
         daemon = Daemon(mesh.nodes[0].socket)
         daemon.ask("config-apply", toml=SETTINGS)
         daemon.ask("reserve-host", mac=clients(0)[1].mac.hex(":"), address="10.0.0.17", name="printer")
-        crowds = [stack.enter_context(contextlib.closing(Crowd(f"clt{r}", clients(r)))) for r in range(REALMS)]
+        crowds = [stack.enter_context(contextlib.closing(Crowd(LINKS[r], clients(r)))) for r in range(REALMS)]
         denied = stack.enter_context(contextlib.closing(Crowd("clt0", [DhcpClient(DENIED, random.Random(0))])))
         for crowd in (*crowds, denied):
             for client in crowd.clients.values():

@@ -126,6 +126,9 @@ def test_the_page_shows_the_mesh(site: Site, page: Page) -> None:
     expect(lease_row(page, address)).to_contain_text("leased")  # by itself: the event told the page to look
     expect(page.locator("#events li").filter(has_text=address)).to_have_count(1)
     expect(page.locator("#card-leases")).to_have_text("1")
+    expect(page.locator("#redundancy-state")).to_have_text("Replicated")
+    site.mesh.nodes[1].stop()
+    expect(page.locator("#redundancy-state")).to_have_text("Not redundant")
 
 
 def test_a_client_that_roams_is_followed(site: Site, page: Page) -> None:
@@ -324,7 +327,7 @@ def test_a_peers_client_is_denied_released_and_allowed(site: Site, page: Page) -
 
 
 def test_a_subnet_is_edited_while_a_peer_is_down(site: Site, page: Page) -> None:
-    expect(page.locator("#redundancy-state")).to_have_text("Replicated")
+    expect(page.locator("#peers tr")).to_contain_text("cellar")
     site.mesh.nodes[1].process.kill()
     site.mesh.nodes[1].process.wait()
     submit(page, "Edit subnet 10.0.0.0/20", ranges="10.9.0.1-10.9.0.9")
@@ -399,3 +402,5 @@ def test_each_replication_state_has_its_headline(site: Site, page: Page) -> None
         page.reload()
         expect(page.locator("#redundancy")).to_contain_text(detail)
         expect(page.locator("#redundancy-state")).to_have_text(headline)
+    status["replicas"] = 0
+    expect(page.locator("#redundancy")).to_contain_text("Replication is turned off")

@@ -255,6 +255,7 @@ class Api:
                 "lease_time_s": node.lease_time_s,
             },
             "spare_leases": view.spare_leases,
+            "replicas": node.config.replicas,
             "claiming": {
                 "prefers": "availability" if inspect.prefers_availability else "safety",
                 "only_own_share": inspect.is_cautious(now),

@@ -113,6 +113,7 @@ STATUS = response(
     promise_margin_s=nullable(number("Time until this node's first claim expires unless refreshed")),
     times=_counts("tentative_timeout_s", "block_timeout_s", "lease_time_s"),
     spare_leases=unsigned(),
+    replicas=unsigned("Configured number of replicas"),
     claiming=record(
         prefers=string(enum=["safety", "availability"]), only_own_share=boolean(), orphans=unsigned(), held=unsigned()
     ),

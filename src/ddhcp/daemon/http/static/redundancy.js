@@ -11,6 +11,8 @@ function assess(status) {
   if (!status) return ["unknown", "Unknown", "This node is not responding."];
   if (!status.redundancy) return ["unknown", "Unknown", "This node does not report its replication state."];
   const { leases, unreplicated, peers } = status.redundancy;
+  if (status.replicas === 0) return ["warning", "Not redundant", "Replication is turned off (swarm.replicas)."];
+  if (!peers.length && !leases && status.peers.ddhcp) return ["unknown", "Idle", "No leases to replicate yet."];
   if (!peers.length) return ["warning", "Not redundant", "No peer shares leases with this node."];
   const up = peers.filter((peer) => peer.state === "up");
   const summary = `${count(up.length)} of ${plural(peers.length, "failover peer")} up.`;
