@@ -135,7 +135,7 @@ def test_explanations(server: HttpServer) -> None:
         ("/api/v1/clients?subnet=hall", 400),
         ("/api/v1/clients?descending=yes", 400),
         ("/api/v1/map?first=128", 400),
-        ("/api/v1/blocks?after=9999", 400),
+        ("/api/v1/blocks?after=999999999", 400),
         ("/api/v1/nothing", 404),
         ("/static/../app.py", 404),
         ("/%2e%2e/app.py", 404),
