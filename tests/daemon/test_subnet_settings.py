@@ -109,3 +109,16 @@ def test_the_store_of_an_earlier_version_is_found_and_kept(tmp_path: Path) -> No
     pin_store(latest, "eth0")
     assert find_store(tmp_path, "eth0", small) == latest
     assert (stored_pool(latest), stored_pool(tmp_path / "none")) == (large, None)
+
+
+@pytest.mark.parametrize(
+    ("text", "links"),
+    [
+        ("", [LAN]),
+        ('options.subnet-mask = "255.255.255.255"', [LAN, GUESTS]),
+        (f'network = "192.168.1.0/24"\n{HALL}', [LAN]),
+    ],
+)
+def test_a_router_outside_every_subnet_is_sent(text: str, links: list[str]) -> None:
+    rows = subnet_rows(started(f'options.routers = "192.0.2.1"\n{text}', *links), 1.0)
+    assert {tuple(row["routers"]) for row in rows} == {("192.0.2.1",)}

@@ -145,7 +145,7 @@ def node_config(
     except ConfigError as error:
         raise StartError(str(error)) from None
     links = _link_networks(clients) if clients and _are_all_ready(settings, clients) else None
-    if clients is None:
+    if clients is None and not policy.ranges:
         links = []
     elif links is not None and not policy.serves_links:
         ranges = [ipaddress.IPv4Address(each.first) for each in policy.ranges]

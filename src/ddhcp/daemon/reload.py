@@ -1,4 +1,4 @@
-"""Reading the configuration anew while the daemon runs, and what of it can be taken without a restart."""
+"""Reload the configuration, and apply the settings that need no restart."""
 
 from __future__ import annotations
 
@@ -114,32 +114,32 @@ class Reloads:
         self._watch = watch
         self._unwatch = unwatch
         self._apply = apply
-        self._errand: BackgroundTask[Change] | None = None
+        self._task: BackgroundTask[Change] | None = None
         self._present: Deferred[dict[str, object]] = Deferred()
         self._next: Deferred[dict[str, object]] | None = None  # asked for while the file was being read already
 
     def start(self) -> Deferred[dict[str, object]]:
-        """Read the configuration anew and take what of it can be taken; the answer says what that was. It ends in a
+        """Reload the configuration; the result lists the applied settings. It ends in a
         ValueError, and changes nothing, if the configuration cannot be used. Raises ValueError if there is none."""
         if self._reloader is None:
             raise ValueError("this daemon was started without a configuration file; restart it to change its options")
-        if self._errand is not None:
+        if self._task is not None:
             self._next = self._next or Deferred()
             return self._next
         self._service.reloading()
         self._present = Deferred()
-        self._errand = BackgroundTask(self._reloader.prepare)
-        self._watch(self._errand.fileno(), self._on_prepared)
+        self._task = BackgroundTask(self._reloader.prepare)
+        self._watch(self._task.fileno(), self._on_prepared)
         return self._present
 
     def _on_prepared(self, now: float) -> None:
-        assert self._errand is not None
+        assert self._task is not None
         assert self._reloader is not None
-        errand, self._errand = self._errand, None
-        self._unwatch(errand.fileno())
+        task, self._task = self._task, None
+        self._unwatch(task.fileno())
         answer: dict[str, object] | Exception = RuntimeError("a bug in the daemon; its log says more")
         try:
-            change = errand.result()
+            change = task.result()
             self._apply(change, now)
             self._reloader.accept(change)
             answer = {"applied": list(change.applied), "needs_restart": list(change.needs_restart)}

@@ -22,7 +22,7 @@ from ...policy import (
 from ...state.component import Component, State
 from ...views import GivenOption, NetworkView
 from ..classification.reservations import ReservationIndex
-from .network_options import network_options, own_address
+from .network_options import HOST_MASK, addresses_in, network_options, own_address
 from .subnet_selection import SubnetSelector
 
 MAX_TERMS: Final = 4096  # cached policies, beside two for each zone
@@ -99,7 +99,7 @@ class PolicyResolver(Component):
         self._plan = plan
         self.places.configure()
         self._hosts = ReservationIndex(policy.reservations, plan.network_at) if policy.reservations else None
-        self._is_only_one = len(plan.subnet_zones()) <= 1
+        self._has_one_network = policy.serves_prefix and len(plan.subnet_zones()) <= 1
         self._has_no_rules = not (policy.reservations or policy.classes) and plan.zone_count == 1
 
     def _profiles(self) -> Iterable[Profile]:
@@ -224,7 +224,17 @@ class PolicyResolver(Component):
         return _given(self._options(link, zone, self._network(link, zone)))
 
     def _options(self, link: ClientLink | None, zone: int, network: Network) -> dict[int, GivenOption]:
-        return network_options(network, link, self._plan.subnet(zone), self.node_options, is_only_one=self._is_only_one)
+        is_only_one = self._has_one_network or self._has_off_link_router()
+        return network_options(network, link, self._plan.subnet(zone), self.node_options, is_only_one=is_only_one)
+
+    def _has_off_link_router(self) -> bool:
+        """Whether the global routers are meant for every subnet although they are outside it."""
+        if self.node_options.get(c.OPT_SUBNET_MASK) == HOST_MASK:
+            return True
+        plan, routers = self._plan, addresses_in(self.node_options.get(c.OPT_ROUTER, b""))
+        if not routers or self._policy.serves_links:  # their network may yet appear with an interface
+            return False
+        return not any(plan.zone_at(x) is not None or any(x in each for each in plan.networks) for x in routers)
 
     def _make(
         self, link: ClientLink, zone: int, reservation: Reservation | None, classes: tuple[ClientClass, ...]

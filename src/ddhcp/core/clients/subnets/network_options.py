@@ -1,5 +1,4 @@
-"""Options that follow from the network that a client is in: its mask, its router, its name servers. What is configured
-for everybody goes first, as far as it is right there; else a client gets what this machine is, or uses itself."""
+"""Derive mask, router and name servers from a client's network, the global options and this machine's own settings."""
 
 from __future__ import annotations
 
@@ -12,6 +11,7 @@ from ...policy import Network, Subnet
 from ...views import GivenOption
 
 DEFAULT = "default: "  # how the origin of what nobody configured begins
+HOST_MASK = b"\xff" * 4
 _FROM_NETWORK = "follows from the network"
 _ROUTES = frozenset((c.OPT_CLASSLESS_ROUTES, c.OPT_MS_CLASSLESS_ROUTES))
 
@@ -24,9 +24,11 @@ def network_options(
     *,
     is_only_one: bool,
 ) -> dict[int, GivenOption]:
-    """What everybody in ``network`` gets, by code. ``subnet``: the one configured there, if any. ``configured``: for
-    everybody; an empty value leaves an option out. ``is_only_one``: there is no other network, so that what is
-    configured cannot be meant for another one."""
+    """Return the options of all clients in ``network``, by code.
+
+    ``configured``: the global options; an empty value omits one. ``is_only_one``: global routers and routes cannot be
+    meant for another network, so they are not filtered.
+    """
     found = {
         c.OPT_SUBNET_MASK: GivenOption(_bytes([0xFFFFFFFF << (32 - network.prefix_len) & 0xFFFFFFFF]), _FROM_NETWORK),
         c.OPT_BROADCAST: GivenOption(_bytes([network.last]), _FROM_NETWORK),
@@ -35,7 +37,8 @@ def network_options(
     if not is_only_one:
         for code in _ROUTES.intersection(given):
             given[code] = GivenOption(routes_through(configured[code], network.__contains__))
-    found = found | given if subnet is None else given | found
+    is_host_mask = configured.get(c.OPT_SUBNET_MASK) == HOST_MASK
+    found = found | given if subnet is None or is_host_mask else given | found
     if link is not None and c.OPT_SERVER_ID not in configured:
         found[c.OPT_SERVER_ID] = GivenOption(_bytes([own_address(link, network)]), "the address of this node")
     if subnet is not None:
@@ -64,8 +67,7 @@ def own_address(link: ClientLink, network: Network) -> int:
 def _routers(
     network: Network, link: ClientLink | None, configured: bytes | None, routes: bytes, *, is_only_one: bool
 ) -> GivenOption | None:
-    """``configured``: routers of everybody, of which only those in the network are of use there. ``routes``: the value
-    of option 121, which not all clients understand."""
+    """Choose option 3 from the global routers, the default route in ``routes`` (option 121) or this machine."""
     if configured is not None:
         here = configured if is_only_one else _bytes(router for router in addresses_in(configured) if router in network)
         if here or not configured:
