@@ -258,9 +258,9 @@ def test_a_pool_beside_the_clients_network_is_warned_of(
 
 
 def test_an_interface_that_leaves_the_pool_is_warned_of(make_mesh: Callable[[int], Mesh]) -> None:
-    """The pool is that of its address at the start."""
+    """Without -N its new network would be served instead."""
     mesh = make_mesh(1)
-    node = mesh.start(0, *NODE)
+    node = mesh.start(0, *NODE, "-N", "10.0.0.0/20")
     mesh.wait_for_blocks(BLOCK_PATIENCE_S)
     namespace = layout.node_namespace(0)
     for change in ("flush dev client0 scope global", "add 10.9.0.1/24 dev client0"):
