@@ -177,3 +177,10 @@ def test_the_containers_command_capabilities_and_health_check(tmp_path: Path) ->
         assert is_healthy()
         run("ip", "link", "set", "client0", "down")
         wait_until(lambda: not is_healthy(), PATIENCE_S, "a failing health check")
+
+
+def test_the_configuration_is_printed_as_utf_8_in_an_ascii_locale(tmp_path: Path) -> None:
+    file = tmp_path / "lan.toml"
+    file.write_bytes('network = "10.0.0.0/24"\n[[class]]\nname = "Büro"\nvendor-class = ["phone"]\n'.encode())
+    ascii_only = ("env", "LC_ALL=C", "PYTHONUTF8=0", "PYTHONCOERCECLOCALE=0")
+    assert "Büro" in run(*ascii_only, *DDHCP, "-F", str(file), "--print-config")

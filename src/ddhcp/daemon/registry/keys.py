@@ -4,7 +4,7 @@
     ddhcp/nodes/SWARM/10.1.0.1          a node: its block size
 
 Version 0.2 knows only keys below the name of its pool. These *legacy* keys are read and written too, in the same
-transactions, so that both versions exclude each other during an upgrade and after a rollback:
+transactions, so that both versions exclude each other during an upgrade:
 
     ddhcp/10.0.0.0/16/blocks/2          a block, by its index in that pool
     ddhcp/10.0.0.0/16/nodes/10.1.0.1

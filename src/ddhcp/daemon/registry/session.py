@@ -54,11 +54,11 @@ class Session:
             self._claim(request.wanted, refused)
             self._etcd.cluster.check_foreign()
         except EtcdError as error:
-            if not self._ttls:
+            if self._registered not in self._ttls:  # peers take a node without an entry for down
                 raise
             warning = str(error)
         held = self._confirm()
-        ttl_s = min(self._ttls.values(), default=0)
+        ttl_s = min(self._ttls.values())
         return RegistryAnswered(request.number, "", ttl_s, held, tuple(refused), self._directory.addresses(), warning)
 
     def _in_time(self, items: Iterable[_T]) -> Iterator[_T]:
