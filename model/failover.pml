@@ -48,7 +48,8 @@
 #define DROP_OLD_INCARNATION 16   /* records from or for an earlier incarnation are dropped */
 /* So can each assumption. */
 #define MEMBERS_ARE_KNOWN 17      /* the other running members know each other when one is lost */
-#define RETURNS_CONNECTED 18      /* a server that was declared down reaches all members before it serves */
+#define RETURNS_CONNECTED 18      /* a server that was declared down reaches all members before it serves,
+                                     and before one of them loses its disk */
 #define DECLARED_IS_STOPPED 19    /* only a stopped server is declared down */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule or assumption
@@ -82,6 +83,7 @@ typedef Server {
     byte remaining;
     byte agreed_by; /* bit masks over the members, for the current round */
     byte compared_with;
+    byte intact; /* members that were active when declared down, and rejoin with their records */
     bit is_pending;
     bit has_agreed;
     bit is_returning; /* it was declared down, and has not yet reached all members */
@@ -113,6 +115,8 @@ byte k, top, is_changed, is_current;
 #define knows_active(i) (entry(i, 0).state == ACTIVE || entry(i, 1).state == ACTIVE || entry(i, 2).state == ACTIVE)
 #define has_lost(i, j) (entry(i, j).lost && entry(i, j).state != ACTIVE)
 #define losses(i) (has_lost(i, 0) + has_lost(i, 1) + has_lost(i, 2))
+#define has_records(i, j) (entry(i, j).state != DOWN && (entry(i, j).state != JOINING || server[i].intact >> j & 1))
+#define is_whole(i) (has_records(i, 0) && has_records(i, 1) && has_records(i, 2))
 #define knows(i, j) (!is_member(i) || !is_member(j) || is_live(i, j))
 #define has_compared(i) (!(others(i) & ~server[i].compared_with))
 #define waited(i, t) (age[entry(i, 0).lost] >= t && age[entry(i, 1).lost] >= t && age[entry(i, 2).lost] >= t)
@@ -143,6 +147,7 @@ inline erase(e) {
     for (k : 0 .. 2) { entry(e, k).rank = 0; entry(e, k).state = ABSENT; entry(e, k).lost = 0 }
     set_record(e, 0, 0, 0);
     server[e].is_returning = 0;
+    server[e].intact = 0;
     server[e].compared_with = 0
 }
 
@@ -249,8 +254,8 @@ end:
         server[i].compared_with = 0 END
     :: STEP is_member(i) && !is_active(i) &&
             (has_compared(i) || !RULE(JOIN_COMPARES_ALL) && server[i].compared_with) &&
-            NEEDS(JOIN_NEEDS_ACTIVE, knows_active(i) || waited(i, LEASE)) &&
-            NEEDS(REJOIN_OUTWAITS_OTHERS, !entry(i, i).lost || losses(i) < 2 || waited(i, LEASE)) ->
+            NEEDS(JOIN_NEEDS_ACTIVE, knows_active(i) || is_whole(i) || waited(i, LEASE)) &&
+            NEEDS(REJOIN_OUTWAITS_OTHERS, !entry(i, i).lost || losses(i) < 2 || is_whole(i) || waited(i, LEASE)) ->
         printf("%d becomes active\n", i);
         entry(i, i).state = ACTIVE;
         server[i].compared_with = (wants_takeover(i) -> server[i].compared_with : 0) END
@@ -260,6 +265,7 @@ end:
         is_stopped[i] = 1;
         if :: !RETURNS -> erase(i) :: else fi END
     :: STEP is_member(i) && failures < FAILURES &&
+            !(server[0].is_returning || server[1].is_returning || server[2].is_returning) &&
             NEEDS(MEMBERS_ARE_KNOWN, knows((i + 1) % 3, (i + 2) % 3) && knows((i + 2) % 3, (i + 1) % 3)) ->
         printf("%d loses its disk\n", i);
         fail(i);
@@ -306,6 +312,8 @@ end:
         merge_set(j, i);
         merge_set(i, j);
         merge_record(i, j, j);
+        if :: server[i].is_returning -> merge_record(j, i, i) :: else fi;
+        server[i].intact = server[i].intact & ~(1 << j) | server[j].intact & 1 << j;
         server[i].compared_with = server[i].compared_with | !is_changed << j;
         server[i].is_returning = server[i].is_returning && !has_compared(i) END
     :: STEP ENDINGS && can_send && in_step && !server[i].is_returning &&
@@ -337,6 +345,7 @@ end:
             entry(i, j).rank == entry(j, j).rank ->
         printf("%d returns and learns from %d that it is down\n", j, i);
         is_stopped[j] = 0;
+        server[j].intact = (entry(j, j).state == ACTIVE) << j;
         server[j].is_returning = RULE(RETURNS_CONNECTED);
         merge_set(j, i) END
     od

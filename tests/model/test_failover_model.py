@@ -15,6 +15,7 @@ MODEL = Path(__file__).parents[2] / "model"
 RULES = re.findall(r"^#define (\w+) \d+ +/\*", (MODEL / "failover.pml").read_text().partition("RULE(")[0], re.MULTILINE)
 
 PAIR = "NODES=2 MEMBERS=1 RETURNS=1 DELAY=1"
+BOTH_FAIL = "NODES=2 FAILURES=2 RETURNS=1"
 THREE = "MOVES=1"
 THIRD_JOINS = "MEMBERS=2"
 ONE_RETURNS = "RETURNS=1"
@@ -35,7 +36,7 @@ def check(parameters: str, cflags: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, env=os.environ | {"CFLAGS": cflags}, capture_output=True, text=True)
 
 
-@pytest.mark.parametrize("parameters", [PAIR, "NODES=2 FAILURES=2", THREE, THIRD_JOINS, ONE_RETURNS, TWO_FAILURES])
+@pytest.mark.parametrize("parameters", [PAIR, BOTH_FAIL, THREE, THIRD_JOINS, ONE_RETURNS, TWO_FAILURES])
 def test_no_address_has_two_clients(parameters: str) -> None:
     result = check(parameters, "-O1")
     assert result.returncode == 0, result.stdout + result.stderr

@@ -306,7 +306,7 @@ def test_mixed_swarms_serve_their_clients() -> None:
 def test_the_shrinker_leaves_out_what_does_not_matter() -> None:
     """Without a durable store a crash is enough; of the other faults and of most clients nothing is left."""
     setup = SETUP.replaced(
-        nodes=1, clients=20, pool_prefix_len=27, acts_randomly=False, join_s=300.0,
+        nodes=1, clients=20, pool_prefix_len=28, acts_randomly=False, join_s=300.0,
         without=frozenset({"durable-store", "probing"}),
         faults=("crash", "loss", "duplication", "delay"), fault_rate=120.0, fault_length=0.05,
     )  # fmt: skip

@@ -134,13 +134,12 @@ class Observer:
         if self.trace.is_text:
             to = "*" if receiver is None else describe(receiver)
             self.trace.log(f"n{number} > {to} {name} {self._describe(command, data)}")
-        if data[8:14] != self._swarm:
-            return
-        if receiver is None:
-            self.multicasts += 1
-        else:
+        if receiver is not None:
             for on_unicast in self.on_unicast:
                 on_unicast(number, receiver)
+        if data[8:14] != self._swarm:
+            return
+        self.multicasts += receiver is None
         if command == UPDATECLAIM:
             self._claims(number, list(_read_claims(data)), rate)
         elif command == INQUIRE:

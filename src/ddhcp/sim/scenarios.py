@@ -408,8 +408,9 @@ def clients_of_a_dead_owner_for_long(stage: Stage) -> bool:
     clients, addresses = stage.crash_owner_of(2)
     for client, host in zip(clients, (1, 5), strict=True):
         stage.move(client, host)
-    stage.run(3.0 * stage.simulation.setup.claim_lifetime_s)
-    return [client.address for client in clients] != addresses
+    stage.run(2.0 * stage.simulation.setup.claim_lifetime_s)
+    # A lease that outlasts the claim (I2) is unprotected from nodes that do not store it.
+    return [client.address for client in clients] != addresses or "I2" in stage.invariants()
 
 
 @_scenario("a squatter", Remedy.PROBING, ONE_BLOCK.replaced(nodes=1))

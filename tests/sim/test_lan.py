@@ -1,0 +1,118 @@
+"""Outages of servers on a LAN, and the client-side checks that judge them."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.dhcp import Message
+from ddhcp.dhcp import constants as c
+from ddhcp.sim.campaign import Campaign
+from ddhcp.sim.families import LAN_FAMILIES
+from ddhcp.sim.fault import MOVE, PEER_DOWN, PERMANENT, SPLIT, Fault
+from ddhcp.sim.lan.simulation import LanSimulation
+from ddhcp.sim.main import main
+from ddhcp.sim.setup import Setup
+from ddhcp.sim.simulation import run
+from ddhcp.sim.topology import Lan, Segment
+
+NET = 0x0A000000
+END = 20_000.0
+SEGMENT = Segment(NET, range(NET + 100, NET + 120), 3600, range(20), reservations=((0, NET + 50),))
+LAN = Lan((SEGMENT,), answers_probes=False)
+NEVER = replace(LAN, has_peer_down_timer=False)
+PAIR = Setup(
+    nodes=2, clients=20, lan=LAN, lease_s=3600, heartbeat_s=60.0, pool_prefix_len=24, acts_randomly=False, safety_s=END
+)
+DEATH = Fault("crash", 3000.0, END, (0,), PERMANENT)
+
+
+def arrive(at: float, *clients: int) -> Fault:
+    return Fault(MOVE, at, at + 30.0, clients=clients)
+
+
+def pair(*faults: Fault, **changes: object) -> LanSimulation:
+    """Return a pair with four clients and these faults."""
+    return LanSimulation(PAIR.replaced(**changes), faults=[arrive(200.0, 1, 2, 3, 4), *faults])
+
+
+@pytest.mark.parametrize("family", [family.name for family in LAN_FAMILIES])
+def test_every_invariant_holds(family: str) -> None:
+    for seed in range(2):
+        report, _ = Campaign(family, {"clients": 12}).run(seed)
+        assert report.violations == []
+        assert report.allocations >= 12
+
+
+@pytest.mark.parametrize(("dropped", "expected"), [(None, []), (0, ["I13"]), (1, ["I12", "I14"]), (5, ["I14"])])
+def test_a_survivor_that_ignores_a_client_is_reported(dropped: int | None, expected: list[str]) -> None:
+    """Client 0 has a reservation, 1 has a lease and 5 is new."""
+    simulation = pair(DEATH, arrive(4000.0, 0, 5))
+    deliver = simulation.answer
+
+    def answer(host, message: Message, granter: int) -> None:
+        if simulation.now < DEATH.at or message.chaddr[5] != dropped:
+            deliver(host, message, granter)
+
+    simulation.answer = answer
+    assert run(simulation).invariants() == expected
+
+
+@pytest.mark.parametrize(
+    ("option", "value", "expected"),
+    [(c.OPT_LEASE_TIME, (3000).to_bytes(4, "big"), "I16"), (c.OPT_MESSAGE_TYPE, bytes((c.NAK,)), "I12")],
+)
+def test_a_shortened_or_refused_renewal_is_reported(option: int, value: bytes, expected: str) -> None:
+    simulation = pair(DEATH)
+    deliver = simulation.answer
+
+    def answer(host, message: Message, granter: int) -> None:
+        if simulation.now > DEATH.at and message.ciaddr:
+            message.options[option] = value
+        deliver(host, message, granter)
+
+    simulation.answer = answer
+    assert run(simulation).invariants() == [expected]
+
+
+def test_missing_replicas_are_reported() -> None:
+    assert "I15" in run(pair(without=frozenset({"replication"}))).invariants()
+
+
+def test_a_message_storm_ends_the_run() -> None:
+    simulation = pair()
+    for _ in range(2000):
+        simulation.engine.at(500.0, simulation.observer.swarm_sent, 0, b"", simulation.hosts[1].address, 1.0)
+    report = run(simulation)
+    assert report.invariants() == ["I17"]
+    assert report.ended_at < END
+
+
+def test_peer_down_gives_the_survivor_the_rest_of_the_range() -> None:
+    def served(*faults: Fault) -> int:
+        simulation = pair(DEATH, *faults, arrive(5000.0, *range(5, 20)), lan=NEVER)
+        assert run(simulation).violations == []
+        return sum(client.holds_address for client in simulation.clients.values())
+
+    assert served() < served(Fault(PEER_DOWN, 4000.0, 4000.0, (0,))) == 19
+
+
+def test_a_long_split_gives_duplicates_only_with_the_peer_down_timer() -> None:
+    small = replace(SEGMENT, addresses=range(NET + 100, NET + 112))
+    faults = Fault(SPLIT, 3000.0, END, (0,)), arrive(15_000.0, *range(5, 20))
+    assert run(pair(*faults, lan=replace(LAN, segments=(small,)))).duplicate_seconds > 0
+    assert run(pair(*faults, lan=replace(NEVER, segments=(small,)))).violations == []
+
+
+def test_a_trace_can_be_limited_to_one_address(capsys: pytest.CaptureFixture[str]) -> None:
+    arguments = ["--family", "death", "--nodes", "2", "--clients", "2", "--lease", "3600", "--quiet", "--trace", "-"]
+    main(arguments)
+    address, *others = sorted(set(re.findall(r" ACK (\S+)", capsys.readouterr().out)))
+    assert others
+    main([*arguments, "--address", address])
+    trace = capsys.readouterr().out
+    assert set(re.findall(r"(?: ACK |AddressRecord\(address=)(\S+)", trace)) == {address}
+    assert f"commits SaveLease(lease=StoredLease(address={address} " in trace
+    assert "### crash" in trace
