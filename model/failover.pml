@@ -201,8 +201,14 @@ inline merge_set(to, from) {
 
 inline merge_record(to, from, sender) {
     is_current = NEEDS(DROP_OLD_INCARNATION, is_live(to, sender) && entry(to, sender).rank == entry(from, sender).rank);
-    if
-    :: is_current && server[from].generation > server[to].generation ->
+    if /* a running lease outranks a record without one */
+    :: is_current && server[from].generation >= server[to].generation && server[from].client != server[to].client &&
+            server[to].remaining && !server[from].remaining && !server[to].has_agreed ->
+        server[to].generation = server[from].generation + 1
+    :: else
+    fi;
+    if /* of concurrent bindings all members keep the same one */
+    :: is_current && server[from].generation * 3 + server[from].client > server[to].generation * 3 + server[to].client ->
         top = (server[from].client == server[to].client -> server[to].remaining : 0);
         set_record(to, server[from].generation, server[from].allocator, server[from].client);
         server[to].remaining = top;
@@ -311,8 +317,11 @@ end:
         printf("%d compares with %d\n", i, j);
         merge_set(j, i);
         merge_set(i, j);
+        if
+        :: server[i].is_returning && !(others(i) & ~(server[i].compared_with | 1 << j)) -> merge_record(j, i, i)
+        :: else
+        fi;
         merge_record(i, j, j);
-        if :: server[i].is_returning -> merge_record(j, i, i) :: else fi;
         server[i].intact = server[i].intact & ~(1 << j) | server[j].intact & 1 << j;
         server[i].compared_with = server[i].compared_with | !is_changed << j;
         server[i].is_returning = server[i].is_returning && !has_compared(i) END

@@ -66,7 +66,7 @@ class AllocationChecker:
             for number in servers
             if availability.is_ready(number) and now - availability.disk_lost_at.get(number, -math.inf) > recovery_s
         ]
-        if not ready:
+        if not ready or now < availability.upgraded_at:
             return
         text = f"c{client.number} has waited {now - client.waiting_since:.0f} s"
         if (reserved := self._reserved.get(client.number)) is not None:
@@ -92,8 +92,8 @@ class AllocationChecker:
         return FAIR_SHARE * self._free_then * ready / len(availability.hosts) - (self._free_then - free)
 
     def _is_recovering(self) -> bool:
-        """Return whether a server that lost its disk may still keep expired leases from being reused."""
-        lost_at = max(self._availability.disk_lost_at.values(), default=-math.inf)
+        """Return whether a lost disk or an upgrade may still keep expired leases from being reused."""
+        lost_at = max([self._availability.upgraded_at, *self._availability.disk_lost_at.values()])
         return (
             self._observer.engine.now - lost_at < self._observer.setup.lease_s + LEAD_TIME_S + self._availability.sync_s
         )

@@ -27,6 +27,7 @@ class Availability:
         self.working_since: dict[int, float] = {}
         self.connected_since: dict[tuple[int, int], float] = {}
         self.changed_at = 0.0
+        self.upgraded_at = -math.inf  # when the last older release was replaced; infinite until then
         self.disk_lost_at: dict[int, float] = {}
         self.declared_down_at: dict[int, float] = {}
 
@@ -42,6 +43,10 @@ class Availability:
         self.connected_since = {pair: self.connected_since.get(pair, now) for pair in pairs}
         if before != (self.working_since, self.connected_since):
             self.changed_at = now
+        if any(host.release is not None for host in self.hosts):
+            self.upgraded_at = math.inf
+        else:
+            self.upgraded_at = min(self.upgraded_at, now)
         for host in working:
             self.declared_down_at.pop(host.number, None)
 
@@ -50,9 +55,13 @@ class Availability:
         return a.link_is_up and b.link_is_up and not is_cut and a.release is None and b.release is None
 
     def is_ready(self, number: int) -> bool:
-        """Return whether a server runs the current release and has been working long enough to answer."""
+        """Return whether a server has been working long enough to answer."""
         since = self.working_since.get(number, math.inf)
-        return self._engine.now - since >= STARTUP_S and self.hosts[number].release is None
+        return self._engine.now - since >= STARTUP_S
+
+    def is_current(self, number: int) -> bool:
+        """Return whether a server runs the current release. The mistakes of older ones are not violations."""
+        return self.hosts[number].release is None
 
     @property
     def stable_s(self) -> float:

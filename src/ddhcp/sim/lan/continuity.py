@@ -42,7 +42,8 @@ class ContinuityChecker:
         """Check and record an ACK for ``share`` of the configured lease time."""
         now = self._observer.engine.now
         last = self._grants.get(client.number)
-        if last is not None and last.until > now and (responsible := self._responsible(client, servers)):
+        responsible = self._responsible(client, servers)
+        if last is not None and last.until > now and responsible and self._availability.is_current(granter):
             if last.address != client.address:
                 self._lost(client, f"is moved to {dotted(client.address)} by n{granter}", responsible)
             elif last.is_full_length and share < FULL_LENGTH and granter in responsible:
@@ -54,7 +55,7 @@ class ContinuityChecker:
 
     def refused(self, client: Client, sender: int, servers: list[int]) -> None:
         """Check a NAK for an unexpired lease."""
-        if responsible := self._responsible(client, servers):
+        if (responsible := self._responsible(client, servers)) and self._availability.is_current(sender):
             self._lost(client, f"gets a NAK from n{sender}", responsible)
         self.released(client)
 
@@ -77,9 +78,11 @@ class ContinuityChecker:
     def check_replicas(self) -> None:
         """Check that each lease is on every disk that it has had time to reach. Call before connectivity changes."""
         hosts = self._availability.hosts
+        now = self._observer.engine.now
+        is_mixed = now < self._availability.upgraded_at + self._availability.sync_s  # releases do not share replicas
         for number, grant in self._grants.items():
             self._propagate(grant)
-            if grant.until <= self._observer.engine.now:
+            if grant.until <= now or is_mixed:
                 continue
             stored = [host.number for host in hosts if host.disk.has_lease(grant.address, grant.chaddr)]
             expected = [n for n in grant.known_since if self._availability.is_ready(n)]
