@@ -8,10 +8,13 @@ from pathlib import Path
 import pytest
 
 import ddhcp
+from ddhcp.sim.behaviour import FORGETFUL, ORDERLY, Behaviour
 from ddhcp.sim.campaign import Campaign
 from ddhcp.sim.families import draw
 from ddhcp.sim.main import main
+from ddhcp.sim.scenarios import ROOMY
 from ddhcp.sim.simulation import Simulation, run
+from ddhcp.sim.stage import Stage
 
 PACKAGE = Path(ddhcp.__file__).parent
 
@@ -30,16 +33,34 @@ def test_nodes_loaded_from_a_directory_take_part_like_any_other() -> None:
         assert report.digest == run(Simulation(setup, seed)).digest
 
 
-@pytest.mark.parametrize("release", ["7812f38", "9f28d78"])
-def test_a_rolling_upgrade_costs_no_client_its_address(release: str, tmp_path: Path) -> None:
-    archive = subprocess.check_output(["git", "archive", release, "src"], cwd=Path(__file__).parents[2])
-    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, check=True)
-    for family, lease_s in (("upgrade", 3600), ("update", 60)):
-        fixed = {"older": str(tmp_path), "older_share": 1.0, "nodes": 3, "clients": 12, "lease_s": lease_s}
-        report, _ = Campaign(family, fixed).run(0)
-        assert report.older == [0, 1, 2]
-        assert report.violations == []
-        assert report.figures.kept >= 0.8 * report.figures.moved
+@pytest.fixture(scope="module", params=["7812f38", "9f28d78"])
+def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> str:
+    directory = tmp_path_factory.mktemp(request.param)
+    archive = subprocess.check_output(["git", "archive", request.param, "src"], cwd=Path(__file__).parents[2])
+    subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
+    return str(directory)
+
+
+@pytest.mark.parametrize(("family", "lease_s"), [("upgrade", 3600), ("update", 60)])
+def test_every_invariant_holds_in_a_rolling_upgrade(release: str, family: str, lease_s: int) -> None:
+    fixed = {"older": release, "older_share": 1.0, "nodes": 3, "clients": 12, "lease_s": lease_s}
+    report, _ = Campaign(family, fixed).run(0)
+    assert report.older == [0, 1, 2]
+    assert report.violations == []
+
+
+@pytest.mark.parametrize("behaviour", [ORDERLY, FORGETFUL], ids=["init-reboot", "discover"])
+def test_clients_roam_between_releases(release: str, behaviour: Behaviour) -> None:
+    stage = Stage(ROOMY.replaced(older=release), 1, frozenset())
+    stage.start(0, 1)
+    stage.run(30)
+    clients = stage.join(0, behaviour=behaviour) + stage.join(1, behaviour=behaviour)
+    stage.run(100)
+    addresses = [client.address for client in clients]
+    for client, node in zip(clients, (1, 0), strict=True):
+        stage.move(client, node)
+    stage.run(600)
+    assert [client.address for client in clients if client.is_served] == addresses
 
 
 def test_a_directory_without_ddhcp_is_refused(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
