@@ -112,6 +112,7 @@ def host() -> Host:
 
 def test_status_of_a_healthy_node(host: Host) -> None:
     lease(host.swarm, 0, 1)
+    host.swarm.run_for(0.1)  # for the replicas to store it
     status = host.ask("status")
     assert status["health"] == "ok"
     assert status["problems"] == []
@@ -210,7 +211,7 @@ def test_a_name_of_the_configuration_goes_before_what_a_client_says(host: Host) 
     assert host.all("leases", "leases", search="esp_") == []
     assert host.ask("explain", subject=first)["lease"]["hostname"] == "camera"  # type: ignore[index]
     host.feed_event(e.Reconfigure(CONFIG))
-    assert host.all("leases", "leases")[0]["hostname"] in ("ESP_0A0B0C", "laptop")
+    assert host.ask("explain", subject=first)["lease"]["hostname"] == "ESP_0A0B0C"  # type: ignore[index]
 
 
 def test_peers_tell_ours_from_classic(host: Host) -> None:
@@ -377,7 +378,9 @@ def test_what_came_before_is_told(host: Host) -> None:
     assert of_address[-1]["why"] == "somebody else holds the address"  # type: ignore[index]
 
 
-def test_a_renewal_that_another_node_asked_for_is_told(host: Host) -> None:
+def test_a_renewal_that_another_node_asked_for_is_told() -> None:
+    host = Host(VirtualSwarm(3, replace(CONFIG, replicas=0)), 0)  # a replica would answer by itself
+    host.swarm.run_for(5)
     address = lease(host.swarm, 0, 1)
     options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,))}
     for number in (1, 2):  # the second is an impostor

@@ -37,7 +37,7 @@ def test_files_that_the_start_would_refuse(check, tmp_path):
         '[process]\nuser = "nobody-of-that-name"\n'
     )
     assert status == 2
-    assert f"ddhcp: f.toml:5: http.token-file: token file {tmp_path}/token has to hold one word of 16" in said
+    assert f"ddhcp: f.toml:5: http.token-file: token file {tmp_path}/token must contain one word of 16" in said
     assert f"ddhcp: f.toml:7: log.file: the directory {tmp_path}/none does not exist; make it with: mkdir -p" in said
     assert "ddhcp: f.toml:9: process.user: there is no user 'nobody-of-that-name'" in said
     assert check(ALONE, "--log-file", str(tmp_path)) == (

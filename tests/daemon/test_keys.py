@@ -11,6 +11,8 @@ import pytest
 from ddhcp.daemon.cli import parse
 from ddhcp.daemon.main import _config, _reloader, main
 from ddhcp.daemon.process.swarm_keys import MAX_KEYS, load_keys
+from ddhcp.daemon.shared_config.manager import ConfigManager
+from ddhcp.daemon.shared_config.storage import ConfigFile
 from ddhcp.errors import StartError
 from ddhcp.swarm import Key, KeyRing
 
@@ -89,7 +91,8 @@ def test_a_reload_reads_the_keys_again_and_bad_ones_leave_everything_as_it_is(tm
     path = key_file(tmp_path / "key")
     invocation = parse(["--key-file", str(path)])
     settings = invocation.settings()
-    reloader = _reloader(invocation, settings, _config(settings, NETWORK, None))
+    shared = ConfigManager(settings, ConfigFile(None), lambda new: _config(new, NETWORK, None))
+    reloader = _reloader(invocation, settings, shared)
     assert reloader is not None
     key_file(path, "another key, sixteen bytes or more")
     keys = reloader.prepare().config.keys
