@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 from imported import NOW, findings_of, imported
 
-from ddhcp.migrate.dnsmasq_lines import fields_of
+from ddhcp.migrate.dnsmasq.syntax import fields_of
+from ddhcp.migrate.machine import Machine
 from ddhcp.migrate.model import Findings
 from ddhcp.migrate.reading import read_all
-from ddhcp.migrate.surroundings import Surroundings
-from ddhcp.migrate.target import Wishes, write
+from ddhcp.migrate.writer import Overrides, write
 
 LAN = "eth0 192.168.1.1/24"
 
@@ -41,20 +41,22 @@ def test_a_network_with_what_dnsmasq_says_by_itself(tmp_path: Path) -> None:
     found, notes = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
     assert notes == []
     assert (found["server-interface"], found["client-interfaces"]) == ("eth0", ["eth0"])
-    assert found["network"] == "192.168.1.0/24"
-    assert found["dhcp"] == {"lease-time": "12h"}
+    assert found["subnet"][0]["network"] == "192.168.1.0/24"
+    assert found["dhcp"] == {"authoritative": False, "lease-time": "12h", "min-lease-time": "2m"}
     assert found["options"] == {
         "routers": ["192.168.1.1"], "dns-servers": ["192.168.1.1"], "ntp-servers": ["192.168.1.1"],
         "domain-name": "home.example",
     }  # fmt: skip
-    assert found["subnet"] == [{"network": "192.168.1.0/24", "ranges": ["192.168.1.50-192.168.1.150"]}]
+    assert found["subnet"] == [
+        {"network": "192.168.1.0/24", "ranges": ["192.168.1.50-192.168.1.150"], "relays": ["192.168.1.0/24"]}
+    ]
 
 
 def test_what_is_told_goes_before_what_dnsmasq_would_say(tmp_path: Path) -> None:
     text = "dhcp-range=192.168.1.2,192.168.1.254\ndhcp-option=option:router,192.168.1.254\ndhcp-option=6\n"
     found, _ = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
     assert found["options"] == {"routers": ["192.168.1.254"], "dns-servers": ""}, "ddhcp would give some by itself"
-    assert found["dhcp"] == {"lease-time": "1h"}
+    assert found["dhcp"] == {"authoritative": False, "lease-time": "1h", "min-lease-time": "2m"}
 
 
 def test_hosts_in_every_spelling(tmp_path: Path) -> None:
@@ -74,18 +76,23 @@ dhcp-option=tag:red,3,192.168.1.254
     found, notes = imported(tmp_path, files, LAN)
     assert found["reservation"] == [
         {"mac": "02:00:5e:00:00:01", "address": "192.168.1.9", "hostname": "printer"},
-        {"mac": "02:00:5e:00:00:02", "address": "192.168.1.10", "hostname": "tv", "lease-time": "45m",
-         "options": {"routers": ["192.168.1.254"]}},
+        {
+            "mac": "02:00:5e:00:00:02",
+            "address": "192.168.1.10",
+            "hostname": "tv",
+            "lease-time": "45m",
+            "max-lease-time": "45m",
+            "options": {"routers": ["192.168.1.254"]},
+        },
         {"client-id": "01:02:03", "address": "192.168.1.11"},
-        {"client-id": b"kitchen".hex(":"), "address": "192.168.1.12"},
-        {"called": "judge", "address": "192.168.1.13", "lease-time": "18h12m10s"},
+        {"client-id": "6b:69:74:63:68:65:6e", "address": "192.168.1.12"},
+        {"called": "judge", "address": "192.168.1.13", "lease-time": "infinite"},
         {"mac": "02:00:5e:00:00:03", "deny": True},
         {"mac": ["02:00:5e:00:00:04", "02:00:5e:00:00:05"], "address": "192.168.1.14"},
         {"mac": "02:00:5e:00:00:06", "address": "192.168.1.16"},
-    ]  # fmt: skip
-    assert len(notes) == 2
-    assert "star" in notes[0]
-    assert "for ever" in notes[1]
+    ]
+    assert len(notes) == 1
+    assert "wildcard" in notes[0]
 
 
 def test_a_host_has_an_address_in_each_network(tmp_path: Path) -> None:
@@ -96,9 +103,9 @@ dhcp-host=02:00:5e:00:00:01,192.168.2.9,laptop
 dhcp-host=02:00:5e:00:00:01,192.168.2.10,laptop
 """
     found, notes = imported(tmp_path, {"dnsmasq.conf": text}, LAN, "eth1 192.168.2.1/24")
-    assert [host["address"] for host in found["reservation"]] == ["192.168.1.9", "192.168.2.9"]
+    assert [host["address"] for host in found["reservation"]] == ["192.168.1.9", "192.168.2.10"]
     assert len(notes) == 1
-    assert "there twice" in notes[0]
+    assert "another reservation has this identifier" in notes[0]
 
 
 def test_booting_over_the_network(tmp_path: Path) -> None:
@@ -110,13 +117,22 @@ dhcp-boot=tag:efi,tag:!ipxe,ipxe.efi
 dhcp-boot=tag:ipxe,http://192.168.1.5/menu
 """
     found, notes = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
-    assert found["dhcp"] == {"lease-time": "1h", "next-server": "192.168.1.5", "boot-file": "undionly.kpxe"}
+    assert found["dhcp"] == {
+        "authoritative": False,
+        "lease-time": "1h",
+        "min-lease-time": "2m",
+        "next-server": "192.168.1.5",
+        "boot-file": "undionly.kpxe",
+    }
     assert found["class"] == [
-        {"name": "efi", "sends": {"client-architecture": [7]}},
-        {"name": "ipxe", "sends": {"etherboot": ["*"]}, "boot-file": "http://192.168.1.5/menu"},
-        {"name": "efi and not ipxe", "all-of": ["efi"], "none-of": ["ipxe"],
-         "next-server": "192.168.1.1", "boot-file": "ipxe.efi"},
-    ]  # fmt: skip
+        {"name": "efi", "sends": {"client-architecture": [7]}, "next-server": "192.168.1.1", "boot-file": "ipxe.efi"},
+        {
+            "name": "ipxe",
+            "sends": {"etherboot": ["*"]},
+            "next-server": "192.168.1.1",
+            "boot-file": "http://192.168.1.5/menu",
+        },
+    ]
     assert notes == []
 
 
@@ -131,11 +147,16 @@ dhcp-ignore=tag:!known,tag:!phones
     assert notes == []
     assert found["subnet"][0]["ranges"] == ["192.168.1.100-192.168.1.127"]
     assert found["class"] == [
-        {"name": "phones", "vendor-class": ["Yealink"], "ranges": ["192.168.1.160-192.168.1.191"]},
-        {"name": "phones and not known", "all-of": ["phones"], "none-of": ["known"],
-         "options": {"ntp-servers": ["192.168.1.4"]}},
-        {"name": "not known and not phones", "none-of": ["known", "phones"], "deny": True},
-    ]  # fmt: skip
+        {
+            "name": "phones and not known hosts",
+            "sends": {"vendor-class": ["*Yealink*"]},
+            "none-of": ["known"],
+            "options": {"ntp-servers": ["192.168.1.4"]},
+        },
+        {"name": "phones", "sends": {"vendor-class": ["*Yealink*"]}},
+        {"name": "not known hosts and not phones", "none-of": ["known", "phones"], "deny": True},
+        {"name": "phones (2)", "all-of": ["phones"], "ranges": ["192.168.1.160-192.168.1.191"]},
+    ]
 
 
 def test_any_line_sets_a_tag(tmp_path: Path) -> None:
@@ -150,24 +171,38 @@ dhcp-boot=tag:efi,ipxe.efi
 dhcp-boot=tag:ipxe,menu.ipxe
 """
     found, notes = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
-    boot = {"next-server": "192.168.1.1"}
+    assert found["dhcp"]["next-server"] == "192.168.1.1"
     assert notes == []
     assert found["class"] == [
-        {"name": "ipxe, part 1", "user-class": ["iPXE"]},
-        {"name": "ipxe, part 2", "sends": {"etherboot": ["*"]}},
-        {"name": "ipxe", "any-of": ["ipxe, part 1", "ipxe, part 2"]},
-        {"name": "efi, part 1", "mac-prefix": ["02:00:5e"]},
-        {"name": "efi, part 2", "sends": {"client-architecture": [7]}},
-        {"name": "efi", "any-of": ["efi, part 1", "efi, part 2"], **boot, "boot-file": "ipxe.efi"},
-        {"name": "02:00:66:*:*:*", "mac-prefix": ["02:00:66"], "deny": True},
-        {"name": "ipxe before others", "all-of": ["ipxe"], **boot, "boot-file": "menu.ipxe"},
+        {"name": "client-architecture 00:07", "sends": {"client-architecture": [7]}},
+        {"name": "mac-prefix 02:00:5e and not known hosts", "mac-prefix": ["02:00:5e"], "none-of": ["known"]},
+        {
+            "name": "efi",
+            "any-of": ["client-architecture 00:07", "mac-prefix 02:00:5e and not known hosts"],
+            "boot-file": "ipxe.efi",
+        },
+        {"name": "etherboot", "sends": {"etherboot": ["*"]}},
+        {"name": "iPXE", "sends": {"user-class": ["*iPXE*"]}},
+        {"name": "ipxe", "any-of": ["etherboot", "iPXE"], "boot-file": "menu.ipxe"},
+        {
+            "name": "mac-prefix 02:00:66 and not known hosts",
+            "mac-prefix": ["02:00:66"],
+            "none-of": ["known"],
+            "deny": True,
+        },
     ]
 
 
 def test_clients_boot_from_the_server_itself_unless_told_otherwise(tmp_path: Path) -> None:
     text = "dhcp-range=192.168.1.50,192.168.1.150\ndhcp-boot=pxelinux.0\n"
     found, notes = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
-    assert found["dhcp"] == {"lease-time": "1h", "next-server": "192.168.1.1", "boot-file": "pxelinux.0"}
+    assert found["dhcp"] == {
+        "authoritative": False,
+        "lease-time": "1h",
+        "min-lease-time": "2m",
+        "next-server": "192.168.1.1",
+        "boot-file": "pxelinux.0",
+    }
     assert notes == []
     found, notes = imported(tmp_path, {"dnsmasq.conf": text})
     assert "next-server" not in found["dhcp"]
@@ -181,14 +216,14 @@ dhcp-option=lan,3,192.168.1.254
 dhcp-option=tag:eth0,option:ntp-server,192.168.1.7
 dhcp-range=interface:eth1,192.168.2.50,192.168.2.150,12h
 dhcp-option=interface:eth1,3,192.168.2.254
-dhcp-range=tag:eth1,192.168.2.160,192.168.2.170,12h
+dhcp-range=tag:eth1,interface:eth1,192.168.2.160,192.168.2.170,12h
 """
     found, notes = imported(tmp_path, {"dnsmasq.conf": text}, LAN, "eth1 192.168.2.1/24")
     assert notes == []
     lan, other = found["subnet"]
     assert (lan["ranges"], lan["routers"]) == (["192.168.1.50-192.168.1.150"], ["192.168.1.254"])
     assert lan["options"]["ntp-servers"] == ["192.168.1.7"]
-    assert (other["ranges"][1], other["routers"]) == ("192.168.2.160-192.168.2.170", ["192.168.2.254"])
+    assert (other["ranges"][0], other["routers"]) == ("192.168.2.160-192.168.2.170", ["192.168.2.254"])
     assert "ntp-servers" not in other["options"]
 
 
@@ -200,9 +235,9 @@ dhcp-option=tag:b,26,1300
 dhcp-option=tag:a,26,1400
 """
     found, _ = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
-    assert found["class"][1:] == [
-        {"name": "b", "vendor-class": ["two"], "options": {"interface-mtu": 1300}},
-        {"name": "a before others", "all-of": ["a"], "options": {"interface-mtu": 1400}},
+    assert found["class"] == [
+        {"name": "b", "sends": {"vendor-class": ["*two*"]}, "options": {"interface-mtu": 1300}},
+        {"name": "a", "sends": {"user-class": ["*one*"]}, "options": {"interface-mtu": 1400}},
     ]
 
 
@@ -219,13 +254,15 @@ dhcp-broadcast=tag:pi
     found, notes = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
     assert notes == []
     assert found["class"] == [
-        {"name": "bios", "sends": {"client-architecture": [0]}},
-        {"name": "ipxe", "user-class": ["iPXE"]},
-        {"name": "pi", "sends": {"host-name": ["raspberry*"]}, "broadcast": "always",
-         "options": {"ntp-servers": ["192.168.1.3"]}},
-        {"name": "bios and not ipxe", "all-of": ["bios"], "none-of": ["ipxe"]},
-        {"name": "old", "any-of": ["bios and not ipxe"], "options": {"interface-mtu": 1400}},
-    ]  # fmt: skip
+        {"name": "ipxe", "sends": {"user-class": ["*iPXE*"]}},
+        {"name": "old", "sends": {"client-architecture": [0]}, "none-of": ["ipxe"], "options": {"interface-mtu": 1400}},
+        {
+            "name": "pi",
+            "sends": {"host-name": ["raspberry*", "RASPBERRY*", "Raspberry*"]},
+            "broadcast": "always",
+            "options": {"ntp-servers": ["192.168.1.3"]},
+        },
+    ]
 
 
 def test_hosts_whose_addresses_stand_in_a_hosts_file(tmp_path: Path) -> None:
@@ -259,7 +296,7 @@ def test_a_quote_that_is_not_closed_is_told(tmp_path: Path) -> None:
 def test_only_known_hosts_are_served_where_dnsmasq_did_so(tmp_path: Path) -> None:
     text = "dhcp-range=192.168.1.0,static\ndhcp-host=02:00:5e:00:00:01,192.168.1.9\n"
     found, _ = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
-    assert found["subnet"] == [{"network": "192.168.1.0/24", "ranges": ["192.168.1.0-192.168.1.0"]}]
+    assert found["subnet"] == [{"network": "192.168.1.0/24", "reservations-only": True, "relays": ["192.168.1.0/24"]}]
 
 
 def test_included_files_and_directories(tmp_path: Path) -> None:
@@ -295,18 +332,25 @@ dhcp-option=tag:phones,option:ntp-server,0.0.0.0
     found, notes = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
     assert notes == []
     assert found["options"] == {
-        "routers": ["192.168.1.1"], "dns-servers": ["192.168.1.1", "9.9.9.9"], "vendor-specific": ["1=c0a8010a"],
-        "etherboot": ["177=78"], "vendor-identifying-data": ["339=01020a0b"],
-    }  # fmt: skip
+        "routers": ["192.168.1.1"],
+        "dns-servers": ["192.168.1.1", "9.9.9.9"],
+        "vendor-specific": ["1=c0a8010a"],
+        "vendor-identifying-data": ["339=01020a0b"],
+        "etherboot": "hex:b1:01:78:ff",
+    }
     assert found["class"] == [
-        {"name": "vendor MSFT", "vendor-class": ["MSFT"], "options": {"vendor-specific": ["1=07", "2=00000001"]}},
-        {"name": "phones", "vendor-class": ["Yealink"], "options": {"ntp-servers": ["192.168.1.1"]}},
+        {
+            "name": "MSFT",
+            "sends": {"vendor-class": ["*MSFT*"]},
+            "options": {"vendor-specific": "hex:01:04:c0:a8:01:0a:01:01:07:02:04:00:00:00:01:ff"},
+        },
+        {"name": "phones", "sends": {"vendor-class": ["*Yealink*"]}, "options": {"ntp-servers": ["192.168.1.1"]}},
     ]
 
 
 def test_another_machines_files_say_what_is_missing(tmp_path: Path) -> None:
     found, notes = imported(tmp_path, {"dnsmasq.conf": "dhcp-range=192.168.1.50,192.168.1.150\n"})
-    assert found["network"] == "192.168.1.0/24"
+    assert found["subnet"][0]["network"] == "192.168.1.0/24"
     assert "options" not in found
     assert len([note for note in notes if "--address" in note]) == 2
     assert any("-c IFACE" in note for note in notes)
@@ -318,11 +362,11 @@ def test_a_machine_that_is_no_router_does_not_become_one(tmp_path: Path) -> None
     (tmp_path / "dnsmasq.conf").write_text(text)
     address = IPv4Interface("192.168.1.2/24")
     for named, router in (((), None), ((IPv4Interface("192.168.1.1/24"),), ["192.168.1.1"])):
-        surroundings, findings = Surroundings([("eth0", address)], {address.ip: {3, 6}}), Findings()
+        machine, findings = Machine([("eth0", address)], {address.ip: {3, 6}}), Findings()
         for each in named:
-            surroundings.add("", each)
-        read_all([tmp_path / "dnsmasq.conf"], findings, surroundings, NOW)
-        options = tomllib.loads(write(findings, surroundings, Wishes()))["options"]
+            machine.add("", each)
+        read_all([tmp_path / "dnsmasq.conf"], findings, machine, NOW)
+        options = tomllib.loads(write(findings, machine, Overrides()).configuration)["options"]
         assert options.get("routers") == options.get("dns-servers") == router
         assert len([note for note in findings.notes if "--address" in note.text]) == (0 if router else 1)
 
@@ -407,13 +451,21 @@ config subscrid
 """
     network = "config interface 'lan'\n\toption device 'br-lan'\n\tlist ipaddr '192.168.1.1/24'\n"
     found, notes = imported(tmp_path, {"dhcp": dhcp, "network": network})
-    assert notes == ["dhcp-subscrid: ddhcp has nothing like it"]
+    assert notes == ["dhcp-subscrid=set:x,y: ddhcp has no equivalent"]
     assert found["subnet"][0]["ranges"] == ["192.168.1.100-192.168.1.149"]
-    assert found["dhcp"] == {"lease-time": "12h", "next-server": "192.168.1.5", "boot-file": "pxelinux.0"}
+    assert found["dhcp"] == {
+        "authoritative": False,
+        "lease-time": "12h",
+        "min-lease-time": "2m",
+        "next-server": "192.168.1.5",
+        "boot-file": "pxelinux.0",
+    }
     assert found["options"] == {
-        "routers": ["192.168.1.1"], "dns-servers": ["192.168.1.2", "192.168.1.3"], "ntp-servers": ["192.168.1.7"],
-        "vendor-specific": "hex:" + b"two words".hex(":"),
-    }  # fmt: skip
+        "routers": ["192.168.1.1"],
+        "dns-servers": ["192.168.1.2", "192.168.1.3"],
+        "ntp-servers": ["192.168.1.7"],
+        "vendor-specific": "text:two words",
+    }
     assert found["class"] == [
         {"name": "bios", "vendor-class": ["PXEClient:Arch:00000"], "options": {"interface-mtu": 1300}}
     ]

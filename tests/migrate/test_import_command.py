@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import time
+import tomllib
 from collections.abc import Callable
 from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path
@@ -15,13 +16,13 @@ from hypothesis import strategies as st
 from ddhcp.clock import wall_minus_boot
 from ddhcp.dhcp import hardware_identity
 from ddhcp.migrate import main as command
-from ddhcp.migrate.dnsmasq import Dnsmasq
+from ddhcp.migrate.dnsmasq.config import Dnsmasq
 from ddhcp.migrate.files import Files
-from ddhcp.migrate.isc import Isc
-from ddhcp.migrate.kea import Kea
+from ddhcp.migrate.isc.config import Isc
+from ddhcp.migrate.kea.config import Kea
+from ddhcp.migrate.machine import Machine
 from ddhcp.migrate.model import Findings, ImportFailed
-from ddhcp.migrate.surroundings import Surroundings
-from ddhcp.migrate.target import Wishes, write
+from ddhcp.migrate.writer import Overrides, write
 from ddhcp.settings import parse
 from ddhcp.store.database import SqliteStore
 
@@ -32,7 +33,7 @@ CONFIGURATION = "dhcp-range=192.168.1.50,192.168.1.150,12h\ndhcp-host=02:00:5e:0
 def one_lan(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """The machine has one interface, whatever this one has."""
     lan = [("eth0", IPv4Interface("192.168.1.1/24"))]
-    monkeypatch.setattr(command, "of_this_machine", lambda: Surroundings(lan))
+    monkeypatch.setattr(command, "this_machine", lambda: Machine(lan))
     monkeypatch.chdir(tmp_path)
 
 
@@ -72,7 +73,7 @@ def test_leases_alone_go_by_the_configuration_that_is_there(capsys: pytest.Captu
     Path("dnsmasq.conf").write_text(CONFIGURATION)
     Path("one.leases").write_text(leases((600, "02:00:5e:00:00:01", "192.168.1.50")))
     assert run("one.leases") == 2
-    assert "name the configuration too" in capsys.readouterr().err
+    assert "pass the configuration too" in capsys.readouterr().err
     assert run("dnsmasq.conf") == 0
     assert "dnsmasq.leases" in capsys.readouterr().out, "it says where the leases are"
     assert run("dnsmasq.conf", "one.leases") == 2
@@ -94,7 +95,7 @@ def test_leases_for_a_service_are_said_to_be_its_own(
     Path("dnsmasq.conf").write_text(CONFIGURATION)
     Path("dnsmasq.leases").write_text(leases((600, "02:00:5e:00:00:01", "192.168.1.50")))
     assert command.main(["-o", "lan.toml", "dnsmasq.conf", "dnsmasq.leases"]) == 0
-    assert f"ddhcp@lan looks; else start ddhcp with --store {tmp_path}/stores/lan/" in capsys.readouterr().out
+    assert f"ddhcp@lan; otherwise use --store {tmp_path}/stores/lan/" in capsys.readouterr().out
 
 
 def test_a_dry_run_writes_nothing(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -160,7 +161,7 @@ def is_valid(read: Callable[[Findings], None]) -> None:
     findings = Findings()
     try:
         read(findings)
-        text = write(findings, Surroundings(), Wishes())
+        text = write(findings, Machine(), Overrides()).configuration
     except ImportFailed:
         return
     command._config(parse(text.encode(), "ddhcp.toml"))
@@ -170,7 +171,7 @@ def is_valid(read: Callable[[Findings], None]) -> None:
 @given(st.lists(st.tuples(st.sampled_from(DNSMASQ_KEYS), st.lists(st.sampled_from(VALUES), max_size=5)), max_size=12))
 def test_any_settings_of_dnsmasq_make_a_valid_file(lines: list[tuple[str, list[str]]]) -> None:
     def read(findings: Findings) -> None:
-        dnsmasq = Dnsmasq(findings, Surroundings(), Files())
+        dnsmasq = Dnsmasq(findings, Machine(), Files())
         dnsmasq.read(CONFIGURATION + "".join(f"{key}={','.join(values)}\n" for key, values in lines), "x")
         dnsmasq.finish()
 
@@ -181,7 +182,7 @@ def test_any_settings_of_dnsmasq_make_a_valid_file(lines: list[tuple[str, list[s
 @given(st.lists(st.sampled_from([*ISC_WORDS, *VALUES]), max_size=60))
 def test_any_words_of_isc_dhcpd_make_a_valid_file(words: list[str]) -> None:
     def read(findings: Findings) -> None:
-        isc = Isc(findings, Files())
+        isc = Isc(findings, Machine(), Files())
         isc.read("subnet 192.168.1.0 netmask 255.255.255.0 { range 192.168.1.9 192.168.1.20; } " + " ".join(words), "x")
         isc.finish()
 
@@ -209,3 +210,25 @@ def test_how_far_a_long_import_is(monkeypatch: pytest.MonkeyPatch, capsys: pytes
     Path("leases").write_text(leases((60, "02:00:5e:00:00:01", "192.168.1.51")) * 1000)
     assert command.main(["dnsmasq.conf", "leases", "--store", "store.sqlite"]) == 0
     assert "leases: line 1000\n" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("text", ["", "address,hwaddr,client_id,valid_lifetime,expire\n", "authoring-byte-order x;\n"])
+def test_an_empty_lease_file_is_reported(text: str, capsys: pytest.CaptureFixture[str]) -> None:
+    Path("dnsmasq.conf").write_text(CONFIGURATION)
+    Path("leases").write_text(text)
+    for files in (["dnsmasq.conf", "leases"], ["leases"]):
+        assert run(*files) == 0
+        assert "the file adds no leases" in capsys.readouterr().out
+
+
+def test_the_tsig_key_goes_to_a_private_file(capsys: pytest.CaptureFixture[str]) -> None:
+    Path("dhcpd.conf").write_text("""ddns-update-style standard; ignore client-updates; option domain-name "lan";
+key k { algorithm HMAC-MD5.SIG-ALG.REG.INT; secret c2VjcmV0cw==; };
+zone lan. { primary 192.168.1.2; key k; } zone 1.168.192.in-addr.arpa. { primary 192.168.1.3; key k; }
+subnet 192.168.1.0 netmask 255.255.255.0 { range 192.168.1.9 192.168.1.20; }""")
+    assert run("dhcpd.conf") == 0
+    key, text = Path("ddhcp.tsig").absolute(), Path("ddhcp.toml").read_text()
+    servers = ["192.168.1.2", "192.168.1.3"]
+    assert tomllib.loads(text)["ddns"] == {"servers": servers, "override-client-update": True, "key-file": str(key)}
+    assert (key.read_text(), key.stat().st_mode & 0o777) == ("hmac-md5:k:c2VjcmV0cw==\n", 0o600)
+    assert "c2Vj" not in text + capsys.readouterr().out

@@ -41,8 +41,14 @@ include "more.conf";
 def test_a_configuration(tmp_path: Path) -> None:
     found, notes = imported(tmp_path, {"dhcpd.conf": CONFIGURATION, "isc-dhcp-server": 'INTERFACESv4="eth2"\n'})
     assert found["client-interfaces"] == ["eth2"]
-    assert found["network"] == "10.2.0.0/24"
-    assert found["dhcp"] == {"authoritative": False, "lease-time": "10m", "max-lease-time": "2h"}
+    assert found["subnet"][0]["network"] == "10.2.0.0/24"
+    assert found["dhcp"] == {
+        "authoritative": False,
+        "lease-time": "10m",
+        "min-lease-time": "5m",
+        "max-lease-time": "2h",
+        "next-server": "0.0.0.0",
+    }
     assert found["options"] == {
         "routers": ["10.2.0.1"], "dns-servers": ["10.2.0.2", "10.2.0.3"], "domain-name": "school.example",
     }  # fmt: skip
@@ -54,12 +60,12 @@ def test_a_configuration(tmp_path: Path) -> None:
         {"client-id": b"lab\x012".hex(":"), "hostname": "lab2", "deny": True, **boot},
     ]
     assert found["class"] == [
-        {"name": "efi", "sends": {"client-architecture": [7]}, "boot-file": "x.efi"},
         {"name": "apc", "vendor-class": ["APC"], "options": {"log-servers": ["10.2.0.8"]}},
+        {"name": "efi", "sends": {"client-architecture": [7]}, "boot-file": "x.efi"},
     ]
     assert [note for note in notes if "failover" in note]
     assert [note for note in notes if "more.conf" in note]
-    assert [note for note in notes if "agent.circuit-id" in note]
+    assert [note for note in notes if "BOOTP" in note]
     assert len(notes) == 3
 
 
@@ -83,14 +89,13 @@ else if (option arch = 00:07) or (option arch = 00:09) {
     found, notes = imported(tmp_path, {"dhcpd.conf": text + LAN % choice})
     assert notes == []
     assert found["dhcp"]["boot-file"] == "undionly.kpxe"
-    uefi = {"client-architecture": [7, 9]}
     assert [{key: value for key, value in each.items() if key != "name"} for each in found["class"]] == [
-        {"sends": uefi, "boot-file": "x.efi"},
-        {"sends": uefi, "circuit-id": [b"port1".hex(":")], "boot-file": "one.efi"},
+        {"sends": {"client-architecture": [7, 9]}, "boot-file": "x.efi"},
+        {"sends": {"client-architecture": [7, 9]}, "circuit-id": ["70:6f:72:74:31"], "boot-file": "one.efi"},
         {"sends": {"client-architecture": [16]}, "boot-file": "http://10.2.0.4/x.efi"},
-        {"user-class": ["iPXE"], "boot-file": "menu.ipxe"},
-        {"vendor-class": ["PXEClient"], "next-server": "10.2.0.4"},
+        {"sends": {"user-class": ["text:iPXE"]}, "boot-file": "menu.ipxe"},
         {"vendor-class": ["PXEClient"], "sends": {"client-architecture": [7]}, "boot-file": "grub.efi"},
+        {"vendor-class": ["PXEClient"], "next-server": "10.2.0.4"},
     ]
 
 
@@ -109,12 +114,17 @@ subnet 10.2.1.0 netmask 255.255.255.0 { allow unknown-clients; range 10.2.1.10 1
     found, notes = imported(tmp_path, {"dhcpd.conf": statement + text})
     assert notes == []
     assert found["subnet"] == [
-        {"network": "10.2.0.0/24", "ranges": ["10.2.0.10-10.2.0.31"], "only": ["known"]},
-        {"network": "10.2.1.0/24", "ranges": ["10.2.1.10-10.2.1.99"]},
+        {"network": "10.2.0.0/24", "reservations-only": True, "relays": ["10.2.0.0/24"], "interface": "eth0"},
+        {"network": "10.2.1.0/24", "ranges": ["10.2.1.10-10.2.1.99"], "relays": ["10.2.1.0/24"]},
     ]
     assert found["class"] == [
-        {"name": "phones", "vendor-class": ["snom"], "ranges": ["10.2.0.64-10.2.0.95"]},
-        {"name": "for known", "any-of": ["known"], "ranges": ["10.2.0.128-10.2.0.159"]},
+        {
+            "name": "phones and known hosts",
+            "sends": {"vendor-class": ["snom"]},
+            "all-of": ["known"],
+            "ranges": ["10.2.0.64-10.2.0.95"],
+        },
+        {"name": "known hosts", "all-of": ["known"], "ranges": ["10.2.0.128-10.2.0.159", "10.2.0.10-10.2.0.31"]},
     ]
 
 
@@ -133,12 +143,12 @@ subnet 10.2.0.0 netmask 255.255.255.0 {
     found, notes = imported(tmp_path, {"dhcpd.conf": text})
     assert found["subnet"][0]["ranges"] == ["10.2.0.192-10.2.0.223", "10.2.0.224-10.2.0.239"]
     assert found["class"] == [
-        {"name": "phones", "vendor-class": ["snom"]},
-        {"name": "for known", "any-of": ["known"], "ranges": ["10.2.0.64-10.2.0.95"]},
-        {"name": "for all but phones", "none-of": ["phones"], "ranges": ["10.2.0.128-10.2.0.159"]},
+        {"name": "known hosts", "all-of": ["known"], "ranges": ["10.2.0.64-10.2.0.95"]},
+        {"name": "phones", "sends": {"vendor-class": ["snom"]}},
+        {"name": "not phones", "none-of": ["phones"], "ranges": ["10.2.0.128-10.2.0.159"]},
     ]
     assert len(notes) == 2
-    assert "for everybody, as ddhcp cannot tell class even" in notes[1]
+    assert "10.2.0.224-10.2.0.239: the range is now open" in notes[1]
 
 
 def test_the_first_class_that_fits_counts(tmp_path: Path) -> None:
@@ -162,7 +172,10 @@ host dock { hardware ethernet 02:00:5e:00:00:03; fixed-address 10.2.0.5; option 
         {"mac": [f"02:00:5e:00:00:0{n}" for n in (1, 2, 3)], "address": "10.2.0.5",
          "options": {"ntp-servers": ["10.2.0.7"]}}
     ]  # fmt: skip
-    assert notes == ["its hostname is now that of the host with the same address, 10.2.0.5"]
+    assert notes == [
+        "10.2.0.5: the host now has the settings of the first one with its address",
+        "10.2.0.5: the host now has the settings of the first one with its address",
+    ]
 
 
 def test_classes_told_by_their_subclasses(tmp_path: Path) -> None:
@@ -175,27 +188,36 @@ subclass "cards" 1:02:00:5e:0:0:9;
 class "others" { match if option host-name != "x"; option ntp-servers 10.2.0.7; lease limit 4; }
 """
     found, notes = imported(tmp_path, {"dhcpd.conf": text + LAN % ""})
-    assert notes == ["lease limit 4: ddhcp has no limit for a class"]
+    assert notes == ["lease limit 4: ddhcp has no lease limit per class"]
     assert found["class"] == [
-        {"name": "others, part 1", "sends": {"host-name": ["x"]}},
-        {"name": "others", "none-of": ["others, part 1"], "options": {"ntp-servers": ["10.2.0.7"]}},
-        {"name": "cards", "mac-prefix": ["02:00:5e:00:00:09"], "broadcast": "always"},
-        {"name": "phones", "vendor-class": ["Yealink", "Snom"], "options": {"ntp-servers": ["10.2.0.5"]}},
-        {"name": "phones Snom", "vendor-class": ["Snom"], "options": {"ntp-servers": ["10.2.0.6"]}},
+        {"name": "x", "sends": {"host-name": ["x"]}},
+        {"name": "others", "none-of": ["x"], "options": {"ntp-servers": ["10.2.0.7"]}},
+        {"name": "phones", "sends": {"vendor-class": ["Yealink", "Snom"]}, "options": {"ntp-servers": ["10.2.0.5"]}},
+        {"name": "Snom", "sends": {"vendor-class": ["Snom"]}, "options": {"ntp-servers": ["10.2.0.6"]}},
+        {"name": "client-identifier 01:02:00:5e:00:00:09", "sends": {"client-identifier": ["01:02:00:5e:00:00:09"]}},
+        {"name": "client-identifier", "sends": {"client-identifier": ["*"]}},
+        {
+            "name": "not client-identifier and mac-prefix 02:00:5e:00",
+            "none-of": ["client-identifier"],
+            "mac-prefix": ["02:00:5e:00:00:09"],
+        },
+        {
+            "name": "cards",
+            "any-of": ["client-identifier 01:02:00:5e:00:00:09", "not client-identifier and mac-prefix 02:00:5e:00"],
+            "broadcast": "always",
+        },
     ]
 
 
-def test_names_where_addresses_are_meant(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """dhcpd looks them up; they are looked for in /etc/hosts alone."""
-    (tmp_path / "hosts").write_text("10.2.0.5 ns.school.example ns\n10.2.0.6 printer\n")
-    monkeypatch.setattr("ddhcp.migrate.hosts.HOSTS", tmp_path / "hosts")
+def test_names_where_addresses_are_meant(tmp_path: Path) -> None:
     text = """option domain-name-servers ns.school.example, 10.2.0.9; option ntp-servers time.school.example;
 host printer { hardware ethernet 02:00:5e:00:00:01; fixed-address printer; }
 """
     found, notes = imported(tmp_path / "etc", {"dhcpd.conf": text + LAN % ""})
-    assert found["options"] == {"dns-servers": ["10.2.0.5", "10.2.0.9"]}
+    assert found["options"] == {"routers": "", "dns-servers": ["10.2.0.5", "10.2.0.9"]}
     assert found["reservation"] == [{"mac": "02:00:5e:00:00:01", "address": "10.2.0.6"}]
-    assert [note for note in notes if "time.school.example is no address" in note] == notes
+    assert ["resolved once" in note for note in notes] == [True, False, True]
+    assert notes[1].startswith("time.school.example: the host name does not resolve")
 
 
 def test_what_pfsense_writes(tmp_path: Path) -> None:
@@ -209,7 +231,7 @@ subnet 10.2.0.0 netmask 255.255.255.0 {
 """
     found, notes = imported(tmp_path, {"dhcpd.conf": text})
     assert notes == []
-    assert found["options"] == {"dns-servers": ["10.2.0.2"], "domain-search": ["home.arpa"]}
+    assert found["options"] == {"routers": "", "dns-servers": ["10.2.0.2"], "domain-search": "text:home.arpa"}
 
 
 def test_options_within_options(tmp_path: Path) -> None:
@@ -221,7 +243,7 @@ option ipxe.priority -1;
 """
     found, notes = imported(tmp_path, {"dhcpd.conf": text + LAN % "option ubnt.unifi-address 10.2.0.7;"})
     assert notes == []
-    assert found["options"] == {"etherboot": ["1=ff"]}
+    assert found["options"] == {"routers": "", "dns-servers": "", "etherboot": ["1=ff"]}
     assert found["class"] == [
         {"name": "ubnt", "vendor-class": ["ubnt"], "options": {"vendor-specific": ["1=0a020007"]}}
     ]
@@ -239,7 +261,7 @@ option space lost; option lost.x code 1 = text; option lost.x "y";
     assert [each["options"]["vendor-specific"] for each in found["class"]] == [
         ["1=2f62", "2=0a020007"], ["1=2f61", "2=0a020007"]
     ]  # fmt: skip
-    assert notes == ["options of lost: no option has them within"]
+    assert notes == ["lost: no option encapsulates this space, so it is not sent"]
 
 
 def test_what_the_manual_of_pxelinux_has_people_write(tmp_path: Path) -> None:
@@ -256,10 +278,15 @@ option pxelinux.reboottime 30;
 default-lease-time -1;
 """
     found, notes = imported(tmp_path, {"dhcpd.conf": text + LAN % ""})
-    assert found["options"] == {"pxelinux-magic": "f1:00:74:7e", "pxelinux-reboot-time": 30}
+    assert found["options"] == {
+        "routers": "",
+        "dns-servers": "",
+        "pxelinux-magic": "f1:00:74:7e",
+        "pxelinux-reboot-time": 30,
+    }
     assert found["dhcp"]["force-options"] == ["pxelinux-magic", "pxelinux-reboot-time"]
-    assert len(notes) == 1
-    assert "for ever" in notes[0]
+    assert found["dhcp"]["lease-time"] == "1d", "dhcpd caps it at the default of max-lease-time"
+    assert notes == []
 
 
 def test_a_brace_that_is_never_closed_is_named(tmp_path: Path) -> None:
@@ -284,14 +311,14 @@ host a {
 """
     (tmp_path / "leases").write_text(hosts)
     text = f'omapi-port 7911; lease-file-name "{tmp_path}/leases";\n' + LAN % ""
-    reserved = {"mac": "02:00:5e:00:00:01", "address": "10.2.0.7", "hostname": "a"}
+    reserved = {"mac": "02:00:5e:00:00:01", "address": "10.2.0.7", "hostname": "a.lab.example"}
     boot = {"next-server": "10.2.0.4", "boot-file": "pxelinux.0"}
     for files in ({"dhcpd.conf": text}, {"dhcpd.conf": LAN % "", "dhcpd.leases": f"lease 10.2.0.9 {{ }}\n{hosts}"}):
         found, notes = imported(tmp_path / str(len(files)), files)
-        assert notes == []
+        assert [note for note in notes if "no OMAPI" not in note] == []
         assert found["reservation"] == [{**reserved, **boot}]
     alone, _, _ = findings_of(tmp_path / "alone", {"dhcpd.leases": f"lease 10.2.0.9 {{ }}\n{hosts}"})
-    assert "name dhcpd.conf as well" in alone.notes[0].text
+    assert "pass dhcpd.conf too" in next(iter(alone.notes)).text
 
 
 def test_leases(tmp_path: Path) -> None:

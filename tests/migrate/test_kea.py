@@ -16,7 +16,7 @@ HEADER = "address,hwaddr,client_id,valid_lifetime,expire,subnet_id,fqdn_fwd,fqdn
 
 def configuration(**settings: object) -> str:
     subnet = {"subnet": "10.1.0.0/24", "pools": [{"pool": "10.1.0.10-10.1.0.99"}]}
-    return json.dumps({"Dhcp4": {"subnet4": [subnet], "valid-lifetime": 3600, **settings}})
+    return json.dumps({"Dhcp4": {"subnet4": [subnet], "valid-lifetime": 3600, "reservations-global": True, **settings}})
 
 
 def test_comments_includes_and_commas_too_many(tmp_path: Path) -> None:
@@ -35,9 +35,11 @@ def test_comments_includes_and_commas_too_many(tmp_path: Path) -> None:
     found, notes = imported(tmp_path, {"kea-dhcp4.conf": text, "more/subnets.json": subnets})
     assert notes == []
     assert found["client-interfaces"] == ["eth1"]
-    assert found["dhcp"] == {"lease-time": "1h6m40s"}
-    assert found["options"] == {"domain-name": "a//b.example"}
-    assert found["subnet"] == [{"network": "10.1.0.0/24", "ranges": ["10.1.0.64-10.1.0.127"]}]
+    assert found["dhcp"] == {"authoritative": False, "lease-time": "1h6m40s", "min-lease-time": "1h6m40s"}
+    assert found["options"] == {"routers": "", "dns-servers": "", "domain-name": "a//b.example"}
+    assert found["subnet"] == [
+        {"network": "10.1.0.0/24", "ranges": ["10.1.0.64-10.1.0.127"], "relays": ["10.1.0.0/24"]}
+    ]
 
 
 def test_options_and_their_spellings(tmp_path: Path) -> None:
@@ -47,7 +49,7 @@ def test_options_and_their_spellings(tmp_path: Path) -> None:
         {"name": "default-ip-ttl", "data": "0xf0"},
         {"name": "domain-search", "data": "a.example, b.example"},
         {"name": "tcode", "data": "Europe/Berlin"},
-        {"name": "pac", "data": "http://a/b,c"},
+        {"name": "pac", "data": "http://a/b\\,c"},
         {"name": "boot-file-name", "data": "EST5EDT4\\,M3.2.0"},
         {"name": "nonsense", "data": "1"},
     ]
@@ -55,10 +57,15 @@ def test_options_and_their_spellings(tmp_path: Path) -> None:
     text = configuration(**{"option-data": data, "option-def": definitions})
     found, notes = imported(tmp_path, {"kea.conf": text}, LAN)
     assert found["options"] == {
-        "routers": ["10.1.0.1", "10.1.0.2"], "default-ip-ttl": 240, "vendor-specific": ["1=c0a80001"],
-        "boot-file-name": "EST5EDT4,M3.2.0", "timezone-name": "Europe/Berlin",
-        "domain-search": ["a.example", "b.example"], "proxy-auto-discovery": "http://a/b,c",
-    }  # fmt: skip
+        "dns-servers": "",
+        "default-ip-ttl": 240,
+        "vendor-specific": ["1=c0a80001"],
+        "boot-file-name": "EST5EDT4,M3.2.0",
+        "timezone-name": "Europe/Berlin",
+        "domain-search": ["a.example", "b.example"],
+        "proxy-auto-discovery": "http://a/b,c",
+    }
+    assert found["subnet"][0]["routers"] == ["10.1.0.1", "10.1.0.2"]
     assert found["dhcp"]["force-options"] == ["routers"]
     assert len(notes) == 1
     assert "nonsense" in notes[0]
@@ -76,7 +83,12 @@ def test_options_within_options(tmp_path: Path) -> None:
         tmp_path, {"kea.conf": configuration(**{"option-data": data, "option-def": definitions})}, LAN
     )
     assert notes == []
-    assert found["options"] == {"vendor-specific": ["1=0a010002"], "vendor-identifying-data": ["339=02020007"]}
+    assert found["options"] == {
+        "routers": "",
+        "dns-servers": "",
+        "vendor-specific": ["1=0a010002"],
+        "vendor-identifying-data": ["339=02020007"],
+    }
 
 
 def test_one_of_two_servers(tmp_path: Path) -> None:
@@ -86,7 +98,7 @@ def test_one_of_two_servers(tmp_path: Path) -> None:
     text = configuration(**{"subnet4": [subnet], "hooks-libraries": [{"library": "libdhcp_ha.so"}], "t1-percent": 0.5})
     found, notes = imported(tmp_path, {"kea.conf": text.replace("0.5", ".5")}, LAN)
     assert found["subnet"][0]["ranges"] == ["10.1.0.10-10.1.0.19", "10.1.0.20-10.1.0.29"]
-    assert [note for note in notes if "ddhcp does that by itself" not in note] == []
+    assert notes == ["libdhcp_ha.so: replaced by ddhcp's own failover"]
 
 
 def test_a_host_has_what_its_classes_have(tmp_path: Path) -> None:
@@ -112,18 +124,17 @@ def test_conditions_of_any_shape(tmp_path: Path) -> None:
     subnets.append({"subnet": "10.1.1.0/24", "pools": [{"pool": "10.1.1.0/25"}], "client-class": "KNOWN"})  # type: ignore[dict-item]
     text = configuration(**{"client-classes": classes, "subnet4": subnets})
     found, notes = imported(tmp_path, {"kea.conf": text}, LAN)
-    assert notes == ["class late: it builds on absent, which ddhcp cannot tell"]
-    assert found["block-bits"] == 2, "so that no block has addresses of two classes"
+    assert notes == ["member('absent'): no class of this name is defined before; it is treated as false"]
     assert found["class"] == [
-        {"name": "for KNOWN", "any-of": ["known"]},
-        {"name": "named, part 1", "sends": {"host-name": ["tv"]}},
-        {"name": "named", "sends": {"host-name": ["*"]}, "none-of": ["named, part 1"], "boot-file": "y"},
-        {"name": "phones, part 1", "vendor-class": ["Aastra"]},
-        {"name": "phones, part 2", "sends": {"client-architecture": [7]}},
-        {"name": "phones", "any-of": ["phones, part 1", "phones, part 2"]},
-        {"name": "rest", "none-of": ["phones", "known"], "boot-file": "x", "ranges": ["10.1.0.10-10.1.0.99"]},
+        {"name": "Aastra", "vendor-class": ["Aastra"]},
+        {"name": "client-architecture 00:07", "sends": {"client-architecture": [7]}},
+        {"name": "phones", "any-of": ["Aastra", "client-architecture 00:07"]},
+        {"name": "rest", "none-of": ["phones", "known"], "boot-file": "x"},
+        {"name": "tv", "sends": {"host-name": ["tv"]}},
+        {"name": "named", "sends": {"host-name": ["*"]}, "none-of": ["tv"], "boot-file": "y"},
+        {"name": "rest (2)", "all-of": ["rest"], "ranges": ["10.1.0.10-10.1.0.99"]},
     ]
-    assert [subnet.get("only") for subnet in found["subnet"]] == [None, ["for KNOWN"]]
+    assert [subnet.get("only") for subnet in found["subnet"]] == [None, ["known"]]
 
 
 def test_the_first_class_that_fits_counts(tmp_path: Path) -> None:
@@ -136,10 +147,8 @@ def test_the_first_class_that_fits_counts(tmp_path: Path) -> None:
     found, notes = imported(tmp_path, {"kea.conf": configuration(**{"client-classes": classes})}, LAN)
     assert notes == []
     assert found["class"] == [
-        {"name": "ipxe", "user-class": ["iPXE"]},
-        {"name": "lab", "all-of": ["ipxe", "known"], "boot-file": "lab"},
         {"name": "uefi", "sends": {"client-architecture": [7]}, "next-server": "10.1.0.2", "boot-file": "ipxe.efi"},
-        {"name": "ipxe before others", "all-of": ["ipxe"], "boot-file": "http://10.1.0.2/menu"},
+        {"name": "ipxe", "sends": {"user-class": ["iPXE*"]}, "boot-file": "http://10.1.0.2/menu"},
     ]
 
 
@@ -155,9 +164,10 @@ def test_options_of_a_subnet_go_before_those_of_classes(tmp_path: Path) -> None:
     ]
     text = configuration(**{"client-classes": classes, "subnet4": subnets, "reservations": [host]})
     found, notes = imported(tmp_path, {"kea.conf": text}, LAN)
-    assert notes == ["class phones: dns-servers is now as the class has it, also in 10.1.1.0/24, which has its own"]
+    assert notes == []
     assert found["class"][0]["options"] == found["reservation"][0]["options"] == {"dns-servers": ["10.1.0.8"]}
-    assert [subnet["options"]["ntp-servers"] for subnet in found["subnet"]] == [["10.1.0.1"]] * 2
+    assert found["options"]["ntp-servers"] == ["10.1.0.1"]
+    assert found["class"][0]["subnets"] == ["10.1.0.0/24"]
 
 
 def test_options_within_options_that_have_the_code_0_or_that_kea_knows(tmp_path: Path) -> None:
@@ -170,7 +180,12 @@ def test_options_within_options_that_have_the_code_0_or_that_kea_knows(tmp_path:
         tmp_path, {"kea.conf": configuration(**{"option-def": [definition], "option-data": data})}, LAN
     )
     assert notes == []
-    assert found["options"] == {"vendor-specific": ["0=2f61"], "vendor-identifying-data": ["4491=02040a010002"]}
+    assert found["options"] == {
+        "routers": "",
+        "dns-servers": "",
+        "vendor-specific": ["0=2f61"],
+        "vendor-identifying-data": ["4491=02040a010002"],
+    }
     assert found["dhcp"]["force-options"] == ["vendor-specific"]
 
 
@@ -192,24 +207,31 @@ def test_hosts_and_classes(tmp_path: Path) -> None:
     text = configuration(**{"reservations": hosts, "client-classes": classes})
     found, notes = imported(tmp_path, {"kea.conf": text}, LAN)
     assert found["reservation"] == [
-        {"mac": "02:00:5e:00:00:01", "address": "10.1.0.5", "hostname": "printer"},
-        {"client-id": b"kitchen".hex(":"), "address": "10.1.0.6"},
+        {"mac": "02:00:5e:00:00:01", "address": "10.1.0.5", "hostname": "printer.office.example"},
+        {"client-id": "6b:69:74:63:68:65:6e", "address": "10.1.0.6"},
         {"duid": "00:01:02:03", "address": "10.1.0.7", "boot-file": "x"},
     ]
     assert found["class"] == [
-        {"name": "phones", "vendor-class": ["Aastra", "snom"], "next-server": "10.1.0.2"},
         {"name": "efi", "sends": {"client-architecture": [7]}, "boot-file": "x.efi"},
+        {"name": "phones", "sends": {"vendor-class": ["Aastra*", "snom"]}, "next-server": "10.1.0.2"},
         {"name": "DROP", "mac-prefix": ["0a:0b:0c"], "deny": True},
     ]
-    assert len(notes) == 3
+    assert [note.partition(": ")[0] for note in notes] == [
+        "pkt4.len == 9",
+        "flex-id",
+        "10.1.0.8",
+        "02:00:5e:00:00:01",
+        "10.1.0.6",
+        "10.1.0.7",
+    ]
 
 
-def test_networks_that_fit_no_pool_are_imported_one_by_one(tmp_path: Path) -> None:
+def test_unrelated_networks_are_imported_together_or_one_by_one(tmp_path: Path) -> None:
     subnets = [{"subnet": f"{net}.0/24", "pools": [{"pool": f"{net}.9-{net}.99"}]} for net in ("10.1.0", "192.168.1")]
     files = {"kea.conf": configuration(subnet4=subnets)}
-    with pytest.raises(ImportFailed, match=r"--network 10\.1\.0\.0/24"):
-        imported(tmp_path, files)
-    assert imported(tmp_path, files, network="192.168.1.0/24")[0]["network"] == "192.168.1.0/24"
+    assert [each["network"] for each in imported(tmp_path, files)[0]["subnet"]] == ["10.1.0.0/24", "192.168.1.0/24"]
+    found, _ = imported(tmp_path, files, network="192.168.1.0/24")
+    assert [each["network"] for each in found["subnet"] if "ranges" in each] == ["192.168.1.0/24"]
 
 
 @pytest.mark.parametrize("text", ['{"Dhcp6": {}}', '{"Dhcp4": {', "{" * 100_000, '{"Dhcp4": []}', '{ "a": 1 } x'])

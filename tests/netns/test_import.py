@@ -19,7 +19,7 @@ from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.waiting import wait_until
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 CLIENTS, NEWCOMERS = 300, 60
 FIRST, LAST = "10.0.1.10", "10.0.2.200"

@@ -1,5 +1,6 @@
-"""The way in: what another DHCP server's files say, as a configuration of ddhcp and as leases in its store.
+"""Import the configuration and leases of another DHCP server.
 
-A reader for each format fills :class:`~.model.Findings`; ``target.py`` writes them as ``ddhcp.toml``, ``handover.py``
-gives the leases to the store.
+A reader per server (``isc``, ``kea``, ``dnsmasq``) turns statements into conditional rules, in that server's order of
+precedence, and reports each statement that it does not consume. ``layering`` distributes the rules over ddhcp's
+subnets, classes and reservations, ``writer`` formats those as TOML, and ``handover`` writes the leases to the store.
 """

@@ -1,25 +1,26 @@
-"""Files as people have them, read as text: any common encoding and line ending, each file once, none without bound."""
+"""Read input files of limited size in any common encoding and line ending."""
 
 from __future__ import annotations
 
 import codecs
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
 from .model import ImportFailed
 
-MAX_FILE_BYTES = 256 << 20  # a million leases, written down more than once
-MAX_FILES = 1000  # with all that they include
+MAX_FILE_BYTES = 256 << 20  # a million leases, each logged several times
+MAX_FILES = 10_000  # including nested includes
 _MARKS = (
     (codecs.BOM_UTF8, "utf-8-sig"), (codecs.BOM_UTF32_LE, "utf-32"), (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"), (codecs.BOM_UTF16_BE, "utf-16"),
 )  # fmt: skip
-_LEFT_BESIDE = ("~", ".dpkg-dist", ".dpkg-old", ".dpkg-new")
+_BACKUP_SUFFIXES = ("~", ".dpkg-dist", ".dpkg-old", ".dpkg-new")
 _PACKED = {b"\x1f\x8b": "gunzip", b"\xfd7zXZ": "unxz", b"BZh": "bunzip2", b"\x28\xb5\x2f\xfd": "unzstd"}
 
 
 def decode(data: bytes, name: str) -> str:
-    """The text of a file, its lines ended by newlines alone. Raises :class:`ImportFailed` if it is none."""
+    """Decode a file and normalise its line endings. Raises :class:`ImportFailed` if it is not text."""
     for magic, program in _PACKED.items():
         if data.startswith(magic):
             raise ImportFailed(f"{name} is compressed; unpack it first with {program}")
@@ -27,42 +28,56 @@ def decode(data: bytes, name: str) -> str:
     if not encoding and b"\0" in data:
         encoding = "utf-16-le" if not any(data[1:40:2]) else "utf-16-be" if not any(data[:40:2]) else ""
         if not encoding:
-            raise ImportFailed(f"{name} is no text file; name a configuration or a list of leases")
+            raise ImportFailed(f"{name} is not a text file; pass a configuration or lease file")
     try:
         text = data.decode(encoding or "utf-8")
     except UnicodeDecodeError:
         if encoding:
-            raise ImportFailed(f"{name} is damaged: it says that it is {encoding}, and is not") from None
-        text = data.decode("cp1252", "replace")  # comments and names of people who wrote it long ago
+            raise ImportFailed(f"{name} is damaged: it is not valid {encoding}") from None
+        text = data.decode("cp1252", "replace")  # old files with non-ASCII comments
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
 class Files:
-    """Reads files, each once."""
+    """Reads files and tracks which ones have been read."""
 
     def __init__(self) -> None:
         self._seen: set[Path] = set()
+        self._count = 0
 
     def read(self, path: Path) -> str | None:
-        """The text at ``path``; None if it was read before. Raises :class:`ImportFailed`."""
-        real = path.resolve()
-        if real in self._seen:
-            return None
-        if len(self._seen) >= MAX_FILES:
-            raise ImportFailed(f"more than {MAX_FILES} files are included; name fewer of them")
-        self._seen.add(real)
+        """Return a file's text, or None if it has been read before. Raises :class:`ImportFailed`."""
+        return None if path.resolve() in self._seen else self.include(path)
+
+    def skip(self, path: Path) -> None:
+        """Treat a file as read."""
+        self._seen.add(path.resolve())
+
+    def include(self, path: Path) -> str:
+        """Return a file's text, even if it has been read before. Raises :class:`ImportFailed`."""
+        self._count += 1
+        if self._count > MAX_FILES:
+            raise ImportFailed(f"more than {MAX_FILES} files are included; check for an include loop")
+        self._seen.add(path.resolve())
         try:
             with path.open("rb") as file:
                 data = file.read(MAX_FILE_BYTES + 1)
         except OSError as error:
-            raise ImportFailed(f"{path}: {error.strerror}; check the path and its mode") from None
+            raise ImportFailed(f"{path}: {error.strerror}; check the path and its permissions") from None
         if len(data) > MAX_FILE_BYTES:
             raise ImportFailed(f"{path} is larger than {MAX_FILE_BYTES >> 20} MiB; is it the right file?")
         return decode(data, str(path))
 
 
+def locate(name: str, referrer: str) -> Path:
+    """Find an included file at its path or, for a copied configuration, next to the file that includes it."""
+    directory, parts = Path(referrer).parent, Path(name).parts
+    candidates = [directory.joinpath(*parts[at:]) for at in range(len(parts))]
+    return next(filter(os.path.exists, candidates), directory / name)
+
+
 def in_directory(directory: Path) -> Iterator[Path]:
-    """The files of a directory of configurations, in order, without what editors and packages leave beside them."""
+    """Yield the files of a configuration directory in order, without editor and package backups."""
     for path in sorted(directory.iterdir()):
-        if path.is_file() and not path.name.startswith((".", "#")) and not path.name.endswith(_LEFT_BESIDE):
+        if path.is_file() and not path.name.startswith((".", "#")) and not path.name.endswith(_BACKUP_SUFFIXES):
             yield path

@@ -1,5 +1,4 @@
-"""Leases that another server gave, entered into the store as if this node had given them: it owns their blocks, and its
-clients renew with it."""
+"""Write imported leases to the store as this node's own, with claims on their blocks."""
 
 from __future__ import annotations
 
@@ -16,16 +15,15 @@ from ..dhcp import Message, identity
 from ..dhcp import constants as c
 from ..store.database import SqliteStore
 from .model import Lease
+from .rules import INFINITE_S
 
-PROMISE_MARGIN_S = 5.0  # between the end of a lease and that of the promise for its block
-ENDLESS_S = 10 * 365 * 86400.0  # such a client never asks again, so its address is never free
+CLAIM_MARGIN_S = 5.0  # by which the claim on a block outlasts its leases
 _CHADDR_BYTES = 16
 
 
 @dataclass
 class Result:
-    """How many leases run, how many clients are only remembered, and which addresses were left as the store had them
-    or are not in the pool."""
+    """Counts of leases: active, expired, skipped for a lease in the store, and outside all subnets."""
 
     running: int = 0
     remembered: int = 0
@@ -34,8 +32,10 @@ class Result:
 
 
 def hand_over(leases: Iterable[Lease], config: NodeConfig, path: Path) -> Result:
-    """Write the leases into the store at ``path``. A lease that it has already, of another client and with a later end,
-    stays. Raises :class:`~ddhcp.errors.StartError` if a daemon uses it, OSError or sqlite3.Error."""
+    """Write the leases to the store at ``path``, except where another client has a longer lease.
+
+    Raises :class:`~ddhcp.errors.StartError` if a daemon has the store open, OSError or sqlite3.Error.
+    """
     result, now, to_boot = Result(), boot_time(), wall_minus_boot()
     store = SqliteStore(path, config.pool)
     try:
@@ -50,11 +50,11 @@ def hand_over(leases: Iterable[Lease], config: NodeConfig, path: Path) -> Result
                 result.kept += 1
             else:
                 rows.append(row)
-        promised = _promises(rows, config)
-        rows = [row for row in rows if config.pool.index_of(row.address) in promised]
+        expiries = _claim_expiries(rows, config)
+        rows = [row for row in rows if config.pool.index_of(row.address) in expiries]
         result.running = sum(row.state == "leased" for row in rows)
         result.remembered = len(rows) - result.running
-        effects: list[StoreEffect] = [SaveBlock(StoredBlock(index, until)) for index, until in promised.items()]
+        effects: list[StoreEffect] = [SaveBlock(StoredBlock(index, until)) for index, until in expiries.items()]
         effects += map(SaveLease, rows)
         store.commit(effects)
     finally:
@@ -64,27 +64,27 @@ def hand_over(leases: Iterable[Lease], config: NodeConfig, path: Path) -> Result
 
 
 def _row(lease: Lease, config: NodeConfig, now: float, to_boot: float) -> StoredLease:
-    ends_at = now + ENDLESS_S if lease.ends_at is None else lease.ends_at - to_boot
+    ends_at = now + INFINITE_S if lease.ends_at is None else lease.ends_at - to_boot
     state = "declined" if lease.is_declined else "leased" if ends_at > now else "expired"
     chaddr = lease.hardware.ljust(_CHADDR_BYTES, b"\0")
     options = {c.OPT_CLIENT_ID: lease.client_id} if lease.client_id else {}
-    asking = Message(htype=lease.hardware_type, hlen=len(lease.hardware), chaddr=chaddr, options=options)
-    client = identity(asking, ignore_client_id=config.policy.ignore_client_id)
+    request = Message(htype=lease.hardware_type, hlen=len(lease.hardware), chaddr=chaddr, options=options)
+    client = identity(request, ignore_client_id=config.policy.ignore_client_id)
     return StoredLease(int(lease.address), client, chaddr, state, ends_at, lease.hostname)
 
 
-def _promises(rows: list[StoredLease], config: NodeConfig) -> dict[int, float]:
-    """By block, up to when it is this node's: as long as the latest lease in it. Those without are anybody's."""
-    promised: dict[int, float] = {}
+def _claim_expiries(rows: list[StoredLease], config: NodeConfig) -> dict[int, float]:
+    """Return the claim expiry of each block that has an active lease."""
+    expiries: dict[int, float] = {}
     for row in rows:
         if row.state == "leased":
             index = config.pool.index_of(row.address)
-            promised[index] = max(promised.get(index, 0.0), row.expires_at + PROMISE_MARGIN_S)
-    return promised
+            expiries[index] = max(expiries.get(index, 0.0), row.expires_at + CLAIM_MARGIN_S)
+    return expiries
 
 
 def _give_to_owner(path: Path) -> None:
-    """The daemon may run as another user, who owns the directory."""
+    """Give the store to the owner of its directory, as the daemon may run as that user."""
     owner = path.parent.stat()
     for each in path.parent.glob(f"{path.name}*"):
         if os.geteuid() == 0:

@@ -1,10 +1,11 @@
-"""The command ``ddhcp-import``: from another server's files to a configuration and a store that ddhcp goes on with."""
+"""The ``ddhcp-import`` command."""
 
 from __future__ import annotations
 
 import argparse
 import io
 import json
+import os
 import sqlite3
 import sys
 import time
@@ -18,36 +19,36 @@ from ..core import NodeConfig
 from ..daemon.assemble import node_config
 from ..daemon.cli import default_store_path
 from ..errors import StartError
-from ..settings import Settings, load, parse, schema
+from ..settings import Settings, dhcp, load, parse, schema
 from .handover import Result, hand_over
+from .machine import this_machine
 from .model import Findings, ImportFailed
+from .notes import by_severity
 from .reading import read_all
-from .surroundings import of_this_machine
-from .target import Wishes, write
+from .writer import Output, Overrides, summary, write
 
 SERVICE_DIRECTORY, SERVICE_STORES = Path("/etc/ddhcp"), Path("/var/lib/ddhcp")  # of the unit ddhcp@NAME
-SHOWN_NOTES = 20  # on the terminal; the file has them all
 _EXAMPLES = """\
 examples:
   ddhcp-import /etc/dnsmasq.conf /var/lib/misc/dnsmasq.leases
   ddhcp-import /etc/kea/kea-dhcp4.conf /var/lib/kea/kea-leases4.csv
   ddhcp-import /etc/dhcp/dhcpd.conf /var/lib/dhcp/dhcpd.leases
-  ddhcp-import -n /etc/config/dhcp /etc/config/network      only show it
+  ddhcp-import -n /etc/config/dhcp /etc/config/network      preview
   ddhcp-import -o /etc/ddhcp/lan.toml /var/lib/misc/dnsmasq.leases
-                             only the leases, for the configuration there
+                             only the leases, for an existing configuration
 
-First look at the file that it writes. Then stop the old server, hand over
+Review the report and the generated file. Then stop the old server, import
 its leases, and start ddhcp.
 
-Exit status: 0 imported, 2 not possible."""
+Exit status: 0 imported, 2 failed."""
 
 
 def build_parser() -> argparse.ArgumentParser:
-    """The parser of the command line."""
+    """Build the command-line parser."""
     parser = argparse.ArgumentParser(
         prog="ddhcp-import",
-        description="Go on where another DHCP server stopped: write its settings as a ddhcp.toml,\n"
-        "which says what could not be carried over, and hand its leases to the store.\n"
+        description="Convert the configuration of another DHCP server to a ddhcp.toml, report\n"
+        "what differs, and import its leases into the lease store.\n"
         "Reads files of dnsmasq, Pi-hole, OpenWrt, Kea and ISC dhcpd.",
         epilog=_EXAMPLES,
         formatter_class=argparse.RawDescriptionHelpFormatter,
@@ -55,21 +56,21 @@ def build_parser() -> argparse.ArgumentParser:
     parser.add_argument("files", metavar="FILE", nargs="+", help="configurations and leases, in any order")
     parser.add_argument(
         "-o", "--output", metavar="PATH", type=Path, default=Path("ddhcp.toml"),
-        help="the configuration to write, or to go by if FILEs have\nleases alone (default: ddhcp.toml)",
+        help="configuration to write, or to read if FILEs hold\nonly leases (default: ddhcp.toml)",
     )  # fmt: skip
-    parser.add_argument("-f", "--force", action="store_true", help="write it even if it exists")
+    parser.add_argument("-f", "--force", action="store_true", help="overwrite an existing configuration")
     parser.add_argument("-n", "--dry-run", action="store_true", help="write nothing, print the configuration")
-    parser.add_argument("-c", "--client-interface", metavar="IFACE", default="", help="where the clients are")
-    parser.add_argument("-i", "--server-interface", metavar="IFACE", default="", help="where other servers are")
+    parser.add_argument("-c", "--client-interface", metavar="IFACE", default="", help="interface to serve clients on")
+    parser.add_argument(
+        "-i", "--server-interface", metavar="IFACE", default="", help="interface to the other ddhcp nodes"
+    )
     parser.add_argument(
         "--address", metavar="ADDRESS/LENGTH", type=_address, action="append", default=[],
-        help="an address of the old server, if that is another machine",
+        help="address of the old server, if it is another machine; repeatable",
     )  # fmt: skip
-    parser.add_argument(
-        "--network", metavar="NETWORK", type=_network, help="of several networks, only those in this one"
-    )
-    parser.add_argument("--store", metavar="PATH", default="", help="the database to hand the leases to")
-    parser.add_argument("--json", action="store_true", help="tell what was done as JSON")
+    parser.add_argument("--network", metavar="NETWORK", type=_network, help="import only the subnets within NETWORK")
+    parser.add_argument("--store", metavar="PATH", default="", help="lease store to import into")
+    parser.add_argument("--json", action="store_true", help="print the result and all notes as JSON")
     parser.add_argument("-V", "--version", action="version", version=f"ddhcp-import {__version__}")
     return parser
 
@@ -89,16 +90,16 @@ def _network(text: str) -> IPv4Network:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command; its exit status."""
+    """Run the command and return its exit status."""
     if isinstance(sys.stdout, io.TextIOWrapper):
-        sys.stdout.reconfigure(errors="backslashreplace")  # people's comments, on a terminal without their letters
+        sys.stdout.reconfigure(errors="backslashreplace")  # quoted input may not fit the terminal's encoding
     given = build_parser().parse_args(arguments)
     progress = output.Progress(is_quiet=given.json)
     try:
         _run(given, progress)
         sys.stdout.flush()
         return 0
-    except BrokenPipeError:  # whoever reads the output has seen enough
+    except BrokenPipeError:  # the reader has closed the pipe
         output.discard()
         return output.EXIT_UNREAD
     except (ImportFailed, StartError, OSError, sqlite3.Error) as error:
@@ -109,69 +110,83 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _run(given: argparse.Namespace, progress: output.Progress) -> None:
-    surroundings = of_this_machine()
+    machine = this_machine()
     for address in given.address:
-        surroundings.add("", address)
-    findings = Findings(tell=progress.tell)
-    text = ""
-    has_settings = read_all(list(map(Path, given.files)), findings, surroundings, time.time())
-    wishes = Wishes(given.client_interface, given.server_interface, given.network, _full(given.store))
+        machine.add("", address)
+    findings = Findings(progress=progress.tell)
+    generated = Output("", "")
+    has_settings = read_all(list(map(Path, given.files)), findings, machine, time.time())
+    overrides = Overrides(
+        given.client_interface, given.server_interface, given.network, _full(given.store), str(_key_path(given))
+    )
     progress.tell("checking the configuration")
     if has_settings:
-        text = write(findings, surroundings, wishes)
-        settings = parse(text.encode(), str(given.output))
+        generated = write(findings, machine, overrides)
+        settings = parse(generated.configuration.encode(), str(given.output))
     elif given.output.exists():
         settings = load(given.output)
     else:
-        what = "leases alone" if findings.leases else "neither settings nor leases, only comments"
-        raise ImportFailed(f"the files have {what}, and {given.output} does not exist; name the configuration too")
+        what = "only leases" if findings.leases else "neither a configuration nor leases"
+        raise ImportFailed(f"the files have {what}, and {given.output} does not exist; pass the configuration too")
     config, result = _config(settings), None
     if has_settings:
         progress.clear()
-        _save(given, text)
+        _save(given, generated)
     if findings.leases and not given.dry_run:
-        path = _store_path(settings, config, given.output, wishes.store)
+        path = _store_path(settings, config, given.output, overrides.store)
         progress.tell(f"writing {len(findings.leases)} leases")
         result = hand_over(findings.leases.values(), config, path)
         progress.clear()
-        _tell(given, findings, config, result, str(path), has_settings=has_settings)
-    elif not given.dry_run:
+        _print_result(given, findings, config, result, str(path), has_settings=has_settings)
+    elif not (given.dry_run and has_settings):
         progress.clear()
-        _tell(given, findings, config, result, "", has_settings=has_settings)
+        _print_result(given, findings, config, result, "", has_settings=has_settings)
+
+
+def _open_private(path: str, flags: int) -> int:
+    descriptor = os.open(path, flags, 0o600)
+    os.fchmod(descriptor, 0o600)  # an existing file may have a wider mode
+    return descriptor
 
 
 def _full(path: str) -> str:
     return str(Path(path).absolute()) if path else ""
 
 
-def _save(given: argparse.Namespace, text: str) -> None:
-    """Write the configuration, or show it."""
+def _key_path(given: argparse.Namespace) -> Path:
+    return Path(f"{given.output.absolute()}".removesuffix(".toml") + ".tsig")
+
+
+def _save(given: argparse.Namespace, generated: Output) -> None:
+    """Write the configuration and its TSIG key, or print the configuration."""
+    text = generated.configuration
     if given.dry_run:
         print(text, end="")
         return
     try:
         with given.output.open("w" if given.force else "x", encoding="utf-8") as file:
             file.write(text)
-    except FileExistsError:
-        raise ImportFailed(
-            f"{given.output} exists; replace it with --force, or name the leases alone to hand over just these"
-        ) from None
+        if generated.key:
+            with open(_key_path(given), "w" if given.force else "x", encoding="utf-8", opener=_open_private) as file:
+                file.write(generated.key)
+    except FileExistsError as error:
+        raise ImportFailed(f"{error.filename} exists; overwrite it with --force, or pass only the lease file") from None
 
 
 def _config(settings: Settings) -> NodeConfig:
-    network = settings[schema.NETWORK_SETTING]
+    """Build the node's configuration, with the first subnet as home prefix unless the file names one."""
+    subnets = (entry.get(dhcp.SUBNET_NETWORK) for entry in settings.all_of(dhcp.SUBNET))
+    network = settings[schema.NETWORK_SETTING] or next(subnets, None)
     if network is None:
-        raise ImportFailed("the configuration names no network, which the leases are to be in; write network = ...")
-    return node_config(settings, network)
+        raise ImportFailed("the configuration has no subnet for the leases; add a [[subnet]]")
+    return node_config(settings, network.supernet(new_prefix=min(network.prefixlen, 32 - settings[schema.BLOCK_BITS])))
 
 
 def _store_path(settings: Settings, config: NodeConfig, output: Path, wanted: str) -> Path:
-    """Where the daemon with this configuration will look: the unit ddhcp@NAME has a place of its own."""
+    """Return the store that the daemon will open with this configuration."""
     path = wanted or settings[schema.STORE_PATH]
     if path == "memory":
-        raise ImportFailed(
-            'the configuration has no store, which the leases need; take store.path = "memory" out of it'
-        )
+        raise ImportFailed('importing leases needs a lease store; remove store.path = "memory"')
     if path:
         return Path(path)
     if output.absolute().parent == SERVICE_DIRECTORY:
@@ -183,42 +198,44 @@ def _service_store(output: Path) -> Path:
     return SERVICE_STORES / output.stem / "leases.sqlite"
 
 
-def _tell(
+def _print_result(
     given: argparse.Namespace, findings: Findings, config: NodeConfig, result: Result | None, store: str, *,
     has_settings: bool,
 ) -> None:  # fmt: skip
-    policy, notes = config.policy, [{"place": str(note.place), "text": note.text} for note in findings.notes]
+    policy = config.policy
     if given.json:
+        notes = [
+            {"place": str(note.place), "text": note.text, "severity": note.severity.name.lower()}
+            for note in by_severity(findings.notes)
+        ]
         document = {
             "servers": list(dict.fromkeys(findings.servers)),
             "configuration": str(given.output) if has_settings else None,
             "network": str(config.pool), "reservations": len(policy.reservations), "classes": len(policy.classes),
             "store": store or None, "leases": asdict(result) if result is not None else None,
-            "notes": notes, "more_notes": findings.more_notes,
+            "notes": notes, "more_notes": findings.more_notes, "subnets": [str(x.network) for x in policy.subnets],
+            "next_steps": [{"text": text, "lines": lines} for text, lines in findings.next_steps.items()],
         }  # fmt: skip
         print(json.dumps(document))
         return
     if has_settings:
-        hosts, options = _count(len(policy.reservations), "reservation"), _count(len(config.options), "option")
-        print(f"{given.output}: {config.pool}, {hosts}, {options}")
+        subnets, hosts = _count(len(policy.subnets), "subnet"), _count(len(policy.reservations), "reservation")
+        print(f"{given.output}: {subnets}, {hosts}")
+    elif result is None:
+        print(f"{_count(len(findings.leases), 'lease')} found, none imported")
     if result is not None:
         past = f", {_count(result.remembered, 'client')} remembered" if result.remembered else ""
-        print(f"{store}: {_count(result.running, 'running lease')}{past}")
+        print(f"{store}: {_count(result.running, 'active lease')}{past}")
         if Path(store) == _service_store(given.output):
-            print(f"  That is where the service ddhcp@{given.output.stem} looks; else start ddhcp with --store {store}")
+            print(f"  This is the store of ddhcp@{given.output.stem}; otherwise use --store {store}")
         if result.kept:
-            print(f"  {_count(result.kept, 'lease')} left out: the store has another client there, for longer")
+            print(f"  {_count(result.kept, 'lease')} skipped: the store has a longer lease for another client")
         if result.elsewhere:
-            print(f"  {_count(result.elsewhere, 'lease')} left out: not in {config.pool}")
-    if notes:
-        print("Not carried over, or not as it stood:")
-        for note in notes[:SHOWN_NOTES]:
-            print(f"  {note['place']}: {note['text']}" if note["place"] else f"  {note['text']}")
-        if len(notes) > SHOWN_NOTES:
-            where = f", all in {given.output}" if has_settings else ""
-            print(f"  and {len(notes) - SHOWN_NOTES + findings.more_notes} more{where}")
+            print(f"  {_count(result.elsewhere, 'lease')} skipped: not in any configured subnet")
+    for line in summary(findings, all_places=False):
+        print(line)
     if result is None and findings.lease_file:
-        print(f"Its leases are in {findings.lease_file}. Stop the old server, then hand them over:")
+        print("\nStop the old DHCP service, then import its leases:")
         print(f"  ddhcp-import -o {given.output} {findings.lease_file}")
 
 

@@ -1,135 +1,107 @@
-"""What the readers find in another server's files, whichever server it was. Plain values, no I/O."""
+"""The server-independent description that readers produce. Plain values, no I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network
 
-LINES_A_REPORT = 1000  # read before it is told how far that is
-MAX_NOTES = 1000  # of one import; beyond that they are only counted
+from .conditions import ALWAYS, CIRCUIT_ID, MAC, REMOTE_ID, Atom, Condition, Test, any_of
+from .notes import MAX_STATEMENT, Note, Place, Severity
+from .options import CLIENT_ID, HOST_NAME
+from .rules import Parameters, Rule
+
+PROGRESS_LINES = 1000  # between two progress reports
+MAX_NOTES = 100_000  # further ones are only counted
+NO_EQUIVALENT = "ddhcp has no equivalent"
+Range = tuple[IPv4Address, IPv4Address]  # first and last address
 
 
 class ImportFailed(Exception):
-    """Nothing can be imported as asked; the text is one line that says why and what to do."""
+    """The import is impossible; the message gives cause and cure."""
 
 
-@dataclass(frozen=True)
-class Place:
-    """A line of a file, counted from 1; 0 for the file as a whole."""
-
-    file: str
-    line: int = 0
-
-    def __str__(self) -> str:
-        return f"{self.file}:{self.line}" if self.line else self.file
-
-
-@dataclass(frozen=True)
-class Note:
-    """Something that was not carried over, or not as it stood."""
+@dataclass(eq=False)
+class Pool:
+    """Dynamic addresses for the clients that meet a condition."""
 
     place: Place
-    text: str
+    ranges: list[Range]
+    condition: Condition = ALWAYS
 
 
-@dataclass
-class Terms:
-    """What a group of clients gets. ``options``: code to bytes. ``broadcast``: how clients are answered that have no
-    address yet. None: as the next wider group has it."""
+@dataclass(eq=False)
+class Subnet:
+    """A network that the old server knew."""
 
-    options: dict[int, bytes] = field(default_factory=dict)
-    forced: set[int] = field(default_factory=set)
-    lease_s: int | None = None
-    min_lease_s: int | None = None
-    max_lease_s: int | None = None
-    next_server: IPv4Address | None = None
-    boot_file: str | None = None
-    server_name: str | None = None
-    broadcast: bool | None = None
+    place: Place
+    network: IPv4Network
+    pools: list[Pool] = field(default_factory=list)
+    scopes: list[list[Rule]] = field(default_factory=list)  # all rules that apply here, weakest first
+    relays: list[IPv4Address] = field(default_factory=list)  # in addition to those with an address in the network
+    guard: Condition = ALWAYS  # which clients may use the subnet
+    interface: str = ""
+    switches: dict[str, bool] = field(default_factory=dict)  # by their key in [dhcp]
+    shared_network: str = ""  # subnets with the same name are on one link
+    default_next_server: IPv4Address | None = field(default_factory=lambda: IPv4Address(0))
 
-    def update(self, other: Terms) -> None:
-        """Take over what the other says."""
-        self.options |= other.options
-        self.forced |= other.forced
-        for name in (
-            "lease_s", "min_lease_s", "max_lease_s", "next_server", "boot_file", "server_name", "broadcast",
-        ):  # fmt: skip
-            if getattr(other, name) is not None:
-                setattr(self, name, getattr(other, name))
+    @property
+    def link(self) -> str:
+        """An identifier of the link that the subnet is on."""
+        return self.shared_network or str(self.network)
+
+    def pool_at(self, address: IPv4Address) -> int | None:
+        """Return the index of the pool that contains an address."""
+        return next((at for at, pool in enumerate(self.pools) if any(a <= address <= b for a, b in pool.ranges)), None)
 
 
-@dataclass
+class SubnetIndex:
+    """Finds the most specific subnet that contains an address."""
+
+    def __init__(self, subnets: Iterable[Subnet]) -> None:
+        self._by_host_bits: dict[int, dict[int, Subnet]] = {}
+        for subnet in sorted(subnets, key=lambda each: -each.network.prefixlen):
+            bits = 32 - subnet.network.prefixlen
+            self._by_host_bits.setdefault(bits, {}).setdefault(int(subnet.network[0]) >> bits, subnet)
+
+    def find(self, address: IPv4Address) -> Subnet | None:
+        """Return the subnet of an address."""
+        return next(filter(None, (each.get(int(address) >> bits) for bits, each in self._by_host_bits.items())), None)
+
+
+@dataclass(eq=False)
 class Host:
-    """A client with a reservation; recognised by any of the first four."""
+    """A reservation, matched by any of its identifiers."""
 
     place: Place
     macs: list[bytes] = field(default_factory=list)
     client_ids: list[bytes] = field(default_factory=list)
     duids: list[bytes] = field(default_factory=list)
     called: list[str] = field(default_factory=list)
-    address: IPv4Address | None = None
-    hostname: str = ""
-    is_denied: bool = False
-    terms: Terms = field(default_factory=Terms)
-
-
-@dataclass(frozen=True)
-class Sent:
-    """An option that a client sends: it is one of ``values``, or begins so where True stands beside."""
-
-    code: int
-    values: tuple[tuple[bytes, bool], ...]
-
-
-@dataclass
-class Group:
-    """Clients that have something in common, told by any value of each criterion that is given. ``sends``: each has to
-    hold. ``any_of``, ``all_of``, ``none_of``: other groups that stand before this one, or all known hosts. ``ranges``:
-    addresses for them alone."""
-
-    place: Place
-    name: str
-    vendor_classes: list[str] = field(default_factory=list)
-    user_classes: list[str] = field(default_factory=list)
-    mac_prefixes: list[bytes] = field(default_factory=list)
     circuit_ids: list[bytes] = field(default_factory=list)
     remote_ids: list[bytes] = field(default_factory=list)
-    sends: list[Sent] = field(default_factory=list)
-    any_of: list[str] = field(default_factory=list)
-    all_of: list[str] = field(default_factory=list)
-    none_of: list[str] = field(default_factory=list)
-    ranges: list[tuple[IPv4Address, IPv4Address]] = field(default_factory=list)
-    is_denied: bool = False
-    terms: Terms = field(default_factory=Terms)
+    address: IPv4Address | None = None
+    hostname: str = ""
+    scopes: list[list[Rule]] = field(default_factory=list)  # applied after the subnet's, unless shared with it
+    tags: set[str] = field(default_factory=set)
+    subnets: list[Subnet] | None = None  # where it applies if it has no address; None: everywhere
 
     @property
-    def has_criterion(self) -> bool:
-        """Whether it is told from everybody."""
-        return any((
-            self.vendor_classes, self.user_classes, self.mac_prefixes, self.circuit_ids, self.remote_ids, self.sends,
-            self.any_of, self.all_of, self.none_of,
+    def identity(self) -> Condition:
+        """The condition that a request is from this host."""
+        return any_of((
+            *(Atom(Test.STARTS, MAC, mac) for mac in self.macs),
+            *(Atom(Test.EQUALS, CLIENT_ID, each) for each in self.client_ids),
+            *(Atom(Test.CONTAINS, CLIENT_ID, each) for each in self.duids),
+            *(Atom(Test.EQUALS, HOST_NAME, name.encode()) for name in self.called),
+            *(Atom(Test.EQUALS, CIRCUIT_ID, each) for each in self.circuit_ids),
+            *(Atom(Test.EQUALS, REMOTE_ID, each) for each in self.remote_ids),
         ))  # fmt: skip
-
-
-@dataclass
-class Subnet:
-    """A network that was served. ``ranges``: first and last address of each; none: hosts with an address of their own
-    only. ``only``: the groups that it is for; none: everybody."""
-
-    place: Place
-    network: IPv4Network
-    ranges: list[tuple[IPv4Address, IPv4Address]] = field(default_factory=list)
-    relays: list[IPv4Address] = field(default_factory=list)
-    only: list[str] = field(default_factory=list)
-    terms: Terms = field(default_factory=Terms)
 
 
 @dataclass(frozen=True)
 class Lease:
-    """An address with its latest client. ``ends_at``: by the wall clock, None for never; in the past for a client that
-    is only remembered. ``client_id``: option 61 as it was sent, b"" if it was not. ``is_declined``: nobody has it, and
-    nobody is to get it until then."""
+    """An address and its latest client. ``ends_at`` is wall-clock time, None for an infinite lease."""
 
     address: IPv4Address
     hardware_type: int
@@ -141,34 +113,67 @@ class Lease:
 
 
 @dataclass
+class Zone:
+    """A DNS zone, its primary server and the name of its TSIG key."""
+
+    place: Place
+    name: str
+    server: str = ""
+    key: str = ""
+    port: int | None = None
+
+
+@dataclass
+class Ddns:
+    """Dynamic DNS settings. ``enabled_at`` is the statement that switches updates on."""
+
+    enabled_at: Place | None = None
+    zones: list[Zone] = field(default_factory=list)
+    keys: dict[str, tuple[str, str]] = field(default_factory=dict)  # algorithm and secret, by name
+    ttl_s: int | None = None
+    switches: dict[str, bool] = field(default_factory=dict)  # by their key in [ddns]
+    unsupported: list[tuple[Place, str]] = field(default_factory=list)  # reported only if updates are on
+
+
+@dataclass
 class Findings:
-    """All that was found. ``servers``: what wrote it. ``lease_file``: where that server keeps its leases.
-    ``tell``: says how far reading has come."""
+    """Everything that was read."""
 
     servers: list[str] = field(default_factory=list)
-    terms: Terms = field(default_factory=Terms)
     subnets: list[Subnet] = field(default_factory=list)
     hosts: list[Host] = field(default_factory=list)
-    groups: list[Group] = field(default_factory=list)
-    denied: list[bytes] = field(default_factory=list)
-    interfaces: list[str] = field(default_factory=list)
+    last_host_wins: bool = False  # of two with the same identifier
+    class_names: dict[Condition, str] = field(default_factory=dict)
+    # Computes the parameters that the old server derives from others, such as lease times and option 43.
+    derive: Callable[[Parameters], None] = lambda parameters: None
+    # Returns the pools whose rules may apply to a reserved address, each with its condition; the first match wins.
+    pools_of_reserved: Callable[[Subnet, IPv4Address], list[tuple[int, Condition]]] = lambda subnet, address: []
+    interfaces: list[str] = field(default_factory=list)  # may contain wildcards; none: those in a declared subnet
+    excluded_interfaces: list[str] = field(default_factory=list)
+    ddns: Ddns = field(default_factory=Ddns)
     leases: dict[IPv4Address, Lease] = field(default_factory=dict)
-    is_authoritative: bool | None = None
-    ignores_client_id: bool = False
-    rapid_commit: bool = False
     lease_file: str = ""
-    notes: list[Note] = field(default_factory=list)
+    notes: dict[Note, None] = field(default_factory=dict)  # an ordered set
     more_notes: int = 0
-    tell: Callable[[str], None] = lambda text: None
-    _noted: set[Note] = field(default_factory=set)
+    next_steps: dict[str, list[str]] = field(default_factory=dict)  # an instruction, and the lines to type for it
+    progress: Callable[[str], None] = lambda text: None
 
-    def note(self, place: Place, text: str) -> None:
-        """Tell of something that was not carried over."""
-        note = Note(place, text)
-        if note in self._noted:
-            return
+    def note(self, place: Place, statement: object, cause: object, severity: Severity = Severity.OPTIONS) -> None:
+        """Report a statement that was dropped or changed."""
+        quoted = str(statement)
+        if len(quoted) > MAX_STATEMENT:
+            quoted = f"{quoted[:MAX_STATEMENT]}..."
         if len(self.notes) < MAX_NOTES:
-            self.notes.append(note)
-            self._noted.add(note)
+            self.notes[Note(place, quoted, str(cause), severity)] = None
         else:
             self.more_notes += 1
+
+    def note_failover(self, place: Place, statement: str) -> None:
+        """Report a failover or high-availability section, and explain how to start the second node."""
+        self.note(place, statement, "replaced by ddhcp's own failover", Severity.OPERATION)
+        step = (
+            "Failover: stop both old servers and import the leases on this one only. Copy this configuration to the "
+            "second server, adjust its interface names and start ddhcp there; it receives the leases over "
+            "server-interface, which must be a link that both share:"
+        )
+        self.next_steps[step] = ["ddhcp -F FILE", "ddhcpctl status"]

@@ -1,13 +1,13 @@
-"""The options of other servers' files: their names, and values as those write them."""
+"""Option names and value formats of the other servers."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from ipaddress import IPv4Address, IPv6Address
 
 from ..core.policy import OWN_OPTIONS
 from ..dhcp import OPTIONS, Kind, encode_option, option_code
-from .model import Terms
+from .rules import Rule, Suboption
 
 # Names that dnsmasq (--help dhcp), Kea and ISC dhcpd (dhcp-options(5)) use and ddhcp does not.
 _NAMES = {
@@ -29,40 +29,42 @@ _NAMES = {
     "vendor-id-encap": 125, "pana-agent": 136, "v4-lost": 137, "capwap-ac-v4": 138, "sip-ua-cs-domains": 141,
     "v4-sztp-redirect": 143, "rdnss-selection": 146, "tftp-server-address": 150, "v4-portparams": 159,
     "loader-configfile": 209, "loader-pathprefix": 210, "option-6rd": 212, "v4-access-domain": 213,
+    "ien116-name-servers": 5, "dhcp-server-identifier": 54, "pxe-system-type": 93, "pxe-interface-id": 94,
+    "pxe-client-id": 97, "cablelabs-client-conf": 122, "vivco": 124, "vivso": 125, "loader-reboottime": 211,
+    "server-ip-address": 255,
 }  # fmt: skip
-LEASE_TIME, RENEWAL_TIME, REBINDING_TIME = 51, 58, 59
-_FOLLOWING = (1, 28)  # mask and broadcast address, from the network
-ROUTERS, DNS_SERVERS, HOST_NAME, DOMAIN_NAME = 3, 6, 12, 15
-BOOT_SERVER, BOOT_FILE = 66, 67
+SUBNET_MASK, ROUTERS, DNS_SERVERS, HOST_NAME, DOMAIN_NAME, BROADCAST_ADDRESS = 1, 3, 6, 12, 15, 28
+LEASE_TIME, SERVER_ID, PARAMETER_LIST, RENEWAL_TIME, REBINDING_TIME = 51, 54, 55, 58, 59
+VENDOR_CLASS, CLIENT_ID, TFTP_SERVER_NAME, BOOT_FILE_NAME, USER_CLASS, RELAY_AGENT = 60, 61, 66, 67, 77, 82
+DOMAIN_SEARCH, SIP_SERVERS, ROUTES, MICROSOFT_ROUTES = 119, 120, 121, 249
+MAX_BYTES = 1024  # of one option, as in ddhcp's configuration
 _SWITCHES = {"1": "true", "0": "false", "on": "true", "off": "false", "yes": "true", "no": "false"}
 NUMBERS = frozenset((Kind.U8, Kind.U16, Kind.U32, Kind.I32))
 LISTS = frozenset(
     (Kind.ADDRESSES, Kind.PAIRS, Kind.U8S, Kind.U16S, Kind.DOMAINS, Kind.ROUTES, Kind.SUBOPTIONS, Kind.VENDOR)
 )
-RAW = frozenset((Kind.BYTES, Kind.SUBOPTIONS, Kind.VENDOR))  # which the servers take byte by byte
+RAW = frozenset((Kind.BYTES, Kind.SUBOPTIONS, Kind.VENDOR))  # opaque to the other servers
 VENDOR_SPECIFIC, VENDOR_IDENTIFYING = 43, 125
 _PAIRS = re.compile(r"[0-9a-fA-F]{2}(?::[0-9a-fA-F]{2})*")
 _WIDTH = re.compile(r"int(?:eger)?\s*(8|16|32)$")
 
 
 def code_of(name: str) -> int:
-    """The code of an option by the name or number that any of the servers uses. Raises ValueError."""
+    """Return the code for an option name or number of any of the servers. Raises ValueError."""
+    name = re.sub(r"^(?:option|unknown)-(?=[0-9]+$)", "", name)
     code = _NAMES.get(name.lower())
     return code if code is not None else option_code(name)
 
 
 def kind_of(code: int) -> Kind:
-    """What the option's value is."""
+    """Return the type of a standard option."""
     info = OPTIONS.get(code)
     return info.kind if info is not None else Kind.BYTES
 
 
-def encode(code: int, values: list[str], read: Callable[[list[str]], bytes] | None = None) -> bytes:
-    """The bytes of an option from the values that stand in a file. ``read``: how to read those whose type nobody told,
-    if not one by one with :func:`guess`. Raises ValueError."""
+def encode(code: int, values: list[str]) -> bytes:
+    """Encode the values of a standard option. Raises ValueError."""
     kind = kind_of(code)
-    if kind in RAW:
-        return read(values) if read is not None else b"".join(map(guess, values))
     if kind is Kind.ROUTES:
         return encode_option(code, _routes(values))
     if kind is Kind.PAIRS and len(values) % 2 == 0 and all(" " not in value for value in values):
@@ -75,13 +77,13 @@ def encode(code: int, values: list[str], read: Callable[[list[str]], bytes] | No
     if kind is Kind.STRING:
         return encode_option(code, ",".join(values))
     if len(values) != 1:
-        raise ValueError(f"it takes {kind.value}")
-    value = values[0].lower().rstrip("ibs") if kind in NUMBERS else values[0]  # dnsmasq: 30i has four bytes
+        raise ValueError(f"the option takes {kind.value}")
+    value = values[0].lower() if kind in NUMBERS else values[0]
     return encode_option(code, str(int(value, 16)) if value.startswith("0x") else value)
 
 
 def _routes(values: list[str]) -> list[str]:
-    """Routes as "10.0.0.0/8 via 10.0.0.1", of networks and gateways in turn, or of the bytes that go on the wire."""
+    """Convert pairs of network and gateway, or wire bytes, to "10.0.0.0/8 via 10.0.0.1"."""
     numbers = [value for value in values if value.isascii() and value.isdecimal()]
     if len(numbers) == len(values) and numbers:
         return _routes_of_bytes(list(map(int, numbers)))
@@ -92,7 +94,7 @@ def _routes(values: list[str]) -> list[str]:
 
 
 def _routes_of_bytes(octets: list[int]) -> list[str]:
-    """RFC 3442: the length of the prefix, as many bytes of it as matter, the gateway."""
+    """Decode prefix length, significant bytes and gateway of each route (RFC 3442)."""
     found = []
     while octets:
         length = octets[0]
@@ -106,43 +108,43 @@ def _routes_of_bytes(octets: list[int]) -> list[str]:
     return found
 
 
-def typed(kind: str, values: list[str]) -> bytes:
-    """The bytes of values whose type a file defines, as "uint16" (Kea) or "unsigned integer 16" (ISC dhcpd). Raises
-    ValueError."""
+def typed(kind: str, value: str) -> bytes:
+    """Encode a value of a declared type, such as "uint16" or "unsigned integer 16". Raises ValueError."""
     if (width := _WIDTH.search(kind)) is not None:
-        numbers = [int(value, 16 if value.lower().startswith("0x") else 10) for value in values]
-        size = int(width[1]) // 8
-        if not all(-1 << 8 * size - 1 <= number < 1 << 8 * size for number in numbers):
-            raise ValueError(f"{', '.join(values)} has no place in {size} bytes")
-        return b"".join(number.to_bytes(size, "big", signed=number < 0) for number in numbers)
+        number, bits = int(value, 16 if value.lower().startswith("0x") else 10), int(width[1])
+        if not -1 << bits - 1 <= number < 1 << bits:
+            raise ValueError(f"the value does not fit {bits} bits")
+        return number.to_bytes(bits // 8, "big", signed=number < 0)
     if kind == "boolean":
-        return bytes(_SWITCHES.get(value.lower(), value) == "true" for value in values)
-    return b"".join(map(guess, values))
+        return bytes((is_true(value),))
+    if kind == "ipv4-address":
+        return IPv4Address(value).packed
+    if kind in ("ip6-address", "ipv6-address"):
+        return IPv6Address(value).packed
+    if kind in ("fqdn", "domain-name"):
+        return encode_option(DOMAIN_SEARCH, [value])
+    raise ValueError(f"the option type {kind} is not supported; write the value in hexadecimal")
 
 
-def pack(values: Mapping[int, bytes]) -> bytes:
-    """Options within an option, each with its code and length. Raises ValueError if one has more than 255 bytes."""
-    return b"".join(bytes((code, len(data))) + data for code, data in sorted(values.items()))
+def is_true(text: str) -> bool:
+    """Parse a Boolean. Raises ValueError."""
+    word = _SWITCHES.get(text.lower(), text.lower())
+    if word not in ("true", "false"):
+        raise ValueError("expected true or false")
+    return word == "true"
 
 
-def guess(value: str) -> bytes:
-    """The bytes of a value whose type nobody told: an address, a number as short as it can be, hexadecimal bytes with
-    colons, else text. That is how dnsmasq reads it."""
-    parts = value.split(".")
-    if len(parts) == 4 and all(part.isascii() and part.isdecimal() and int(part) < 256 for part in parts):
-        return bytes(map(int, parts))
-    if value.isascii() and value.isdecimal() and int(value) < 1 << 32:
-        number = int(value)
-        return number.to_bytes(1 if number < 1 << 8 else 2 if number < 1 << 16 else 4, "big")
-    if (data := colon_bytes(value)) is not None and ":" in value:
-        return data
-    if not value:
-        raise ValueError("it is empty")
-    return value.encode()
+def is_address(text: str) -> bool:
+    """Return whether the text is an IPv4 address."""
+    try:
+        IPv4Address(text)
+    except ValueError:
+        return False
+    return True
 
 
 def colon_bytes(text: str) -> bytes | None:
-    """Bytes in hexadecimal with colons, dashes or neither; a single digit may stand for a byte. None if it is none."""
+    """Parse hexadecimal bytes with colons, dashes or no separator; None if the text is something else."""
     if _PAIRS.fullmatch(text):
         return bytes.fromhex(text.replace(":", ""))
     parts = text.replace("-", ":").split(":")
@@ -157,18 +159,21 @@ def colon_bytes(text: str) -> bytes | None:
 
 
 def hardware(text: str) -> bytes | None:
-    """An Ethernet address in any spelling, as 00:11:22:33:44:55, 0:11:22:33:44:55, 00-11-... or 0011.2233.4455."""
+    """Parse a MAC address such as 00:11:22:33:44:55, 0:11:22:33:44:55, 00-11-... or 0011.2233.4455."""
     data = colon_bytes(text.replace(".", "")) if text.count(".") == 2 else colon_bytes(text)
     return data if data is not None and len(data) == 6 else None
 
 
-def put(terms: Terms, code: int, make: Callable[[], bytes]) -> None:
-    """Enter an option among a group's terms; ``make`` reads its value. Raises ValueError if it cannot be had."""
-    if code in (RENEWAL_TIME, REBINDING_TIME):
-        raise ValueError("clients renew at half of the lease time, and ask every server at seven eighths")
-    if code in OWN_OPTIONS - {LEASE_TIME}:
-        raise ValueError(f"option {code} is set by the server itself")
-    if code == LEASE_TIME:
-        terms.lease_s = int.from_bytes(make(), "big")
-    elif code not in _FOLLOWING:
-        terms.options[code] = make()
+def option_rule(code: int, data: bytes | None, space: str = "") -> Rule:
+    """Build the rule that sets an option, or with None suppresses it. Times become seconds. Raises ValueError."""
+    if not 0 <= code <= 255:
+        raise ValueError("option codes range from 0 to 255")
+    if len(data or b"") > (255 if space else MAX_BYTES):
+        raise ValueError("the value is too long for an option")
+    if space:
+        return Rule(Suboption(space, code), data)
+    if code in (LEASE_TIME, RENEWAL_TIME, REBINDING_TIME):
+        return Rule(code, int.from_bytes(data[-4:], "big") if data else None)
+    if code in OWN_OPTIONS:
+        raise ValueError(f"ddhcp sets option {code} itself")
+    return Rule(code, data or None)

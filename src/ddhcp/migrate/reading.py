@@ -1,106 +1,125 @@
-"""From files to findings: each file to the reader of its format, then what belongs together put together."""
+"""Pass each input file to the reader for its format."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
 
-from . import dnsmasq_leases, isc_leases, kea_leases, odhcpd_leases, pihole
-from .dnsmasq import Dnsmasq
+from .dnsmasq import leases as dnsmasq_leases
+from .dnsmasq import odhcpd_leases, pihole
+from .dnsmasq.config import Dnsmasq
+from .dnsmasq.openwrt import OpenWrt
 from .files import Files, in_directory
-from .isc import LEASE_FILE as ISC_LEASE_FILE
-from .isc import Isc, interfaces_of
-from .kea import Kea
-from .model import Findings, Host, ImportFailed, Place
-from .openwrt import OpenWrt
-from .recognising import Format, recognise
-from .surroundings import Surroundings
+from .formats import Format, detect
+from .isc import leases as isc_leases
+from .isc.config import LEASE_FILE as ISC_LEASE_FILE
+from .isc.config import Isc, interfaces_of
+from .kea import leases as kea_leases
+from .kea.config import Kea
+from .machine import Machine
+from .model import Findings, ImportFailed
+from .notes import Place, Severity
 
 _SERVERS = {
     Format.KEA: "Kea", Format.ISC: "ISC dhcpd", Format.DNSMASQ: "dnsmasq", Format.OPENWRT: "OpenWrt",
     Format.PIHOLE: "Pi-hole",
 }  # fmt: skip
+_DNSMASQ_FAMILY = {Format.DNSMASQ, Format.OPENWRT, Format.PIHOLE}
+_ISC_CONFIG, _ISC_DEFAULTS = Path("/etc/dhcp/dhcpd.conf"), Path("/etc/default/isc-dhcp-server")
 
 
-def read_all(paths: Sequence[Path], findings: Findings, surroundings: Surroundings, now: float) -> bool:
-    """Read files, and those in directories, into ``findings``; whether there are settings among them. ``now``: by the
-    wall clock. Raises :class:`ImportFailed`."""
-    files = Files()
-    dnsmasq = Dnsmasq(findings, surroundings, files)
-    openwrt, isc, kea = OpenWrt(dnsmasq), Isc(findings, files), Kea(findings, files)
-    found = set[Format]()
-    for path in [file for given in paths for file in _files_of(given)]:
-        text = files.read(path)
-        if text is None:
-            continue  # another file has included it
-        name, kind = str(path), recognise(text, str(path))
-        found.add(kind)
+def read_all(paths: Sequence[Path], findings: Findings, machine: Machine, now: float) -> bool:
+    """Read files and directories; return whether they hold a configuration. Raises :class:`ImportFailed`."""
+    readers = _Readers(findings, machine, now)
+    for given in paths:
+        files = _files_of(given)
+        for path in files:
+            readers.read(path, is_named=files == [given])
+    try:
+        readers.finish()
+    except ValueError as error:
+        raise ImportFailed(f"{error}; simplify the classes") from None
+    return bool(findings.servers)
+
+
+class _Readers:
+    def __init__(self, findings: Findings, machine: Machine, now: float) -> None:
+        self._findings, self._now, self._files = findings, now, Files()
+        self._dnsmasq = Dnsmasq(findings, machine, self._files)
+        self._openwrt = OpenWrt(self._dnsmasq)
+        self._isc = Isc(findings, machine, self._files)
+        self._kea = Kea(findings, self._files)
+        self._formats = set[Format]()
+        self._omapi_hosts: Place | None = None
+
+    def read(self, path: Path, *, is_named: bool) -> None:
+        text, name = self._files.read(path), str(path)
+        if text is None or (path.name == "README" and not is_named):  # Debian puts one into dnsmasq.d
+            return
+        kind = detect(text, name)
+        self._formats.add(kind)
         match kind:
             case Format.DNSMASQ:
-                dnsmasq.read(text, name)
+                self._dnsmasq.read(text, name)
             case Format.OPENWRT:
-                openwrt.read(text, name)
-                beside = path.with_name("network")  # without it nobody knows which addresses are meant
-                if path.name == "dhcp" and beside.exists():
-                    openwrt.read(files.read(beside) or "", str(beside))
+                self._openwrt.read(text, name)
             case Format.PIHOLE:
-                pihole.read(text, name, dnsmasq)
+                pihole.read(text, name, self._dnsmasq)
             case Format.KEA:
-                kea.read(text, name)
+                self._kea.read(text, name)
             case Format.ISC:
-                isc.read(text, name)
+                self._isc.read(text, name)
             case Format.ISC_DEFAULTS:
-                findings.interfaces += interfaces_of(text)
+                self._findings.interfaces += interfaces_of(text)
+            case _:
+                before = dict(self._findings.leases)
+                self._read_leases(kind, text, path)
+                if is_named and self._findings.leases == before and path.suffix != ".conf":
+                    cause = "the file adds no leases; if the old server has clients, find the file that it writes"
+                    self._findings.note(Place(name), "", cause, Severity.SERVICE)
+
+    def _read_leases(self, kind: Format, text: str, path: Path) -> None:
+        findings, name, now = self._findings, str(path), self._now
+        match kind:
             case Format.DNSMASQ_LEASES:
                 dnsmasq_leases.read(text, name, findings, now)
             case Format.ODHCPD_LEASES:
                 odhcpd_leases.read(text, findings)
             case Format.ISC_LEASES:
-                isc.read_hosts(isc_leases.read(text, name, findings, now), name)
+                if hosts := isc_leases.read(text, name, findings, now):
+                    self._omapi_hosts = Place(name, hosts[0].line)
+                    self._isc.read_statements(hosts, name)
             case Format.KEA_LEASES:
                 for older in kea_leases.older(path):
-                    kea_leases.read(files.read(older) or kea_leases.HEADER, str(older), findings, now)
+                    if earlier := self._files.read(older):
+                        kea_leases.read(earlier, str(older), findings, now)
                 kea_leases.read(text, name, findings, now)
-    _refuse_mixtures(found)
-    lease_file = Path(findings.lease_file or ISC_LEASE_FILE)
-    if isc.has_hosts_among_leases and lease_file.exists() and (text := files.read(lease_file)) is not None:
-        isc.read_hosts(isc_leases.read(text, str(lease_file), Findings(), now), str(lease_file))
-    if Format.OPENWRT in found:
-        openwrt.finish()
-    if found & {Format.DNSMASQ, Format.OPENWRT, Format.PIHOLE}:
-        dnsmasq.finish()
-    if Format.ISC in found:
-        isc.finish()
-    if findings.hosts and not found & _SERVERS.keys():
-        told = f"{len(findings.hosts)} hosts stand among the leases; name dhcpd.conf as well to reserve their addresses"
-        findings.note(findings.hosts[0].place, told)
-    findings.servers += (server for kind, server in _SERVERS.items() if kind in found)
-    _reserve_endless(findings)
-    return bool(found & _SERVERS.keys())
+
+    def finish(self) -> None:
+        findings, formats = self._findings, self._formats
+        findings.servers += (server for kind, server in _SERVERS.items() if kind in formats)
+        if sum(bool(formats & family) for family in ({Format.KEA}, {Format.ISC}, _DNSMASQ_FAMILY)) > 1:
+            raise ImportFailed(f"the files configure {' and '.join(findings.servers)}; import one server at a time")
+        path = Path(findings.lease_file or ISC_LEASE_FILE)
+        if self._isc.uses_omapi and path.exists() and (text := self._files.read(path)):
+            self._isc.read_statements(isc_leases.read(text, str(path), Findings(), self._now), str(path))
+        if Format.OPENWRT in formats:
+            self._openwrt.finish()
+        if formats & _DNSMASQ_FAMILY:
+            self._dnsmasq.finish()
+        if Format.ISC in formats:
+            self._isc.finish()
+        elif self._omapi_hosts:
+            cause = "the lease file declares hosts; pass dhcpd.conf too to import them"
+            findings.note(self._omapi_hosts, "", cause, Severity.SERVICE)
 
 
 def _files_of(given: Path) -> list[Path]:
-    """A file, those in a directory, or dnsmasq's with the directory that Debian has it read as well."""
+    """Expand a directory, and add the files that the old server's start script reads as well."""
     if given.is_dir():
         return list(in_directory(given))
-    beside = given.with_name("dnsmasq.d")
-    return [given, *(in_directory(beside) if given.name == "dnsmasq.conf" and beside.is_dir() else ())]
-
-
-def _refuse_mixtures(found: set[Format]) -> None:
-    """Settings of two servers would not add up: each has its own defaults."""
-    families = [{Format.KEA}, {Format.ISC}, {Format.DNSMASQ, Format.OPENWRT, Format.PIHOLE}]
-    if sum(bool(found & family) for family in families) > 1:
-        named = " and ".join(server for kind, server in _SERVERS.items() if kind in found)
-        raise ImportFailed(f"these are settings of {named}; import one server at a time")
-
-
-def _reserve_endless(findings: Findings) -> None:
-    """A client whose lease never ends never asks again. No server may give its address to another one, whoever of them
-    is there, so it is reserved."""
-    reserved = {host.address for host in findings.hosts}
-    for lease in findings.leases.values():
-        if lease.ends_at is None and not lease.is_declined and lease.address not in reserved:
-            macs = [lease.hardware] if len(lease.hardware) == 6 else []
-            client_ids = [lease.client_id] if lease.client_id and not macs else []
-            findings.hosts.append(Host(Place("a lease that never ends"), macs, client_ids, address=lease.address))
+    directory = given.with_name("dnsmasq.d")
+    if given.name == "dnsmasq.conf" and directory.is_dir():
+        return [given, *in_directory(directory)]
+    companion = given.with_name("network") if given.name == "dhcp" else _ISC_DEFAULTS if given == _ISC_CONFIG else None
+    return [given, companion] if companion and companion.is_file() else [given]

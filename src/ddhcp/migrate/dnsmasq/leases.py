@@ -1,37 +1,38 @@
-"""dnsmasq's lease file: on each line the end, the hardware address, the address, the name and the client identifier."""
+"""Read dnsmasq's lease file: expiry, MAC address, IP address, host name and client identifier on each line."""
 
 from __future__ import annotations
 
 from ipaddress import IPv4Address
 
-from .dnsmasq_lines import ENDLESS_S, is_address
-from .model import LINES_A_REPORT, Findings, Lease, Place
-from .options import colon_bytes
+from ..model import PROGRESS_LINES, Findings, Lease
+from ..notes import Place, Severity
+from ..options import colon_bytes, is_address
+from ..rules import INFINITE_S
 
 _ETHERNET = 1
-_EARLIEST_S = 1_000_000_000  # in 2001; less is no time of day
+_EARLIEST_S = 1_000_000_000  # in 2001; smaller values are durations
 _NOTHING = "*"
 
 
 def is_lease(line: str) -> bool:
-    """Whether a line is one of such a file."""
+    """Return whether a line looks like one from a lease file."""
     words = line.split()
     return words[:1] == ["duid"] or (4 <= len(words) <= 5 and words[0].isdecimal() and is_address(words[2]))
 
 
 def read(text: str, name: str, findings: Findings, now: float) -> None:
-    """Take the leases of a file. ``now``: by the wall clock."""
+    """Read the leases. ``now`` is wall-clock time."""
     for number, line in enumerate(text.split("\n"), 1):
         words = line.split()
         if words[:1] == ["duid"]:
-            return  # what follows is of DHCPv6
+            return  # DHCPv6 leases follow
         if not words:
             continue
-        if number % LINES_A_REPORT == 0:
-            findings.tell(f"{name}: line {number}")
+        if number % PROGRESS_LINES == 0:
+            findings.progress(f"{name}: line {number}")
         lease = _lease(words, now)
         if lease is None:
-            findings.note(Place(name, number), "this is no lease")
+            findings.note(Place(name, number), "", "malformed lease, skipped", Severity.SERVICE)
         else:
             findings.leases[lease.address] = lease
 
@@ -48,10 +49,10 @@ def _lease(words: list[str], now: float) -> Lease | None:
         return None
     seconds = int(end)
     ends_at: float | None = seconds
-    if seconds in (0, ENDLESS_S):
+    if seconds in (0, INFINITE_S):
         ends_at = None
     elif seconds < _EARLIEST_S:
-        ends_at = now + seconds  # built for machines without a clock, it writes for how long the lease was given
+        ends_at = now + seconds  # builds for machines without a clock store the lease time
     try:
         given = IPv4Address(address)
     except ValueError:

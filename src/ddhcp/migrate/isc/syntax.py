@@ -1,42 +1,46 @@
-"""The language of ISC dhcpd's files (dhcpd.conf(5)): statements that end with a semicolon or have a block in braces."""
+"""Parse ISC dhcpd's files (dhcpd.conf(5)) into statements and blocks."""
 
 from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
 
-from .model import ImportFailed
+from ..model import ImportFailed
 
-MAX_DEPTH = 100  # of blocks within blocks
-_TOKEN = re.compile(r'\s+|\#[^\n]*|"((?:\\.|[^"\\])*)"|([{};,=])|[^\s{};,="#]+|(.)', re.DOTALL)
+MAX_DEPTH = 100  # nested blocks
+_TOKEN = re.compile(r'\s+|\#[^\n]*|"((?:\\.|[^"\\])*)"|([{};,=()])|[^\s{};,=()"#]+|(.)', re.DOTALL)
 _ESCAPE = re.compile(r"\\(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2})|(.))", re.DOTALL)
 _LETTERS = {"t": "\t", "r": "\r", "n": "\n", "b": "\b"}
 
 
 class Quoted(str):
-    """A word that stood in quotes. Each character that was written as a number is one byte."""
+    """A quoted string, with one character per byte."""
+
+    @property
+    def data(self) -> bytes:
+        """The bytes of the string."""
+        return self.encode("latin-1")
 
 
 @dataclass
 class Statement:
-    """``line``: where it begins. ``block``: the statements in its braces, None without them."""
+    """A statement, the line where it starts, and the block in its braces if it has one."""
 
     line: int
     words: list[str] = field(default_factory=list)
     block: list[Statement] | None = None
 
     @property
-    def is_branch(self) -> bool:
-        """Whether it is ``if``, or goes on one."""
-        return self.words[:1] != [] and self.words[0].lower() in ("if", "elsif", "else")
+    def keyword(self) -> str:
+        """The first word, in lower case."""
+        return self.words[0].lower() if self.words else ""
 
-    @property
-    def is_declaration(self) -> bool:
-        """Whether it declares something that takes over what stands around it."""
-        return self.block is not None and not self.is_branch
+    def expression(self, start: int) -> str:
+        """Return the words from ``start`` on for the expression parser, with binary strings in hexadecimal."""
+        return " ".join(map(_literal, self.words[start:]))
 
     def values(self, start: int) -> list[str]:
-        """The words from number ``start`` on, those between commas put together."""
+        """Return the comma-separated values from word ``start`` on."""
         found: list[list[str]] = [[]]
         for word in self.words[start:]:
             if word == "," and not isinstance(word, Quoted):
@@ -45,9 +49,16 @@ class Statement:
                 found[-1].append(word)
         return [" ".join(words) for words in found if words]
 
-    def text(self, start: int) -> str:
-        """The same as it was written, near enough."""
-        return " ".join(f'"{word}"' if isinstance(word, Quoted) else word for word in self.words[start:])
+    def text(self, start: int = 0) -> str:
+        """Return the words from ``start`` on, for messages."""
+        text = " ".join(f'"{word}"' if isinstance(word, Quoted) else word for word in self.words[start:])
+        return re.sub(r"(?<=\() | (?=[,)])", "", text)
+
+
+def _literal(word: str) -> str:
+    if not isinstance(word, Quoted):
+        return word
+    return f'"{word}"' if word.isascii() and '"' not in word else word.data.hex(":")
 
 
 def _unescaped(text: str) -> str:
@@ -60,8 +71,7 @@ def _unescaped(text: str) -> str:
 
 
 def parse(text: str, name: str) -> list[Statement]:
-    """The statements of a file. One that was cut off at its end is left out: such a file was being written. Raises
-    :class:`ImportFailed` if braces do not match."""
+    """Parse a file, ignoring a truncated last lease. Raises :class:`ImportFailed` if braces do not match."""
     found: list[Statement] = []
     around: list[list[Statement]] = []
     current = Statement(0)
@@ -74,8 +84,10 @@ def parse(text: str, name: str) -> list[Statement]:
         if not current.words:
             current.line = line
         if token[1] is not None:
-            current.words.append(Quoted(_unescaped(token[1])))
+            current.words.append(Quoted(_unescaped(token[1].encode().decode("latin-1"))))
             line += word.count("\n")
+        elif word in "{}" and current.words[2:3] == ["code"] and (word == "{" or "{" in current.words):
+            current.words.append(word)  # the record type of an option definition
         elif word == "{":
             if len(around) >= MAX_DEPTH:
                 raise ImportFailed(f"{name}:{line}: braces are nested too deeply")
@@ -85,7 +97,8 @@ def parse(text: str, name: str) -> list[Statement]:
             found, current = current.block, Statement(line)
         elif word == "}":
             if not around:
-                raise ImportFailed(f"{name}:{line}: there is a }} too many")
+                raise ImportFailed(f"{name}:{line}: unmatched }}; remove it or add its {{")
+            found += [current] if current.words else []
             found, current = around.pop(), Statement(line)
         elif word == ";":
             if current.words:
@@ -98,4 +111,6 @@ def parse(text: str, name: str) -> list[Statement]:
         if found[-1].words[:1] != ["lease"]:
             raise ImportFailed(f"{name}:{found[-1].line}: the {{ of {found[-1].text(0)[:40]} is never closed")
         found.pop()
+    elif current.words:
+        found.append(current)
     return found

@@ -1,12 +1,12 @@
-"""The lease file of odhcpd, OpenWrt's other DHCP server: each lease is a comment in a file of hosts (statefiles.c)."""
+"""Read the lease file of OpenWrt's odhcpd: a hosts file with each lease in a comment (statefiles.c)."""
 
 from __future__ import annotations
 
 import re
 from ipaddress import IPv4Address
 
-from .model import Findings, Lease
-from .options import colon_bytes
+from ..model import Findings, Lease
+from ..options import colon_bytes
 
 _ETHERNET = 1
 _SIGN = re.compile(r"^# \S+ [0-9a-f:]+ (?:ipv4|[0-9a-f]+) \S+ -?[0-9]+ [0-9a-f]+ [0-9]+( |$)", re.MULTILINE)
@@ -14,16 +14,16 @@ _LEASE = re.compile(
     r"^# \S+ (?P<mac>[0-9a-f:]+) ipv4 (?P<name>\S+) (?P<end>-?[0-9]+) (?P<address>[0-9a-f]{1,8}) 32( |$)", re.MULTILINE
 )
 _ESCAPED = re.compile(rb"\\x([0-9a-f]{2})")
-_BROKEN = "broken\\x20"  # before a name that is none
+_BROKEN = "broken\\x20"  # marks an invalid host name
 
 
-def is_of_odhcpd(text: str) -> bool:
-    """Whether it is such a file."""
+def is_lease_file(text: str) -> bool:
+    """Return whether the text is an odhcpd lease file."""
     return _SIGN.match(text) is not None
 
 
 def read(text: str, findings: Findings) -> None:
-    """Take the leases of a file. Those of DHCPv6 are left out."""
+    """Read the DHCPv4 leases."""
     for found in _LEASE.finditer(text):
         mac, end = colon_bytes(found["mac"]), int(found["end"])
         name = found["name"] if found["name"] != "-" and not found["name"].startswith(_BROKEN) else ""

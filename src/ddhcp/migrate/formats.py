@@ -1,16 +1,18 @@
-"""Which server's which file a text is: told by what stands in it, since people copy and rename files."""
+"""Detect a file's format from its content, since files get copied and renamed."""
 
 from __future__ import annotations
 
 import enum
 import re
 
-from . import dnsmasq_leases, kea_leases, odhcpd_leases
+from .dnsmasq import leases as dnsmasq_leases
+from .dnsmasq import odhcpd_leases
+from .kea import leases as kea_leases
 from .model import ImportFailed
 
 
 class Format(enum.Enum):
-    """The files that can be read, with what they are called in messages."""
+    """The supported formats."""
 
     KEA = "Kea's configuration"
     KEA_LEASES = "Kea's leases"
@@ -36,7 +38,7 @@ _SIGNS = (
         Format.ISC,
         re.compile(
             r"^\s*(subnet|shared-network|group|host|class|pool|option|include|(default|max|min)-lease-time|(not\s+)?authoritative"
-            r"|ddns-update-style|key|zone)\b[^=;{]*[;{\"]",
+            r"|ddns-update-style|key|zone)\b(?!-)[^=;{]*[;{\"]",
             _LINES,
         ),
     ),
@@ -46,11 +48,11 @@ _ANSWER = re.compile(r"\[\s*\{")  # of Kea's control agent
 _SETUP_VARIABLES = re.compile(r"^(PIHOLE_INTERFACE|DHCP_START|DHCP_ACTIVE)=", _LINES)
 
 
-def recognise(text: str, name: str) -> Format:
-    """What kind of file it is. Raises :class:`ImportFailed` if it is none that can be read."""
-    if kea_leases.is_of_kea(text):
+def detect(text: str, name: str) -> Format:
+    """Return a file's format. Raises :class:`ImportFailed` if it is unknown."""
+    if kea_leases.is_lease_file(text):
         return Format.KEA_LEASES
-    if odhcpd_leases.is_of_odhcpd(text):
+    if odhcpd_leases.is_lease_file(text):
         return Format.ODHCPD_LEASES
     skipped = _COMMENTS.match(text)
     rest = text[skipped.end() if skipped else 0 :]
@@ -61,10 +63,8 @@ def recognise(text: str, name: str) -> Format:
     if dnsmasq_leases.is_lease(rest.partition("\n")[0]):
         return Format.DNSMASQ_LEASES
     if _SETUP_VARIABLES.search(text):
-        raise ImportFailed(f"{name} is not what Pi-hole's DHCP reads; name /etc/dnsmasq.d/02-pihole-dhcp.conf")
+        raise ImportFailed(f"{name} is not Pi-hole's DHCP configuration; pass /etc/dnsmasq.d/02-pihole-dhcp.conf")
     for kind, sign in _SIGNS:
         if sign.search(text):
             return kind
-    raise ImportFailed(
-        f"{name} is no file that can be read; name settings or leases of dnsmasq, Pi-hole, OpenWrt, Kea or ISC dhcpd"
-    )
+    raise ImportFailed(f"{name} has an unknown format; expected a file of dnsmasq, Pi-hole, OpenWrt, Kea or ISC dhcpd")

@@ -1,30 +1,30 @@
-"""ISC dhcpd's lease file (dhcpd.leases(5)): each change is added at its end, all times are UTC."""
+"""Read ISC dhcpd's lease file (dhcpd.leases(5)), an append-only log with times in UTC."""
 
 from __future__ import annotations
 
 from datetime import UTC, datetime
 from ipaddress import IPv4Address
 
-from .isc_syntax import Quoted, Statement, parse
-from .model import LINES_A_REPORT, Findings, Lease, Place
-from .options import colon_bytes
+from ..model import PROGRESS_LINES, Findings, Lease
+from ..notes import Place, Severity
+from ..options import colon_bytes
+from .syntax import Quoted, Statement, parse
 
 _TYPES = {"ethernet": 1, "token-ring": 6, "fddi": 8, "infiniband": 32}
 _ENDED = ("free", "backup", "expired", "released", "reset")
 
 
 def read(text: str, name: str, findings: Findings, now: float) -> list[Statement]:
-    """Take the leases of a file; what it says later of an address counts. ``now``: by the wall clock. Returns hosts
-    that were declared while dhcpd ran (OMAPI), as they stand in dhcpd.conf. Raises :class:`~.model.ImportFailed`."""
+    """Read the leases, and return the host declarations added through OMAPI. ``now`` is wall-clock time."""
     hosts: dict[str, Statement] = {}
     for number, statement in enumerate(parse(text, name)):
-        if number % LINES_A_REPORT == 0:
-            findings.tell(f"{name}: line {statement.line}")
+        if number % PROGRESS_LINES == 0:
+            findings.progress(f"{name}: line {statement.line}")
         if statement.words[:1] == ["lease"] and statement.block is not None:
             try:
                 lease = _lease(statement.words[1], statement.block, now)
             except (ValueError, IndexError):
-                findings.note(Place(name, statement.line), "this is no lease")
+                findings.note(Place(name, statement.line), "", "malformed lease, skipped", Severity.SERVICE)
                 continue
             findings.leases[lease.address] = lease
         elif statement.words[:1] == ["host"] and len(statement.words) == 2 and statement.block is not None:
@@ -55,7 +55,7 @@ def _lease(address: str, block: list[Statement], now: float) -> Lease:
 
 
 def _instant(words: list[str]) -> float | None:
-    """``ends never``, ``ends epoch SECONDS`` or ``ends WEEKDAY YYYY/MM/DD HH:MM:SS``."""
+    """Parse ``ends never``, ``ends epoch SECONDS`` or ``ends WEEKDAY YYYY/MM/DD HH:MM:SS``."""
     if words[1] == "never":
         return None
     if words[1] == "epoch":

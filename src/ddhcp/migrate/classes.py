@@ -1,0 +1,139 @@
+"""Express conditions as [[class]] tables, with helper classes where one table cannot hold a condition."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from ..core import policy
+from ..settings.dhcp import MAX_NAMES
+from .conditions import (
+    ALWAYS,
+    KNOWN,
+    NEVER,
+    Atom,
+    Compound,
+    Condition,
+    Test,
+    any_of,
+    is_negation,
+    negate,
+    operands,
+    substitute,
+)  # fmt: skip
+from .notes import printable
+from .options import VENDOR_CLASS
+from .toml_values import Table, match_value, option_key
+
+_MAX_NAME = 48  # characters of a generated name
+
+
+class Classes:
+    """The class tables in order. ``tags`` maps host tags to the classes that their reservations must list."""
+
+    def __init__(self, labels: Mapping[Condition, str], declared: Condition, host_tags: set[str]) -> None:
+        """``labels``: the old server's names. ``declared``: matches the hosts with a reservation in any subnet."""
+        self._declared, self._host_tags = declared, host_tags
+        self._labels = {declared: "declared hosts"} | {self.simplify(x): name for x, name in labels.items()}
+        self._names: dict[Condition, str] = {KNOWN: policy.KNOWN}
+        self._taken = {policy.KNOWN}
+        self.tables: list[Table] = []
+        self.tags: dict[str, str] = {}
+        self.tests_known = False
+
+    def simplify(self, condition: Condition) -> Condition:
+        """Replace the tests that ddhcp does not have, and tags that no host has."""
+
+        def replace(atom: Atom) -> Condition:
+            if atom.test is Test.TAG and atom.field not in self._host_tags:
+                return NEVER
+            return self._declared if atom.test is Test.DECLARED else atom
+
+        return substitute(condition, replace)
+
+    def name_of(self, condition: Condition) -> str:
+        """Return a class with this condition, adding one if necessary."""
+        self.tests_known |= condition == KNOWN
+        return self._names.get(condition) or str(self.add(condition)["name"])
+
+    def add(self, condition: Condition) -> Table:
+        """Append a class and return its table."""
+        criteria: Table = {}
+        tag = str(condition.field) if isinstance(condition, Atom) and condition.test is Test.TAG else None
+        if condition in self._names:
+            criteria = {"all-of": [self.name_of(condition)]}
+        elif condition == ALWAYS:
+            criteria = {"any-of": [policy.KNOWN, self.name_of(negate(KNOWN))]}
+        elif tag is None:
+            for part in operands(condition, "and"):
+                self._require(part, criteria)
+        name = self._unique(self._label(condition))
+        self._names.setdefault(condition, name)
+        if tag is not None:
+            self.tags.setdefault(tag, name)
+        self.tables.append({"name": name, **criteria})
+        return self.tables[-1]
+
+    def _require(self, part: Condition, criteria: Table) -> None:
+        if is_negation(part):
+            criteria.setdefault("none-of", []).append(self.name_of(negate(part)))
+            return
+        groups = _by_field(operands(part, "or"))
+        table, values = criteria, list[object]()
+        if len(groups) > 1:
+            key = "any-of"
+        elif comparisons := [each for each in groups[0] if isinstance(each, Atom) and _is_comparison(each)]:
+            key, values, is_option = _criterion(comparisons)
+            table = criteria.setdefault("sends", {}) if is_option else criteria
+        else:
+            key = "all-of"
+        if key == "all-of" or key in table:
+            criteria.setdefault("all-of", []).append(self.name_of(part))
+        else:
+            table[key] = values or [self.name_of(any_of(group)) for group in groups]
+
+    def _label(self, condition: Condition) -> str:
+        if condition in (ALWAYS, KNOWN):
+            return "everyone" if condition == ALWAYS else "known hosts"
+        if condition in self._labels:
+            return self._labels[condition]
+        if is_negation(condition):
+            return f"not {self._label(negate(condition))}"
+        if isinstance(condition, Compound):
+            return f" {condition.operator} ".join(map(self._label, condition.parts[:_MAX_NAME]))
+        text = condition.value.decode("latin-1")
+        if text and text.isascii() and text.isprintable():
+            return text
+        name = option_key(condition.field) if isinstance(condition.field, int) else condition.field
+        return f"{name} {condition.value.hex(':')}".strip()
+
+    def _unique(self, label: str) -> str:
+        base = name = printable(label)[:_MAX_NAME].strip() or "class"
+        number = 1
+        while name in self._taken:
+            number += 1
+            name = f"{base} ({number})"
+        self._taken.add(name)
+        return name
+
+
+def _is_comparison(atom: Atom) -> bool:
+    return atom.test in (Test.EQUALS, Test.STARTS, Test.CONTAINS)
+
+
+def _by_field(alternatives: tuple[Condition, ...]) -> list[list[Condition]]:
+    """Group the alternatives that fit into one criterion."""
+    groups: dict[object, list[Condition]] = {}
+    for each in alternatives:
+        groups.setdefault(each.field if isinstance(each, Atom) and _is_comparison(each) else each, []).append(each)
+    return [group[at : at + MAX_NAMES] for group in groups.values() for at in range(0, len(group), MAX_NAMES)]
+
+
+def _criterion(atoms: list[Atom]) -> tuple[str, list[object], bool]:
+    """Return key and values for comparisons of one field, and whether the key belongs in ``sends``."""
+    field = atoms[0].field
+    if isinstance(field, str):
+        return field, [each.value.hex(":") for each in atoms], False
+    texts = [each.value.decode("latin-1") for each in atoms if each.test is Test.STARTS and each.value]
+    if field == VENDOR_CLASS and len(texts) == len(atoms) and all(x.isascii() and x.isprintable() for x in texts):
+        return "vendor-class", list(texts), False
+    return option_key(field), [match_value(field, each.value, each.test) for each in atoms], True

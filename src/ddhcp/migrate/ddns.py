@@ -1,0 +1,52 @@
+"""Convert the old server's dynamic DNS settings to the [ddns] table and a TSIG key file."""
+
+from __future__ import annotations
+
+import re
+import shlex
+
+from ..settings.names import MAX_SERVERS
+from .model import NO_EQUIVALENT, Findings, Zone
+from .notes import Severity
+from .toml_values import Table, duration
+
+_MAX_TTL_S = 7 * 86400  # the limit of ddns.ttl
+
+
+def convert(findings: Findings, key_file: str) -> tuple[Table, str]:
+    """Return the table and the content of ``key_file``; both are empty where they do not apply."""
+    ddns = findings.ddns
+    if ddns.enabled_at is None:
+        return {}, ""
+    for place, statement in ddns.unsupported:
+        findings.note(place, statement, f"dynamic DNS: {NO_EQUIVALENT}", Severity.OPERATION)
+    servers: dict[str, None] = {}
+    key_name = next((zone.key for zone in ddns.zones if zone.key), "")
+    for zone in ddns.zones:
+        if len(servers) < MAX_SERVERS and re.fullmatch(r"[\w.:-]+", zone.server):
+            servers[_endpoint(zone)] = None
+        if zone.key != key_name or _endpoint(zone) not in servers:
+            cause = f"dynamic DNS uses one TSIG key and up to {MAX_SERVERS} servers; check that they cover this zone"
+            findings.note(zone.place, zone.name, cause, Severity.OPERATION)
+    if not servers:
+        cause = "dynamic DNS is off, as the files name no DNS server for it; set ddns.servers"
+        findings.note(ddns.enabled_at, "", cause, Severity.OPERATION)
+        return {}, ""
+    table: Table = {"servers": list(servers)} | {key: True for key, is_on in ddns.switches.items() if is_on}
+    if ddns.ttl_s:
+        table["ttl"] = duration(max(1, min(ddns.ttl_s, _MAX_TTL_S)))
+    if not any("in-addr.arpa" in zone.name.lower() for zone in ddns.zones):
+        table["reverse"] = False
+    algorithm, secret = ddns.keys.get(key_name, ("", ""))
+    if secret:
+        step = "The TSIG key goes into a file of its own. To let the service ddhcp@NAME read it:"
+        findings.next_steps[step] = [f"chgrp ddhcp {shlex.quote(key_file)}", f"chmod 640 {shlex.quote(key_file)}"]
+        return table | {"key-file": key_file}, f"{algorithm.lower().partition('.')[0]}:{key_name}:{secret}\n"
+    if key_name:
+        findings.note(ddns.enabled_at, key_name, "the TSIG key was not found; set ddns.key-file", Severity.OPERATION)
+    return table, ""
+
+
+def _endpoint(zone: Zone) -> str:
+    host = f"[{zone.server}]" if ":" in zone.server else zone.server
+    return f"{host}:{zone.port}" if zone.port not in (None, 53) else zone.server

@@ -1,0 +1,388 @@
+"""Read dnsmasq's configuration (dnsmasq(8))."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+from pathlib import Path
+
+from ...dhcp import Kind
+from .. import hosts_file
+from ..conditions import ALWAYS, CIRCUIT_ID, KNOWN, MAC, NEVER, REMOTE_ID, Atom, Condition, Test, all_of, any_of, negate
+from ..files import Files, in_directory, locate
+from ..machine import Machine
+from ..model import NO_EQUIVALENT, Findings, Host, ImportFailed, SubnetIndex
+from ..notes import Place, Severity
+from ..options import (
+    DOMAIN_NAME,
+    HOST_NAME,
+    LEASE_TIME,
+    USER_CLASS,
+    VENDOR_CLASS,
+    VENDOR_IDENTIFYING,
+    VENDOR_SPECIFIC,
+    code_of,
+    colon_bytes,
+    hardware,
+    is_address,
+    option_rule,
+)  # fmt: skip
+from ..rules import BOOT_FILE, BROADCAST, DENY, NEXT_SERVER, SERVER_NAME, Forced, Rule, restrict
+from . import keywords, tags
+from .options import value_of
+from .subnets import DEFAULT_DOMAIN, DEFAULT_LEASE_S, Range, Service, SubnetBuilder
+from .syntax import duration_s, fields_of, octets, starts_with_tag
+from .tags import Tagged, tag_of
+
+LEASE_FILE = "/var/lib/misc/dnsmasq.leases"
+ETHERS = Path("/etc/ethers")
+_SWITCHES = {
+    "dhcp-authoritative": "authoritative",
+    "dhcp-rapid-commit": "rapid-commit",
+    "dhcp-ignore-clid": "ignore-client-id",
+}
+_SIADDR = 255  # dnsmasq's pseudo option server-ip-address
+_EVERYWHERE = IPv4Network("0.0.0.0/0")
+
+
+class Dnsmasq:
+    """Reads the files of one server. Call :meth:`finish` after the last."""
+
+    def __init__(self, findings: Findings, machine: Machine, files: Files) -> None:
+        self.findings, self.machine, self._files = findings, machine, files
+        self.names = hosts_file.HostNames()
+        self.disabling: list[str] = []  # a front end's commands that switch DHCPv4 off
+        self._service = Service()
+        self._hosts_files = [(Place(""), hosts_file.HOSTS)]
+        self._boots: list[tuple[Place, list[str]]] = []
+        self._range_lines: list[str] = []
+        self._other_services: set[str] = set()
+
+    def read(self, text: str, name: str, prefix: str = "") -> None:
+        """Read a configuration file, or with a ``prefix`` such as "dhcp-host=" a file of values."""
+        for number, line in enumerate(text.split("\n"), 1):
+            if line.partition("#")[0].strip():
+                self.read_line(Place(name, number), prefix + line.removeprefix(prefix))
+
+    def read_line(self, place: Place, line: str) -> None:
+        """Read one setting, or report it."""
+        key = ""
+        try:
+            key, values = fields_of(line)
+            if key in _HANDLERS:
+                _HANDLERS[key](self, place, values or [""])
+            elif key in _SWITCHES:
+                self._service.switches[_SWITCHES[key]] = True
+            elif key in ("enable-tftp", "enable-ra"):
+                self._other_services.add("TFTP" if key == "enable-tftp" else "IPv6")
+            elif (key or values) and not keywords.has_no_effect(key):
+                self.findings.note(place, line.strip(), *keywords.CAUSES.get(key, (NO_EQUIVALENT, Severity.OPTIONS)))
+        except (ValueError, ImportFailed, OSError) as error:
+            is_service = key.startswith(("dhcp-range", "dhcp-host", "conf-"))
+            self.findings.note(place, line.strip(), error, Severity.SERVICE if is_service else Severity.OPTIONS)
+
+    # --- files ---
+
+    def _include(self, place: Place, values: list[str], prefix: str = "") -> None:
+        """Read a file or directory. Further values are suffixes: to include if starred, else to exclude."""
+        wanted = tuple(value[1:] for value in values[1:] if value[:1] == "*")
+        unwanted = tuple(value for value in values[1:] if value[:1] not in ("", "*"))
+        path = locate(values[0], place.file)
+        if not values[0] or path.name == "trust-anchors.conf":
+            return
+        for each in in_directory(path) if path.is_dir() else [path]:
+            if each == path or (each.name.endswith(wanted or "") and not each.name.endswith(unwanted)):
+                self.read(self._files.read(each) or "", str(each), prefix)
+            else:
+                self._files.skip(each)
+
+    def _ethers(self, place: Place, values: list[str]) -> None:
+        if ETHERS.exists():  # it is optional, and OpenWrt always enables it
+            lines = (self._files.read(ETHERS) or "").split("\n")
+            self.read("\n".join(",".join(line.partition("#")[0].split()) for line in lines), str(ETHERS), "dhcp-host=")
+
+    def _lease_file(self, place: Place, values: list[str]) -> None:
+        self.findings.lease_file = values[0]
+
+    # --- networks ---
+
+    def _range(self, place: Place, values: list[str]) -> None:
+        sets, requires, rest = list[str](), list[str](), list(values)
+        while starts_with_tag(rest):
+            tag = rest.pop(0)
+            (requires if tag.startswith(("tag:", "net:")) else sets).append(tag_of(tag))
+        if ":" in rest[0]:
+            self._other_services.add("IPv6")
+            return
+        first, last, *more = [*rest, ""][: max(2, len(rest))]
+        if last == "proxy":
+            raise ValueError("ddhcp is not a PXE proxy; keep dnsmasq for this range")
+        addresses = [value for value in more if is_address(value)]  # mask and broadcast address
+        lease_s = duration_s(more[-1]) if more and more[-1] and not is_address(more[-1]) else DEFAULT_LEASE_S
+        if lease_s is None:
+            raise ValueError("the lease time is invalid")
+        ends = sorted(map(IPv4Address, (first, first if last == "static" else last)))
+        network = IPv4Network(f"{first}/{addresses[0]}", strict=False) if addresses else None
+        if network and addresses[1:] not in ([], [str(network[-1])]):
+            self.findings.note(place, addresses[1], "the broadcast address now follows from the subnet mask")
+        self._service.ranges.append(
+            Range(place, sets, requires, ends[0], None if last == "static" else ends[1], network, lease_s)
+        )
+        self._range_lines.append(f"{place}: dhcp-range={','.join(values)}")
+
+    def _domain(self, place: Place, values: list[str]) -> None:
+        name, *where = values
+        if name == "#":
+            raise ValueError("the domain in resolv.conf is not imported; set the option domain-name")
+        interface = self.machine.of_interface(where[0]) if where else None
+        network = interface.network if interface else IPv4Network(where[0], strict=False) if where else _EVERYWHERE
+        last = IPv4Address(where[1]) if where[1:] and is_address(where[1]) else network[-1]
+        domains = self._service.domains
+        domains.append((place, option_rule(DOMAIN_NAME, name.rstrip(".").encode()).value or b"", network[0], last))
+        domains.sort(key=lambda each: each[2] != _EVERYWHERE[0])
+
+    def _interface(self, place: Place, values: list[str]) -> None:
+        self.findings.interfaces += [value for value in values if value not in ("", "lo")]
+
+    def _no_interface(self, place: Place, values: list[str]) -> None:
+        self.findings.excluded_interfaces += values
+
+    def _listen(self, place: Place, values: list[str]) -> None:
+        for address in map(IPv4Interface, filter(is_address, values)):
+            if not address.is_loopback:
+                self._interface(place, [self.machine.interface_in(address.network)])
+                self.machine.add("", address)
+
+    def _port(self, place: Place, values: list[str]) -> None:
+        self._service.has_dns = values == ["53"]
+        self._other_services |= {"DNS"} if values != ["0"] else set()
+
+    # --- hosts ---
+
+    def _add_hosts_file(self, place: Place, values: list[str]) -> None:
+        self._hosts_files.append((place, locate(values[0], place.file)))
+
+    def _no_hosts(self, place: Place, values: list[str]) -> None:
+        self._hosts_files = [each for each in self._hosts_files if each[0].file]
+
+    def _host_record(self, place: Place, values: list[str]) -> None:
+        for address in filter(is_address, values):
+            self.names.learn(address, [value for value in values if not is_address(value)])
+
+    def _host(self, place: Place, values: list[str]) -> None:
+        host, patterns = Host(place, scopes=[[]]), list[Condition]()
+        for value in filter(None, values):
+            if value.startswith(("set:", "net:")):
+                host.tags.add(tag_of(value))
+            elif value.startswith("tag:"):
+                self.findings.note(place, value, "the reservation now applies without this tag too", Severity.SERVICE)
+            elif value.lower().startswith("id:"):
+                host.client_ids += [octets(value[3:])] if value[3:] != "*" else []
+            elif "*" in value:
+                patterns.append(_mac_pattern(value))
+            elif value[0] != "[":  # else an IPv6 address
+                _host_field(host, value)
+        if patterns:
+            self._wildcard_host(host, all_of(any_of(patterns), negate(KNOWN)))
+        if host.identity == NEVER and host.hostname:
+            host.called, host.hostname = [host.hostname], ""
+        if host.identity != NEVER or not patterns:
+            self.findings.hosts.append(host)
+            for tag in host.tags:
+                self._service.tags.set(tag, Atom(Test.TAG, tag))
+
+    def _wildcard_host(self, host: Host, condition: Condition) -> None:
+        if host.address or host.hostname:
+            raise ValueError("hosts that match a wildcard cannot share an address or name")
+        for tag in (*host.tags, "known"):
+            self._service.tags.set(tag, condition)
+        self._service.flags.append(Tagged(host.place, [], restrict(host.scopes[0], condition)))
+
+    # --- tags ---
+
+    def _class(self, place: Place, values: list[str], code: int) -> None:
+        self._service.tags.set(tag_of(values[0]), _contains(code, _value(values).encode()))
+
+    def _agent(self, place: Place, values: list[str], field: str) -> None:
+        self._service.tags.set(tag_of(values[0]), Atom(Test.EQUALS, field, octets(_value(values))))
+
+    def _mac(self, place: Place, values: list[str]) -> None:
+        self._service.tags.set(tag_of(values[0]), _mac_pattern(_value(values)))
+
+    def _match(self, place: Place, values: list[str]) -> None:
+        code = code_of("".join(values[1:2]).removeprefix("option:"))
+        if ":*" in _value(values) or "*:" in _value(values):
+            raise ValueError("wildcards in option values are not supported")
+        data, kind = value_of(code, values[2:]) if any(values[2:]) else (b"", Kind.BYTES)
+        test = Atom(Test.STARTS if kind is Kind.BYTES else Test.EQUALS, code, data)
+        self._service.tags.set(tag_of(values[0]), _contains(code, data) if kind is Kind.STRING else test)
+
+    def _name_match(self, place: Place, values: list[str]) -> None:
+        name = _value(values)
+        test = Test.STARTS if name.endswith("*") else Test.EQUALS
+        spellings = (name, name.lower(), name.upper(), name.capitalize())  # dnsmasq ignores case, ddhcp does not
+        self._service.tags.set(
+            tag_of(values[0]), any_of(Atom(test, HOST_NAME, x.rstrip("*").encode()) for x in spellings)
+        )
+
+    def _tag_if(self, place: Place, values: list[str]) -> None:
+        added = [tag_of(value) for value in values if value.startswith("set:")]
+        self._service.tags.derived.append(([tag_of(value) for value in values if not value.startswith("set:")], added))
+
+    def _flag(self, place: Place, values: list[str], key: str) -> None:
+        if any(values) or key == BROADCAST:
+            self._service.flags.append(Tagged(place, [tag_of(value) for value in values if value], [Rule(key, True)]))
+
+    # --- options ---
+
+    def _option(self, place: Place, values: list[str], *, is_forced: bool = False) -> None:
+        required, space, (name, *given) = _option_fields(values)
+        if name.startswith("option6:"):
+            return
+        code = int(name) if name.isdecimal() else code_of(name.removeprefix("option:"))
+        data, kind = value_of(0 if space else code, given) if any(given) else (b"", Kind.BYTES)
+        if space:
+            rules = _suboption(space, code, data, is_forced=is_forced)
+        elif code == _SIADDR:
+            rules = [Rule(NEXT_SERVER, IPv4Address(data))]
+        else:
+            rules = [option_rule(code, data), *([Rule(Forced(code), True)] if is_forced else [])]
+        self._service.options.append(Tagged(place, required, rules, kind is Kind.ADDRESSES and not space))
+
+    def _boot(self, place: Place, values: list[str]) -> None:
+        self._boots.append((place, values))
+
+    # --- after the last file ---
+
+    def finish(self) -> None:
+        """Resolve names, tags and ranges into subnets and hosts."""
+        findings = self.findings
+        findings.lease_file = findings.lease_file or LEASE_FILE
+        self._read_hosts_files()
+        for place, values in self._boots:
+            self._resolve_boot(place, *tags.split(values))
+        SubnetBuilder(self._service, findings, self.machine).build()
+        findings.interfaces = findings.interfaces or ["*"]
+        self._complete_hosts()
+        if services := sorted(self._other_services | ({"DNS"} if self._service.has_dns else set())):
+            how = "run" if self.disabling else "remove these lines and restart it"
+            step = f"The old server also provides {', '.join(services)}. To switch off only its DHCPv4, {how}:"
+            findings.next_steps[step] = self.disabling or self._range_lines
+
+    def _read_hosts_files(self) -> None:
+        needs_address = any(host.address is None and (host.hostname or host.called) for host in self.findings.hosts)
+        for place, path in self._hosts_files if self._service.has_dns else ():
+            try:
+                for each in in_directory(path) if path.is_dir() else [path]:
+                    self.names.read(self._files.include(each) if needs_address or self._boots else "")
+            except (ImportFailed, OSError) as error:
+                if needs_address:
+                    self.findings.note(place, "hosts file", error, Severity.SERVICE)
+
+    def _resolve_boot(self, place: Place, required: list[str], values: list[str]) -> None:
+        file, name, server = [*values, "", "", ""][:3]
+        address = IPv4Address(server) if is_address(server) else self.names.address_of(server)
+        if server and address is None:
+            self.findings.note(place, server, "the boot server is in no hosts file; set next-server")
+        rules = [Rule(BOOT_FILE, file.encode() or None), Rule(SERVER_NAME, name.encode() or None)]
+        rules.append(Rule(NEXT_SERVER, address if address and int(address) else None))
+        self._service.boots.append(Tagged(place, required, rules))
+
+    def _complete_hosts(self) -> None:
+        """Give named hosts their address from the hosts files, as dnsmasq does."""
+        hosts, index = self.findings.hosts, SubnetIndex(self.findings.subnets)
+        reserved = {host.address for host in hosts}
+        domain = "".join(each[1].decode() for each in self._service.domains[:1])
+        for host in hosts:
+            address = self.names.address_of(host.hostname or "".join(host.called), domain)
+            if host.address is None and address and address not in reserved and index.find(address):
+                host.address = address
+                reserved.add(address)
+            if host.address and self._service.domains:
+                names = [name for _, name, first, last in self._service.domains if first <= host.address <= last]
+                host.scopes.insert(0, [Rule(DEFAULT_DOMAIN, names[-1] if names else None)])
+
+
+def _host_field(host: Host, value: str) -> None:
+    mac = hardware(value.removeprefix("01-") if ":" in value else value) if 5 in map(value.count, ":-") else None
+    if mac is not None:
+        host.macs.append(mac)
+    elif is_address(value):
+        host.address = IPv4Address(value)
+    elif value == "ignore":
+        host.scopes[0].append(Rule(DENY, True))
+    elif (seconds := duration_s(value)) is not None:
+        host.scopes[0].append(Rule(LEASE_TIME, seconds))
+    elif ":" in value:
+        raise ValueError("not an Ethernet address")
+    else:
+        host.hostname, _, domain = value.partition(".")
+        host.scopes[0] += [Rule(DEFAULT_DOMAIN, domain.encode())] if domain else []
+
+
+def _mac_pattern(text: str) -> Condition:
+    prefix = colon_bytes(text.rstrip("*:-")) if text.strip("*:-") else b""
+    if prefix is None or len(prefix) > 6:
+        raise ValueError("only the last bytes of a MAC address may be wildcards")
+    return Atom(Test.STARTS, MAC, prefix) if prefix else ALWAYS
+
+
+def _contains(code: int, data: bytes) -> Condition:
+    # Boot ROMs put these at the start, and prefixes are easier to read and to tell apart.
+    return Atom(Test.STARTS if data.startswith((b"PXEClient", b"HTTPClient")) else Test.CONTAINS, code, data)
+
+
+def _option_fields(values: list[str]) -> tuple[list[str], str, list[str]]:
+    """Split a dhcp-option into its tags, its encapsulation, and the option with its values."""
+    required, space = list[str](), ""
+    for at, value in enumerate(values):
+        if value.isdecimal() or value.startswith(("option:", "option6:")):
+            return required, space, values[at:]
+        if value.startswith(("vendor:", "encap:", "vi-encap:")):
+            space = value
+        else:
+            required.append(tag_of(value))
+    raise ValueError("expected an option number or option:NAME")
+
+
+def _suboption(space: str, code: int, data: bytes, *, is_forced: bool) -> list[Rule]:
+    kind, _, name = space.partition(":")
+    if kind != "vendor" and not name.isdecimal():
+        raise ValueError(f"expected a number after {kind}:")
+    outer = {"vendor": VENDOR_SPECIFIC, "vi-encap": VENDOR_IDENTIFYING}.get(kind) or int(name)
+    if not isinstance(option_rule(outer, b"\0").value, bytes):
+        raise ValueError(f"option {outer} has no sub-options")
+    rules = [
+        option_rule(code, data, kind if kind == "vendor" else space),
+        *([Rule(Forced(outer), True)] if is_forced else []),
+    ]
+    return restrict(rules, _contains(VENDOR_CLASS, name.encode())) if kind == "vendor" and name else rules
+
+
+def _value(values: list[str]) -> str:
+    text = ",".join(values[1:])
+    if not text:
+        raise ValueError("expected a tag and a value")
+    return text
+
+
+_HANDLERS: dict[str, Callable[[Dnsmasq, Place, list[str]], None]] = {
+    **dict.fromkeys(("conf-file", "conf-dir"), Dnsmasq._include),
+    **dict.fromkeys(("dhcp-hostsfile", "dhcp-hostsdir"), partial(Dnsmasq._include, prefix="dhcp-host=")),
+    **dict.fromkeys(("dhcp-optsfile", "dhcp-optsdir"), partial(Dnsmasq._include, prefix="dhcp-option=")),
+    **dict.fromkeys(("except-interface", "no-dhcp-interface", "no-dhcpv4-interface"), Dnsmasq._no_interface),
+    "read-ethers": Dnsmasq._ethers, "dhcp-leasefile": Dnsmasq._lease_file, "dhcp-lease": Dnsmasq._lease_file,
+    "dhcp-range": Dnsmasq._range, "domain": Dnsmasq._domain, "domain-suffix": Dnsmasq._domain,
+    "interface": Dnsmasq._interface, "listen-address": Dnsmasq._listen, "port": Dnsmasq._port,
+    "addn-hosts": Dnsmasq._add_hosts_file, "hostsdir": Dnsmasq._add_hosts_file, "no-hosts": Dnsmasq._no_hosts,
+    "host-record": Dnsmasq._host_record, "dhcp-host": Dnsmasq._host, "dhcp-mac": Dnsmasq._mac,
+    "dhcp-vendorclass": partial(Dnsmasq._class, code=VENDOR_CLASS),
+    "dhcp-userclass": partial(Dnsmasq._class, code=USER_CLASS),
+    "dhcp-circuitid": partial(Dnsmasq._agent, field=CIRCUIT_ID),
+    "dhcp-remoteid": partial(Dnsmasq._agent, field=REMOTE_ID),
+    "dhcp-match": Dnsmasq._match, "dhcp-name-match": Dnsmasq._name_match, "tag-if": Dnsmasq._tag_if,
+    "dhcp-broadcast": partial(Dnsmasq._flag, key=BROADCAST), "dhcp-ignore": partial(Dnsmasq._flag, key=DENY),
+    "dhcp-option": Dnsmasq._option, "dhcp-option-force": partial(Dnsmasq._option, is_forced=True),
+    "dhcp-boot": Dnsmasq._boot,
+}  # fmt: skip

@@ -1,0 +1,45 @@
+"""Encode option values the way dnsmasq does: by their look, unless it knows the type (option.c, parse_dhcp_opt)."""
+
+from __future__ import annotations
+
+import re
+from ipaddress import IPv4Address
+
+from ...dhcp import Kind
+from ..options import DOMAIN_SEARCH, REBINDING_TIME, RENEWAL_TIME, SIP_SERVERS, colon_bytes, encode, is_address, kind_of
+from .syntax import Quoted, duration_s
+
+_TEXTS = frozenset((12, 15, 17, 18, 40, 64, 66, 67, 100, 101, 114))
+_SIZES = {2: 4, 13: 2, 22: 2, 26: 2, 35: 4, 38: 4, 51: 4, 93: 2, 108: 4}
+_SUFFIXES = {"b": 1, "s": 2, "i": 4}
+_NUMBER = re.compile(r"(-?[0-9]{1,10})([bsi]?)")
+_HEX = re.compile(r"[0-9a-fA-F]*(?::[0-9a-fA-F]+)+")
+
+
+def value_of(code: int, values: list[str]) -> tuple[bytes, Kind]:
+    """Return an option's bytes and the type they were read as. ``code`` is 0 for a sub-option. Raises ValueError."""
+    text = ",".join(values)
+    is_text = code in _TEXTS or any(isinstance(value, Quoted) for value in values)
+    if code in (RENEWAL_TIME, REBINDING_TIME) and (seconds := duration_s(text)) is not None:
+        return seconds.to_bytes(4, "big"), Kind.U32
+    if not is_text and _HEX.fullmatch(text):
+        return b"".join(colon_bytes(part) or b"" for part in text.split(":")), Kind.BYTES
+    if not is_text and (found := _NUMBER.fullmatch(text)):
+        number = int(found[1]) & 0xFFFFFFFF
+        size = _SUFFIXES.get(found[2]) or _SIZES.get(code) or (4 if number >> 16 else 2 if number >> 8 else 1)
+        return number.to_bytes(4, "big")[-size:], Kind.U32
+    if not is_text and all(is_address(value.partition("/")[0]) for value in values):
+        data = (b"\1" if code == SIP_SERVERS else b"") + b"".join(map(_address, values))  # RFC 3361 3
+        return data, Kind.BYTES if code == SIP_SERVERS or "/" in text else Kind.ADDRESSES
+    if code in (DOMAIN_SEARCH, SIP_SERVERS):
+        return (b"\0" if code == SIP_SERVERS else b"") + encode(DOMAIN_SEARCH, values), Kind.BYTES
+    if kind_of(code) in (Kind.ADDRESS, Kind.ADDRESSES):
+        raise ValueError("the option takes IPv4 addresses")
+    return text.encode(), Kind.STRING
+
+
+def _address(text: str) -> bytes:
+    """Encode an address, or a prefix as a destination descriptor (RFC 3442)."""
+    address, slash, length = text.partition("/")
+    packed = IPv4Address(address).packed
+    return bytes((int(length),)) + packed[: (int(length) + 7) // 8] if slash else packed

@@ -1,0 +1,76 @@
+"""Translate Pi-hole's pihole.toml (version 6) into the settings that it generates for dnsmasq."""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from typing import Any
+
+from ..model import NO_EQUIVALENT, ImportFailed
+from ..notes import Place, Severity
+from .config import Dnsmasq
+
+LEASE_FILE = "/etc/pihole/dhcp.leases"
+NO_EFFECT = frozenset(("logging",))  # of [dhcp]
+_SWITCHES = {
+    "multiDNS": "dhcp-option=option:dns-server,0.0.0.0,0.0.0.0,0.0.0.0", "rapidCommit": "dhcp-rapid-commit",
+    "ignoreUnknownClients": "dhcp-ignore=tag:!known", "ipv6": "enable-ra",
+}  # fmt: skip
+
+
+def read(text: str, name: str, dnsmasq: Dnsmasq) -> None:
+    """Read the file. Raises :class:`ImportFailed`."""
+    try:
+        document = tomllib.loads(text)
+    except tomllib.TOMLDecodeError as error:
+        raise ImportFailed(f"{name} is damaged: {error}") from None
+    dhcp, dns, misc = (_table(document, key) for key in ("dhcp", "dns", "misc"))
+    if dhcp.pop("active", True) is False:
+        cause = "Pi-hole's DHCP server is switched off"
+        dnsmasq.findings.note(_place(text, name, "dhcp.active"), "active = false", cause, Severity.SERVICE)
+    for entry in _strings(dns.get("hosts")):
+        dnsmasq.names.read(entry)
+    lines = _dhcp_lines(dhcp, dns)
+    if _table(_table(document, "ntp"), "ipv4").get("active"):
+        lines.append(("ntp.active", "dhcp-option=option:ntp-server,0.0.0.0"))
+    if misc.get("etc_dnsmasq_d"):
+        lines.append(("misc.etc_dnsmasq_d", "conf-dir=/etc/dnsmasq.d"))
+    lines += (("misc.dnsmasq_lines", line) for line in _strings(misc.get("dnsmasq_lines")))
+    for key, line in lines:
+        dnsmasq.read_line(_place(text, name, key), line)
+    for key in sorted(dhcp.keys() - NO_EFFECT):
+        dnsmasq.findings.note(_place(text, name, f"dhcp.{key}"), key, NO_EQUIVALENT)
+    dnsmasq.disabling = ["pihole-FTL --config dhcp.active false"]
+
+
+def _dhcp_lines(dhcp: dict[str, Any], dns: dict[str, Any]) -> list[tuple[str, str]]:
+    """Return dnsmasq's lines, each with the key it comes from. Consumed keys are removed from ``dhcp``."""
+    lines = [("dhcp.active", f"dhcp-leasefile={LEASE_FILE}"), ("dhcp.active", "dhcp-authoritative")]
+    fields = [str(dhcp.pop(key, "")) for key in ("start", "end", "netmask", "leaseTime")]
+    if fields[0]:
+        lines.append(("dhcp.start", "dhcp-range=" + ",".join(each for each in fields if each not in ("", "0.0.0.0"))))
+    if router := dhcp.pop("router", ""):
+        lines.append(("dhcp.router", f"dhcp-option=option:router,{router}"))
+    domain = dns.get("domain", dhcp.pop("domain", ""))
+    if domain := domain.get("name") if isinstance(domain, dict) else domain:  # a table since 6.3
+        lines.append(("dns.domain", f"domain={domain}"))
+    if dns.get("listeningMode") in ("SINGLE", "BIND"):
+        lines.append(("dns.interface", f"interface={dns.get('interface', '')}"))
+    lines.append(("dns.port", f"port={dns.get('port', 53)}"))
+    lines += ((f"dhcp.{key}", line) for key, line in _SWITCHES.items() if dhcp.pop(key, False))
+    return lines + [("dhcp.hosts", f"dhcp-host={host}") for host in _strings(dhcp.pop("hosts", []))]
+
+
+def _table(parent: dict[str, Any], key: str) -> dict[str, Any]:
+    value = parent.get(key)
+    return value if isinstance(value, dict) else {}
+
+
+def _strings(value: object) -> list[str]:
+    return list(map(str, value)) if isinstance(value, list) else [str(value)] if value else []
+
+
+def _place(text: str, name: str, path: str) -> Place:
+    table, _, key = path.partition(".")
+    found = re.search(rf"^[ \t]*\[{table}\b.*?^[ \t]*{re.escape(key)} *=", text, re.MULTILINE | re.DOTALL)
+    return Place(name, text.count("\n", 0, found.end()) + 1 if found else 0)

@@ -1,0 +1,197 @@
+"""Build subnets from dnsmasq's ranges, with its defaults and the tagged settings that apply in each."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from ipaddress import IPv4Address, IPv4Network
+
+from ..conditions import ALWAYS, Atom, Condition, Test
+from ..machine import Machine
+from ..model import Findings, Pool, Subnet
+from ..notes import Place, Severity
+from ..options import (
+    BOOT_FILE_NAME,
+    DNS_SERVERS,
+    DOMAIN_NAME,
+    LEASE_TIME,
+    REBINDING_TIME,
+    RENEWAL_TIME,
+    ROUTERS,
+    VENDOR_IDENTIFYING,
+    VENDOR_SPECIFIC,
+)  # fmt: skip
+from ..rules import (
+    BOOT_FILE,
+    INFINITE_S,
+    TIMES,
+    UNSET,
+    Incomplete,
+    Parameters,
+    Rule,
+    Times,
+    add_vendor,
+    combine,
+    encapsulate,
+    fall_back,
+    spaces_of,
+    with_timers,
+)  # fmt: skip
+from .tags import Tagged, Tags, matches, select
+
+DEFAULT_LEASE_S, MIN_LEASE_S = 3600, 120
+OWN_ADDRESS = IPv4Address(0)
+DEFAULT_DOMAIN = "default-domain"  # the value of option 15 unless a dhcp-option sets it
+
+
+@dataclass
+class Range:
+    """A dhcp-range. ``last`` is None for a static one."""
+
+    place: Place
+    sets: list[str]
+    requires: list[str]
+    first: IPv4Address
+    last: IPv4Address | None
+    network: IPv4Network | None
+    lease_s: int
+
+
+@dataclass
+class Service:
+    """The DHCP settings of one dnsmasq, as read."""
+
+    tags: Tags = field(default_factory=Tags)
+    ranges: list[Range] = field(default_factory=list)
+    options: list[Tagged] = field(default_factory=list)
+    boots: list[Tagged] = field(default_factory=list)
+    flags: list[Tagged] = field(default_factory=list)  # evaluated before a range is chosen
+    domains: list[tuple[Place, bytes, IPv4Address, IPv4Address]] = field(default_factory=list)  # the last match wins
+    switches: dict[str, bool] = field(default_factory=dict)
+    has_dns: bool = True
+
+
+class SubnetBuilder:
+    """Adds the subnets of a service to the findings."""
+
+    def __init__(self, service: Service, findings: Findings, machine: Machine) -> None:
+        self._service, self._findings, self._machine = service, findings, machine
+        self._set_tags = {*service.tags.evaluate(()), *(tag for each in service.ranges for tag in each.sets)}
+
+    def build(self) -> None:
+        """Group the ranges by network and evaluate the settings for each."""
+        service, findings = self._service, self._findings
+        findings.derive, findings.pools_of_reserved, findings.last_host_wins = _derive, _ranges_of_reserved, True
+        findings.class_names |= {condition: tag for tag, condition in reversed(list(service.tags.evaluate(()).items()))}
+        networks: dict[IPv4Network, list[Range]] = {}
+        for each in service.ranges:
+            networks.setdefault(self._network_of(each), []).append(each)
+        interfaces = {network: self._interface_of(network, ranges) for network, ranges in networks.items()}
+        findings.subnets += (self._subnet(network, ranges, interfaces[network]) for network, ranges in networks.items())
+        for setting in (*service.options, *service.boots, *service.flags):
+            for tag in sorted({tag.lstrip("!") for tag in setting.tags} - self._set_tags - set(interfaces.values())):
+                cause = "nothing sets this tag; if it names an interface, import on the old server"
+                severity = Severity.OPERATION if all(interfaces.values()) else Severity.OPTIONS
+                findings.note(setting.place, f"tag:{tag}", cause, severity)
+
+    def _network_of(self, each: Range) -> IPv4Network:
+        last = each.last or each.first
+        known = each.network or self._machine.network_of(each.first, last)
+        if known is not None:
+            return known
+        network = IPv4Network((each.first, min(24, 32 - (int(each.first) ^ int(last)).bit_length())), strict=False)
+        self._findings.note(each.place, network, "the subnet mask is a guess; pass --address ADDRESS/LENGTH")
+        return network
+
+    def _interface_of(self, network: IPv4Network, ranges: list[Range]) -> str:
+        """Return the old server's interface for a network; dnsmasq sets its name as a tag."""
+        listed, here = self._findings.interfaces, self._machine.interface_in(network)
+        required = [tag for each in ranges for tag in each.requires if tag not in self._set_tags and tag[:1] != "!"]
+        if here and (here in listed or here in required):
+            return here
+        if required and (required[0] in listed or all(required[0] in each.requires for each in ranges)):
+            return required[0]
+        return listed[0] if len(set(listed)) == 1 and "*" not in listed[0] else here
+
+    def _subnet(self, network: IPv4Network, ranges: list[Range], interface: str) -> Subnet:
+        service = self._service
+        subnet = Subnet(ranges[0].place, network, switches=service.switches)
+        ranges = ranges[::-1]  # dnsmasq tries the last one first
+        pools = [(each, Atom(Test.POOL, at)) for at, each in enumerate(ranges)]
+        early = service.tags.evaluate([(interface, ALWAYS)])
+        late = service.tags.evaluate([(interface, ALWAYS), *((tag, pool) for each, pool in pools for tag in each.sets)])
+        for each in ranges:
+            subnet.pools.append(
+                Pool(each.place, [(each.first, each.last)] if each.last else [], matches(each.requires, early))
+            )
+        defaults = [Rule(code, OWN_ADDRESS.packed) for code in (ROUTERS, DNS_SERVERS)[: 1 + service.has_dns]]
+        settings = [Tagged(subnet.place, [], defaults, has_own_address=True), *service.options]
+        options = [self._with_own_address(each, network) for each in settings]
+        subnet.default_next_server = self._own_address(network, DNS_SERVERS if service.has_dns else 0)
+        subnet.scopes = [
+            [Rule(LEASE_TIME, each.lease_s, pool) for each, pool in pools],
+            [Rule(DEFAULT_DOMAIN, self._domain(each), pool) for each, pool in pools],
+            [Rule(DOMAIN_NAME, DEFAULT_DOMAIN)],
+            select(options, late),
+            select([each for each in options if each.tags], late, early),  # these beat the tags of a range
+            select(service.boots, late),
+            select(service.flags, early),
+        ]
+        return subnet
+
+    def _domain(self, pool: Range) -> bytes | None:
+        for place, name, first, last in reversed(self._service.domains):
+            if first <= pool.first and (pool.last or pool.first) <= last:
+                return name
+            if first <= (pool.last or pool.first) and pool.first <= last:
+                self._findings.note(place, name.decode(), "a domain for part of a range is not imported")
+        return None
+
+    def _own_address(self, network: IPv4Network, role: int) -> IPv4Address | None:
+        """Return the old server's address for the option ``role``; None if it is unknown."""
+        own = self._machine.address_in(network)
+        return own if own and role not in self._machine.missing_roles(own) else None
+
+    def _with_own_address(self, setting: Tagged, network: IPv4Network) -> Tagged:
+        def fill(rule: Rule) -> Rule:
+            if not isinstance(rule.value, bytes):
+                return rule
+            own = self._own_address(network, rule.key if isinstance(rule.key, int) else 0)
+            parts = [rule.value[at : at + 4] for at in range(0, len(rule.value), 4)]
+            data = b"".join(part if any(part) else own.packed if own else b"" for part in parts)
+            return replace(rule, value=data if len(data) == len(rule.value) else Incomplete(data))
+
+        return replace(setting, rules=list(map(fill, setting.rules))) if setting.has_own_address else setting
+
+
+def _ranges_of_reserved(subnet: Subnet, address: IPv4Address) -> list[tuple[int, Condition]]:
+    """Prefer the range that contains the address, then a static one (dhcp.c, narrow_context)."""
+    around = subnet.pool_at(address)
+    order = sorted(enumerate(subnet.pools), key=lambda each: (each[0] != around, bool(each[1].ranges)))
+    return [(at, pool.condition) for at, pool in order]
+
+
+def _derive(parameters: Parameters) -> None:
+    parameters[TIMES] = combine(
+        _times, *(parameters.pop(key, UNSET) for key in (LEASE_TIME, RENEWAL_TIME, REBINDING_TIME))
+    )
+    parameters[BOOT_FILE] = fall_back(parameters.get(BOOT_FILE, UNSET), parameters.get(BOOT_FILE_NAME, UNSET))
+    domains = parameters[DOMAIN_NAME], parameters.pop(DEFAULT_DOMAIN, UNSET)
+    parameters[DOMAIN_NAME] = combine(lambda given, default: default if given is DEFAULT_DOMAIN else given, *domains)
+    for space in spaces_of(parameters):
+        kind, _, number = space.partition(":")
+        packed = encapsulate(parameters, space)
+        if kind == "vi-encap":
+            parameters[VENDOR_IDENTIFYING] = add_vendor(parameters.get(VENDOR_IDENTIFYING, UNSET), int(number), packed)
+        else:
+            code = int(number) if kind == "encap" else VENDOR_SPECIFIC
+            parameters[code] = combine(_append, parameters.get(code, UNSET), packed)
+
+
+def _append(plain: bytes | None, packed: bytes | None) -> bytes | None:
+    return (plain or b"") + packed + b"\xff" if packed else plain
+
+
+def _times(lease_s: int | None, renew_s: int | None, rebind_s: int | None) -> Times:
+    lease_s = max(MIN_LEASE_S, DEFAULT_LEASE_S if lease_s is None else lease_s)
+    times = Times(lease_s, MIN_LEASE_S, lease_s)
+    return times if lease_s == INFINITE_S else with_timers(times, renew_s, rebind_s)

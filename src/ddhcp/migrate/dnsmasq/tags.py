@@ -1,0 +1,82 @@
+"""Evaluate dnsmasq's tags, and select tagged settings in its order of precedence (dhcp-common.c, option_filter)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+from ..conditions import DECLARED, KNOWN, NEVER, Condition, all_of, any_of, negate
+from ..notes import Place
+from ..rules import Rule, restrict
+
+Assigned = Mapping[str, Condition]  # for each tag, which clients have it
+
+
+@dataclass
+class Tagged:
+    """Rules for the clients that have all ``tags``; a leading "!" negates a tag."""
+
+    place: Place
+    tags: list[str]
+    rules: list[Rule]
+    has_own_address: bool = False  # 0.0.0.0 in the value stands for the server
+
+
+@dataclass
+class Tags:
+    """The statements that set tags."""
+
+    direct: dict[str, list[Condition]] = field(
+        default_factory=lambda: {"known": [KNOWN], "known-othernet": [all_of(DECLARED, negate(KNOWN))]}
+    )
+    derived: list[tuple[list[str], list[str]]] = field(default_factory=list)  # tag-if: required and added tags
+
+    def set(self, tag: str, condition: Condition) -> None:
+        """Give a tag to the clients that meet a condition."""
+        self.direct.setdefault(tag, []).append(condition)
+
+    def evaluate(self, local: Iterable[tuple[str, Condition]]) -> Assigned:
+        """Return all tags, given those of the interface and range."""
+        found = {tag: any_of(conditions) for tag, conditions in self.direct.items()}
+        for tag, condition in local:
+            found[tag] = any_of((found.get(tag, NEVER), condition))
+        for required, added in self.derived:
+            condition = matches(required, found)
+            found |= {tag: any_of((found.get(tag, NEVER), condition)) for tag in added}
+        return found
+
+
+def matches(tags: list[str], assigned: Assigned) -> Condition:
+    """Return the condition that a client has all these tags."""
+    return all_of(*(negate(_has(tag[1:], assigned)) if tag[:1] == "!" else _has(tag, assigned) for tag in tags))
+
+
+def _has(tag: str, assigned: Assigned) -> Condition:
+    if tag.endswith("*"):
+        return any_of(condition for name, condition in assigned.items() if name.startswith(tag[:-1]))
+    return assigned.get(tag, NEVER)
+
+
+def select(settings: list[Tagged], *assignments: Assigned) -> list[Rule]:
+    """Return the rules of the settings that match under all assignments. Tagged ones win, then later ones."""
+    return [
+        rule
+        for each in sorted(settings, key=lambda each: bool(each.tags))
+        if (condition := all_of(*(matches(each.tags, assigned) for assigned in assignments))) != NEVER
+        for rule in restrict(each.rules, condition)
+    ]
+
+
+def tag_of(text: str) -> str:
+    """Strip ``tag:``, ``net:`` or ``set:``, and spell negation as "!"."""
+    tag = re.sub("^(tag|net|set):", "", text)
+    return f"!{tag[1:]}" if tag[:1] == "#" else tag
+
+
+def split(values: list[str]) -> tuple[list[str], list[str]]:
+    """Split the leading ``tag:`` fields from the rest."""
+    at = 0
+    while at < len(values) and values[at].startswith(("tag:", "net:")):
+        at += 1
+    return [tag_of(value) for value in values[:at]], values[at:]

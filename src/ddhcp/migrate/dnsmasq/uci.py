@@ -1,0 +1,64 @@
+"""Parse OpenWrt's UCI files into sections that track line numbers and unread options."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import dataclass, field
+
+from ..model import Findings
+from ..notes import Place
+
+_OFF = ("", "0", "off", "false", "no", "disabled")
+
+
+@dataclass
+class Section:
+    """``config KIND 'NAME'`` with the values of its options and lists."""
+
+    place: Place
+    kind: str
+    name: str
+    options: dict[str, list[str]] = field(default_factory=dict)
+    lists: set[str] = field(default_factory=set)
+    places: dict[str, Place] = field(default_factory=dict)
+    read: set[str] = field(default_factory=set)
+
+    def get(self, name: str, default: str = "") -> str:
+        """Return an option, or the values of a list separated by spaces."""
+        self.read.add(name)
+        return " ".join(self.options.get(name, ())) or default
+
+    def words(self, name: str) -> list[str]:
+        """Return the values of a list or of a space-separated option."""
+        return self.get(name).split()
+
+    def items(self, name: str) -> list[str]:
+        """Like :meth:`words`, but keep spaces within the values of a list."""
+        words = self.words(name)
+        return self.options[name] if name in self.lists else words
+
+    def is_on(self, name: str, default: str = "0") -> bool:
+        """Return a Boolean option."""
+        return self.get(name, default).lower() not in _OFF
+
+
+def parse(text: str, name: str, findings: Findings) -> list[Section]:
+    """Return the sections of a file, and report invalid lines."""
+    found: list[Section] = []
+    for number, line in enumerate(text.split("\n"), 1):
+        place = Place(name, number)
+        try:
+            words = shlex.split(line, comments=True)
+        except ValueError:
+            findings.note(place, "", "a quote is not closed")
+            continue
+        if words[:1] == ["config"] and len(words) in (2, 3):
+            found.append(Section(place, words[1], "".join(words[2:])))
+        elif words[:1] in (["option"], ["list"]) and len(words) in (2, 3) and found:
+            section, key = found[-1], words[1]
+            section.places.setdefault(key, place)
+            section.options[key] = (section.options.get(key, []) if words[0] == "list" else []) + words[2:]
+            section.lists |= {key} if words[0] == "list" else set()
+        elif words and words[0] != "package":
+            findings.note(place, words[0], "not a valid UCI line")
+    return found

@@ -1,0 +1,1 @@
+"""Readers for the configuration and leases of ISC dhcpd."""

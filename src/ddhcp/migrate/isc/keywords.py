@@ -1,0 +1,46 @@
+"""The dhcpd.conf statements that are not carried over. Any statement that is neither read nor listed is reported."""
+
+from __future__ import annotations
+
+from ..notes import Severity
+
+# Logging, storage, tuning, conflict detection and DHCPv6: no effect on the replies to DHCPv4 clients.
+NO_EFFECT = frozenset((
+    "log", "log-facility", "log-threshold-low", "log-threshold-high", "pid-file-name", "db-time-format",
+    "lease-id-format", "authoring-byte-order", "dont-use-fsync", "delayed-ack", "max-ack-delay", "dhcp-cache-threshold",
+    "ping-check", "ping-timeout", "ping-timeout-ms", "ping-cltt-secs", "abandon-lease-time", "one-lease-per-client",
+    "stash-agent-options", "check-secs-byte-order", "server-id-check", "update-optimization", "omapi-key", "dynamic",
+    "always-reply-rfc1048", "set", "unset", "preferred-lifetime", "dhcpv6-lease-file-name", "dhcpv6-pid-file-name",
+    "server-duid", "fixed-address6", "fixed-prefix6",
+))  # fmt: skip
+
+# Statements that ask for what ddhcp does anyway, with "on" and "off" spelled "true" and "false".
+SAME_BEHAVIOUR = frozenset((
+    "allow bootp", "allow duplicates", "deny duplicates", "allow declines", "deny leasequery", "min-secs 0",
+    "local-port 67", "remote-port 68", "get-lease-hostnames false", "use-lease-addr-for-default-route false",
+    "infinite-is-reserved false", "do-forward-updates true", "do-reverse-updates true", "update-static-leases true",
+    "update-conflict-detection true", 'ddns-rev-domainname "in-addr.arpa"',
+    'ddns-rev-domainname "in-addr.arpa."',
+))  # fmt: skip
+
+DDNS_PREFIXES = ("ddns-", "update-", "do-", "client-updates")
+
+# More specific causes than "no equivalent".
+CAUSES = {
+    "on": ("event handlers are not imported; use hook.command", Severity.OPERATION),
+    "execute": ("event handlers are not imported; use hook.command", Severity.OPERATION),
+    "lease": ("ddhcp has no lease limit per class", Severity.SERVICE),
+    "min-secs": ("ddhcp answers without delay", Severity.SERVICE),
+    "subnet6": ("ddhcp serves IPv4 only; keep dhcpd -6 running", Severity.OPERATION),
+    "ldap-server": ("settings in LDAP are not imported", Severity.SERVICE),
+    "leasequery": ("list the permitted hosts in dhcp.leasequery-sources", Severity.OPERATION),
+    "bootp": ("ddhcp answers BOOTP clients that have a reserved address", Severity.SERVICE),
+    "declines": ("ddhcp limits declines instead; see [conflicts]", Severity.OPERATION),
+    "local-address": ("ddhcp listens on all addresses of its client interfaces", Severity.OPERATION),
+}
+
+# What a statement is about when it cannot be read; all others set options.
+ABOUT_SERVICE = frozenset((
+    "subnet", "range", "pool", "host", "hardware", "fixed-address", "host-identifier", "allow", "deny", "ignore",
+    "include",
+))  # fmt: skip

@@ -1,0 +1,115 @@
+"""Option definitions, values and option spaces of ISC dhcpd (dhcp-options(5))."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from functools import partial
+from ipaddress import IPv4Address
+from itertools import cycle
+
+from ...dhcp import Kind
+from ..options import (
+    DOMAIN_SEARCH,
+    RAW,
+    VENDOR_CLASS,
+    VENDOR_IDENTIFYING,
+    VENDOR_SPECIFIC,
+    code_of,
+    colon_bytes,
+    encode,
+    kind_of,
+    typed,
+)
+from ..rules import UNSET, Key, Parameters, Suboption, add_vendor, combine, encapsulate, fall_back, spaces_of
+from .syntax import Quoted, Statement
+
+VENDOR_SPACE, SITE_SPACE = "vendor-option-space", "site-option-space"
+_TYPES = {Kind.ADDRESS: "ip-address", Kind.ADDRESSES: "array of ip-address", Kind.STRING: "text"}
+_SPECIAL_TYPES = {VENDOR_CLASS: "string", 78: "boolean, array of ip-address", 79: "boolean, text"}
+_ENTERPRISES = "vendor"  # the space of option 125, whose codes are enterprise numbers
+_SITE_CODES = range(128, 255)
+
+
+class Options:
+    """The options that a configuration defines, on top of the standard ones."""
+
+    def __init__(self) -> None:
+        # dhcpd still has the captive portal at the code of RFC 7710.
+        self._defined: dict[str, tuple[int, str]] = {"v4-captive-portal": (160, "text")}
+        self._containers: dict[str, Key] = {}  # the option that encapsulates each space
+
+    def define(self, statement: Statement) -> None:
+        """Read ``option NAME code N = TYPE``. Raises ValueError."""
+        name, code, kind = statement.words[1].lower(), int(statement.words[3]), statement.text(5).lower()
+        if not 0 <= code <= (0xFFFFFFFF if name.startswith(f"{_ENTERPRISES}.") else 255):
+            raise ValueError("option codes range from 0 to 255")
+        self._defined[name] = code, kind
+        if kind.startswith("encapsulate "):
+            space = name.rpartition(".")[0]
+            self._containers[kind.split()[1].strip('"')] = Suboption(space, code) if space else code
+
+    def is_encapsulated(self, space: str) -> bool:
+        """Return whether an option is defined to contain a space."""
+        return space in self._containers
+
+    def code(self, name: str) -> int:
+        """Return an option's code within its space. Raises ValueError."""
+        if name not in self._defined and "." in name:
+            raise ValueError("the file does not define this sub-option")
+        return self._defined[name][0] if name in self._defined else code_of(name)
+
+    def value(self, name: str, statement: Statement, resolve: Callable[[str], list[IPv4Address]]) -> bytes:
+        """Encode the value of ``option NAME VALUE`` by its declared type. Raises ValueError."""
+        code = self.code(name)
+        standard = _SPECIAL_TYPES.get(code) or ("string" if kind_of(code) in RAW else _TYPES.get(kind_of(code), ""))
+        kind = self._defined[name][1] if name in self._defined else standard
+        if not kind or kind.startswith("domain-list"):
+            return encode(DOMAIN_SEARCH if kind else code, statement.values(2))
+        fields = [each.strip() for each in re.sub(r"array of|[{}]", "", kind).split(",")]
+        words = [word for word in statement.words[2:] if isinstance(word, Quoted) or word != ","]
+        if "array" in kind and not kind.startswith("array"):
+            fields += fields[-1:] * (len(words) - len(fields))
+        if not words or len(words) % len(fields) or ("array" not in kind and len(words) > len(fields)):
+            raise ValueError("the number of values does not match the option's type; is a semicolon missing?")
+        data = b""
+        for field, word in zip(cycle(fields), words):
+            if field == "ip-address":
+                addresses = resolve(word)
+                data += b"".join(
+                    each.packed for each in (addresses if kind == "array of ip-address" else addresses[:1])
+                )
+            elif field == "text" and not isinstance(word, Quoted):
+                data += word.encode()
+            else:
+                data += octets(word) if field.startswith(("text", "string", "encapsulate")) else typed(field, word)
+        return data
+
+    def derive(self, parameters: Parameters) -> None:
+        """Put the options of each space where clients receive them."""
+        for space, key in sorted(self._containers.items(), key=lambda each: isinstance(each[1], int)):
+            packed = encapsulate(parameters, space)
+            if isinstance(key, Suboption) and key.space == _ENTERPRISES:
+                parameters[VENDOR_IDENTIFYING] = add_vendor(parameters.get(VENDOR_IDENTIFYING, UNSET), key.code, packed)
+            else:
+                parameters[key] = fall_back(parameters.get(key, UNSET), packed)
+        vendor, site = parameters.pop(VENDOR_SPACE, UNSET), parameters.pop(SITE_SPACE, UNSET)
+        for space in spaces_of(parameters):
+            chosen = combine(partial(_if_selected, space), vendor, encapsulate(parameters, space))
+            parameters[VENDOR_SPECIFIC] = fall_back(parameters.get(VENDOR_SPECIFIC, UNSET), chosen)
+        for key in list(parameters):
+            if isinstance(key, Suboption) and key.code in _SITE_CODES:
+                chosen = combine(partial(_if_selected, key.space), site, parameters[key])
+                parameters[key.code] = fall_back(chosen, parameters.get(key.code, UNSET))
+
+
+def _if_selected(space: str, selected: str | None, data: bytes | None) -> bytes | None:
+    return data if selected == space else None
+
+
+def octets(word: str) -> bytes:
+    """Parse a quoted string or hexadecimal bytes. Raises ValueError."""
+    data = word.data if isinstance(word, Quoted) else colon_bytes(word)
+    if data is None:
+        raise ValueError("expected a quoted string or hexadecimal bytes")
+    return data

@@ -1,0 +1,152 @@
+"""Apply ISC dhcpd's precedence: global, shared network, subnet, pool, classes, then host (dhcp.c, ack_lease)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from ipaddress import IPv4Address
+
+from ..conditions import ALWAYS, KNOWN, NEVER, Atom, Condition, Test, all_of, any_of, negate
+from ..expressions import Value
+from ..model import Host, Pool, Range, Subnet
+from ..notes import Place
+from ..options import DOMAIN_NAME, HOST_NAME, LEASE_TIME, REBINDING_TIME, RENEWAL_TIME
+from ..rules import (
+    DENY,
+    DNS_DOMAIN,
+    TIMES,
+    UNSET,
+    Parameters,
+    Rule,
+    Times,
+    combine,
+    fall_back,
+    restrict,
+    when_true,
+    with_timers,
+)  # fmt: skip
+
+LEASE_TIMES = ("default-lease-time", "min-lease-time", "max-lease-time")
+DENY_UNKNOWN, NAME_HOSTS, DDNS_UPDATES = "deny-unknown", "use-host-decl-names", "ddns-updates"
+_DEFAULT_LEASE_S, _DEFAULT_MIN_S, _DEFAULT_MAX_S = 43200, 300, 86400
+
+
+@dataclass(eq=False)
+class Scope:
+    """The global scope, or the block of a declaration."""
+
+    place: Place
+    parent: Scope | None = None
+    name: str = ""
+    rules: list[Rule] = field(default_factory=list)
+    interface: str = ""
+    switches: dict[str, bool] = field(default_factory=dict)
+    repeated: list[Rule] = field(default_factory=list)  # applied once more, for hosts and classes declared inside
+
+    def chain(self) -> list[Scope]:
+        """Return this scope and those around it, outermost first."""
+        return [*(self.parent.chain() if self.parent else ()), self]
+
+    def rules_outside(self, applied: list[Scope]) -> list[Rule]:
+        """Return own and inherited rules, except those of scopes that have been applied already."""
+        return [rule for scope in self.chain() if scope not in applied for rule in scope.rules]
+
+
+class SharedNetwork(Scope):
+    """A ``shared-network`` block."""
+
+
+@dataclass(eq=False)
+class PoolScope(Scope):
+    """A ``pool`` block, or the ranges of a subnet that are outside any."""
+
+    ranges: list[Range] = field(default_factory=list)
+    allowed: list[Condition | ClassScope] = field(default_factory=list)
+    denied: list[Condition | ClassScope] = field(default_factory=list)
+
+    def condition(self) -> Condition:
+        """Evaluate the permit lists."""
+        allowed, denied = (
+            any_of(each.condition() if isinstance(each, ClassScope) else each for each in permits)
+            for permits in (self.allowed, self.denied)
+        )
+        return all_of(allowed if self.allowed else ALWAYS, negate(denied))
+
+
+@dataclass(eq=False)
+class ClassScope(Scope):
+    """A ``class`` block with its ``match if`` test, its ``match`` selector and its subclasses."""
+
+    test: Condition | None = None
+    selector: Value | None = None
+    spawns: bool = False
+    subclasses: list[tuple[Condition, Scope]] = field(default_factory=list)
+
+    def condition(self) -> Condition:
+        """Return the condition for membership."""
+        if self.selector is None or self.spawns:
+            return self.test or NEVER
+        return all_of(self.test or ALWAYS, any_of(condition for condition, _ in self.subclasses))
+
+
+@dataclass(eq=False, kw_only=True)
+class HostScope(Scope):
+    """A ``host`` block."""
+
+    host: Host
+    addresses: list[IPv4Address] = field(default_factory=list)
+
+    def reservations(self) -> list[Host]:
+        """Return one reservation per fixed address."""
+        host = replace(self.host, scopes=[rules for each in self.chain() for rules in (each.repeated, each.rules)])
+        rules = self.rules_outside([])
+        naming = [rule.value for rule in rules if rule.key == NAME_HOSTS]
+        if naming and naming[-1] and not any(rule.key == HOST_NAME for rule in rules):
+            host.hostname = self.name
+        return [replace(host, address=address) for address in self.addresses] or [host]
+
+
+def fill(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: dict[ClassScope, Condition]) -> None:
+    """Give a subnet its pools and all rules that apply in it."""
+    chain = scope.chain()
+    subnet.scopes = [each.rules for each in chain]
+    subnet.interface = next((each.interface for each in reversed(chain) if each.interface), "")
+    subnet.shared_network = next((f"{each.name} {each.place}" for each in chain if isinstance(each, SharedNetwork)), "")
+    subnet.switches = {key: value for each in chain for key, value in each.switches.items()}
+    if subnet.shared_network:
+        # Pools belong to the shared network, so dhcpd does not see that it has applied the subnet's scope already.
+        scope.repeated += restrict(scope.rules, any_of(Atom(Test.POOL, at) for at in range(len(pools))))
+    for pool in pools:
+        subnet.scopes.append(restrict(pool.rules_outside(chain), Atom(Test.POOL, len(subnet.pools))))
+        subnet.pools.append(
+            Pool(pool.place, [ends for ends in pool.ranges if ends[0] in subnet.network], pool.condition())
+        )
+    # The first class wins. A class is global even if declared in a subnet, and takes that subnet's options along.
+    for each, condition in reversed(classes.items()):
+        subnet.scopes.append(
+            restrict([*(scope.repeated if scope in each.chain() else ()), *each.rules_outside(chain)], condition)
+        )
+        for selected, subclass in each.subclasses:
+            if subclass.rules:
+                subnet.scopes.append(restrict(subclass.rules, all_of(each.test or ALWAYS, selected)))
+
+
+def derive(parameters: Parameters) -> None:
+    """Compute lease times, admission and the DDNS domain."""
+    for key in (LEASE_TIME, NAME_HOSTS):  # dhcpd overwrites option 51
+        parameters.pop(key, None)
+    times = [parameters.pop(key, UNSET) for key in (*LEASE_TIMES, RENEWAL_TIME, REBINDING_TIME)]
+    parameters[TIMES] = combine(_times, *times)
+    strangers = all_of(when_true(parameters.pop(DENY_UNKNOWN, UNSET)), negate(KNOWN))
+    parameters[DENY] = (*parameters.get(DENY, UNSET), (strangers, True))
+    domain = fall_back(parameters.get(DNS_DOMAIN, UNSET), parameters.get(DOMAIN_NAME, UNSET))
+    updates = parameters.pop(DDNS_UPDATES, UNSET)
+    parameters[DNS_DOMAIN] = combine(lambda name, is_on: None if is_on is False else name, domain, updates)
+
+
+def _times(
+    lease_s: int | None, min_s: int | None, max_s: int | None, renew_s: int | None, rebind_s: int | None
+) -> Times:
+    max_s = max_s or _DEFAULT_MAX_S
+    min_s = max(1, min(_DEFAULT_MIN_S if min_s is None else min_s, max_s))
+    lease_s = max(min_s, min(_DEFAULT_LEASE_S if lease_s is None else lease_s, max_s))
+    return with_timers(Times(lease_s, min_s, max_s), renew_s, rebind_s)

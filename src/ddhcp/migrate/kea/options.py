@@ -1,0 +1,174 @@
+"""Kea's option definitions, option data and option spaces."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+
+from ..conditions import ALWAYS
+from ..options import (
+    LISTS,
+    RAW,
+    SUBNET_MASK,
+    VENDOR_IDENTIFYING,
+    VENDOR_SPECIFIC,
+    code_of,
+    colon_bytes,
+    encode,
+    kind_of,
+    option_rule,
+    typed,
+)  # fmt: skip
+from ..rules import UNSET, Forced, Parameters, Rule, Suboption, add_vendor, combine, encapsulate, spaces_of
+from .syntax import Node
+
+SUPPRESSED = "never-send"  # a pseudo space, with a flag for each option that is withheld
+_TOP = "dhcp4"
+_VENDOR_SPACE = "vendor-encapsulated-options-space"
+_ENTERPRISE = re.compile(r"vendor-([0-9]{1,9})")
+_COMMA = re.compile(r"(?<!\\),")
+
+
+@dataclass(frozen=True)
+class _Definition:
+    code: int
+    types: tuple[str, ...]
+    is_array: bool = False
+    encapsulates: str = ""
+
+
+@dataclass(frozen=True)
+class _Container:
+    """The value of an option that is followed by the options of a space."""
+
+    data: bytes
+    space: str
+
+
+# Built into Kea, and opaque bytes to ddhcp (std_option_defs.h, docsis3_option_defs.h).
+_CABLE_TFTP = _Definition(2, ("ipv4-address",), is_array=True)
+_BUILT_IN: dict[tuple[str, str | int], _Definition] = {
+    (_TOP, VENDOR_SPECIFIC): _Definition(VENDOR_SPECIFIC, ("binary",), encapsulates=_VENDOR_SPACE),
+    (_TOP, 78): _Definition(78, ("boolean", "ipv4-address"), is_array=True),
+    (_TOP, 79): _Definition(79, ("boolean", "string")),
+    (_TOP, 94): _Definition(94, ("uint8", "uint8", "uint8")),
+    (_TOP, 97): _Definition(97, ("uint8", "binary")),
+    (_TOP, 146): _Definition(146, ("uint8", "ipv4-address", "ipv4-address", "fqdn"), is_array=True),
+    (_TOP, 212): _Definition(212, ("uint8", "uint8", "ipv6-address", "ipv4-address"), is_array=True),
+    ("vendor-4491", "tftp-servers"): _CABLE_TFTP,
+    ("vendor-4491", 2): _CABLE_TFTP,
+}
+
+
+@dataclass
+class Options:
+    """The option definitions of a scope, by space and name or code."""
+
+    definitions: dict[tuple[str, str | int], _Definition] = field(default_factory=_BUILT_IN.copy)
+
+    def define(self, node: Node) -> None:
+        """Read an element of option-def. Raises ValueError."""
+        space, code, kind = node.text("space") or _TOP, node.get("code", int), node.text("type")
+        if code is None:
+            raise ValueError("the definition has no code")
+        record = tuple(each.strip() for each in node.text("record-types").split(","))
+        self.definitions[space, code] = self.definitions[space, node.text("name")] = _Definition(
+            code, record if kind == "record" else (kind,), bool(node.get("array", bool)), node.text("encapsulate")
+        )
+
+    def code(self, name: str, space: str = _TOP) -> int:
+        """Return the code of an option. Raises ValueError."""
+        if (space, name) in self.definitions:
+            return self.definitions[space, name].code
+        if space != _TOP:
+            raise ValueError("the file does not define this sub-option")
+        return code_of(name)
+
+    def rules(self, node: Node) -> list[Rule]:
+        """Read an element of option-data. Raises ValueError."""
+        space, name, code = node.text("space") or _TOP, node.text("name"), node.get("code", int)
+        code = self.code(name, space) if code is None else code
+        text, is_csv, is_top = node.text("data"), node.get("csv-format", bool) is not False, space == _TOP
+        forced = [Rule(Forced(code), True)] if node.get("always-send", bool) and is_top else []
+        if node.get("never-send", bool):
+            return [Rule(Suboption(SUPPRESSED, code), True) if is_top else option_rule(code, None, space)]
+        if is_top and (code == SUBNET_MASK or (code == VENDOR_IDENTIFYING and is_csv and text.isdecimal())):
+            return forced  # Kea always sends the subnet's own mask; the enterprise is also in the name of its space
+        definition = self.definitions.get((space, code))
+        if not text or not is_csv or (definition is None and (not is_top or kind_of(code) in RAW)):
+            data = octets(text) if text else b""
+        else:
+            values = [each.strip().replace("\\,", ",") for each in _COMMA.split(text)]
+            data = _record(definition, values) if definition else _standard(code, values)
+        rule = option_rule(code, data, "" if is_top else space)
+        if definition and definition.encapsulates:
+            if not is_top or not isinstance(rule.value, bytes | None):
+                raise ValueError("nested option spaces are not imported; write the value in hexadecimal")
+            rule = Rule(code, _Container(data, definition.encapsulates))
+        elif is_top and not data:
+            raise ValueError("ddhcp does not send empty options")
+        return [*forced, rule]
+
+
+def orphaned_spaces(rules: list[Rule]) -> list[str]:
+    """Return the option spaces that have values but no container in a scope."""
+    spaces = {rule.key.space for rule in rules if isinstance(rule.key, Suboption)} - {SUPPRESSED}
+    spaces -= {rule.value.space for rule in rules if isinstance(rule.value, _Container)}
+    return sorted(space for space in spaces if not _ENTERPRISE.fullmatch(space))
+
+
+def close_scope(rules: list[Rule]) -> list[Rule]:
+    """Fill each container with the sub-options of the same scope, which is all that Kea puts into it."""
+    values = {rule.key: rule.value for rule in rules if isinstance(rule.key, Suboption)}
+
+    def fill(rule: Rule) -> Rule:
+        parameters: Parameters = {key: ((ALWAYS, value),) for key, value in values.items()}
+        packed = encapsulate(parameters, rule.value.space)[0][1] or b""
+        return Rule(rule.key, rule.value.data + packed or None, rule.condition)
+
+    return [fill(rule) if isinstance(rule.value, _Container) else rule for rule in rules]
+
+
+def derive(parameters: Parameters) -> None:
+    """Build option 125 and apply never-send."""
+    for space in spaces_of(parameters):
+        if vendor := _ENTERPRISE.fullmatch(space):
+            existing = parameters.get(VENDOR_IDENTIFYING, UNSET)
+            parameters[VENDOR_IDENTIFYING] = add_vendor(existing, int(vendor[1]), encapsulate(parameters, space))
+    for key, flags in list(parameters.items()):
+        if isinstance(key, Suboption) and key.space == SUPPRESSED and key.code in parameters:
+            parameters[key.code] = combine(lambda data, never: None if never else data, parameters[key.code], flags)
+
+
+def _standard(code: int, values: list[str]) -> bytes:
+    # Kea cuts a string at the first unescaped comma.
+    return encode(code, values if kind_of(code) in LISTS else values[:1])
+
+
+def _record(definition: _Definition, values: list[str]) -> bytes:
+    types = definition.types
+    if definition.is_array:
+        types += types[-1:] * (len(values) - len(types))
+    if len(values) < len(types):
+        raise ValueError("the option has fewer values than its definition")
+    return b"".join(map(_field, types, values))
+
+
+def _field(kind: str, value: str) -> bytes:
+    if kind == "tuple":
+        return typed("uint8", str(len(value.encode()))) + value.encode()
+    if kind in ("string", "empty"):
+        return value.encode() if kind == "string" else b""
+    return octets(value) if kind == "binary" else typed(kind, value)
+
+
+def octets(text: str) -> bytes:
+    """Parse bytes written as 0x0a0b, 0a:0b, 0a 0b, a0b or 'text'. Raises ValueError."""
+    text = text.strip()
+    if len(text) > 1 and text[0] == text[-1] == "'":
+        return text[1:-1].encode()
+    digits = ":".join(text.lower().removeprefix("0x").split())
+    data = colon_bytes(digits) or colon_bytes(f"0{digits}") or colon_bytes(digits.replace(":", ""))
+    if data is None:
+        raise ValueError("expected hexadecimal bytes, or text in single quotes")
+    return data

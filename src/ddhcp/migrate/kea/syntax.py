@@ -1,0 +1,134 @@
+"""Parse Kea's JSON (comments, includes, extra commas) into objects that track line numbers and unread keys."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import TypeVar
+
+from ..files import Files, locate
+from ..model import ImportFailed
+from ..notes import Place
+
+MAX_INCLUDE_DEPTH = 10  # as in Kea
+MAX_NESTING = 50
+_TOKEN = re.compile(
+    r"""(?P<blank> \s+ | //[^\n]* | \#[^\n]* | /\*.*?\*/ ) | <\?\s*include\s*"(?P<file>[^"]+)"\s*\?>
+        | "(?:\\.|[^"\\])*" | [\w.+-]+ | .""",
+    re.VERBOSE | re.DOTALL,
+)
+T = TypeVar("T")
+_Token = tuple[str, Place]
+
+
+@dataclass(eq=False)
+class Node:
+    """A JSON object. A key counts as read once it has been fetched with the type that it has."""
+
+    place: Place
+    values: dict[str, object] = field(default_factory=dict)
+    places: dict[str, Place] = field(default_factory=dict)
+    repeated: list[tuple[str, Place]] = field(default_factory=list)  # keys that a later one has replaced
+    _read: set[str] = field(default_factory=set)
+    _children: dict[Node, None] = field(default_factory=dict)
+
+    def get(self, key: str, kind: type[T]) -> T | None:
+        """Return a value; None if it is missing or has another type."""
+        value = self.values.get(key)
+        if not isinstance(value, kind):
+            return None
+        self._read.add(key)
+        return value
+
+    def text(self, key: str) -> str:
+        """Return a string; "" if it is missing."""
+        return self.get(key, str) or ""
+
+    def items(self, key: str, kind: type[T]) -> list[T]:
+        """Return the elements of a list, or a single value as a list."""
+        value = self.values.get(key, [])
+        given = value if isinstance(value, list) else [value]
+        found = [each for each in given if isinstance(each, kind)]
+        if len(found) == len(given):
+            self._read.add(key)
+        return found
+
+    def children(self, key: str) -> list[Node]:
+        """Return nested objects, whose own keys must be read in turn."""
+        found = self.items(key, Node)
+        self._children |= dict.fromkeys(found)
+        return found
+
+    def skip(self) -> None:
+        """Mark all keys as read."""
+        self._read.update(self.values)
+
+    def unread(self) -> list[str]:
+        """Return the keys that no reader has fetched."""
+        return [key for key in self.values if key not in self._read]
+
+    def walk(self) -> Iterator[Node]:
+        """Yield this object and all nested ones that were fetched with :meth:`children`."""
+        yield self
+        for child in self._children:
+            yield from child.walk()
+
+
+def parse(text: str, name: str, files: Files) -> object:
+    """Parse a file. Raises :class:`ImportFailed`."""
+    tokens = _tokens(text, name, files, 0)
+    try:
+        document = _value(next(tokens), tokens, 0)
+    except StopIteration:
+        raise ImportFailed(f"{name} ends too early; a closing bracket is missing") from None
+    if (extra := next(tokens, None)) is not None:
+        raise _unexpected(extra)
+    return document
+
+
+def _tokens(text: str, name: str, files: Files, depth: int) -> Iterator[_Token]:
+    place = Place(name, 1)
+    for found in _TOKEN.finditer(text):
+        if found["file"]:
+            if depth >= MAX_INCLUDE_DEPTH:
+                raise ImportFailed(f"{place}: includes are nested too deeply; check for a loop")
+            path = locate(found["file"], name)
+            yield from _tokens(files.include(path), str(path), files, depth + 1)
+        elif not found["blank"] and found[0] != ",":
+            yield found[0], place
+        if lines := found[0].count("\n"):
+            place = Place(name, place.line + lines)
+
+
+def _value(token: _Token, tokens: Iterator[_Token], depth: int) -> object:
+    text, place = token
+    if depth > MAX_NESTING:
+        raise ImportFailed(f"{place}: brackets are nested too deeply")
+    if text == "{":
+        return _object(Node(place), tokens, depth + 1)
+    if text == "[":
+        items = []
+        while (token := next(tokens))[0] != "]":
+            items.append(_value(token, tokens, depth + 1))
+        return items
+    try:
+        return json.loads(f"0{text}" if text[0] == "." else text, strict=False)
+    except ValueError:
+        raise _unexpected(token) from None
+
+
+def _object(node: Node, tokens: Iterator[_Token], depth: int) -> Node:
+    while (token := next(tokens))[0] != "}":
+        key = _value(token, tokens, depth)
+        if not isinstance(key, str) or next(tokens)[0] != ":":
+            raise _unexpected(token)
+        if key in node.places:
+            node.repeated.append((key, node.places[key]))
+        node.places[key], node.values[key] = token[1], _value(next(tokens), tokens, depth)
+    return node
+
+
+def _unexpected(token: _Token) -> ImportFailed:
+    return ImportFailed(f"{token[1]}: unexpected {token[0][:40]!r}; check the file with kea-dhcp4 -t")

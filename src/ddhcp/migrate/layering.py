@@ -1,0 +1,190 @@
+"""Distribute what clients are told over ddhcp's layers: global, subnet, classes in order, reservation."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+from ipaddress import IPv4Address
+from typing import Any
+
+from ..dhcp import default_gateway
+from .conditions import ALWAYS, KNOWN, MAC, NEVER, Atom, Condition, Test, all_of, any_of, constant, negate, substitute
+from .evaluation import derived_options, evaluate, resolve, specialise
+from .model import Findings, Host, Subnet
+from .notes import Severity
+from .options import (
+    BROADCAST_ADDRESS,
+    DNS_SERVERS,
+    DOMAIN_NAME,
+    HOST_NAME,
+    MICROSOFT_ROUTES,
+    ROUTERS,
+    ROUTES,
+    SUBNET_MASK,
+)  # fmt: skip
+from .rules import DENY, DNS_DOMAIN, UNSET, Decisions, Incomplete, Key, Parameters, when_true
+from .selection import is_name
+
+Profile = dict[Key, Any]
+# ddhcp adapts the global value of these options to each subnet.
+_PER_SUBNET = (SUBNET_MASK, BROADCAST_ADDRESS, ROUTERS, ROUTES, MICROSOFT_ROUTES)
+
+
+@dataclass
+class Layer:
+    """A class's settings for the clients that meet a condition in some subnets."""
+
+    condition: Condition
+    subnets: list[Subnet]
+    profile: Profile = field(default_factory=dict)
+
+
+@dataclass
+class _HostResult:
+    profile: Profile
+    tag: str  # of the classes that hold its conditional settings
+    denials: list[Condition]  # one per subnet
+
+
+class Layers:
+    """The profiles under which ddhcp answers as the old server did. Construction raises ValueError."""
+
+    def __init__(self, findings: Findings, subnets: list[Subnet], hosts: dict[Host, list[Subnet]]) -> None:
+        self._findings = findings
+        self.classes: list[Layer] = []
+        self._general = {subnet: evaluate(findings, subnet) for subnet in subnets}
+        self._inherited_scopes = {id(scope) for subnet in subnets for scope in subnet.scopes}
+        self._results: dict[object, _HostResult] = {}
+        denials = {subnet: when_true(each.pop(DENY, UNSET)) for subnet, each in self._general.items()}
+        self.subnets = {subnet: self._subnet_profile(subnet) for subnet in subnets}
+        self._add_classes({net: {key: x[1:] for key, x in each.items()} for net, each in self._general.items()}, ALWAYS)
+        self.hosts = {host: self._host_profile(host, applies) for host, applies in hosts.items()}
+        self._deny(denials)
+        self.everyone = self._hoist()
+
+    def _subnet_profile(self, subnet: Subnet) -> Profile:
+        parameters, derived = self._general[subnet], derived_options(subnet)
+        self._check(parameters, subnet)
+        profile = {key: each[0][1] for key, each in parameters.items() if each[0][1] not in (None, derived.get(key))}
+        return {ROUTERS: None, DNS_SERVERS: None} | profile  # else ddhcp would supply defaults
+
+    def _check(self, parameters: Parameters, subnet: Subnet) -> None:
+        """Report the values that ddhcp cannot reproduce."""
+        note, place = self._findings.note, subnet.place
+        if any(isinstance(value, Incomplete) for each in parameters.values() for _, value in each):
+            cause = (
+                "dnsmasq named itself (or the relay agent) as router, DNS server or boot server, and that address is "
+                "unknown; pass --address ADDRESS/LENGTH, or set the options"
+            )
+            note(place, subnet.network, cause)
+        routes = [value for code in (ROUTES, MICROSOFT_ROUTES) for _, value in parameters.get(code, ()) if value]
+        if ROUTERS in parameters and not all(map(default_gateway, routes)):
+            note(place, subnet.network, "ddhcp adds the default route to the classless static routes (RFC 3442)")
+        domains = [
+            {(value or b"").strip(b".").lower() for _, value in decisions}
+            for decisions in (parameters.pop(DNS_DOMAIN, UNSET), parameters.get(DOMAIN_NAME, UNSET))
+        ]
+        if self._findings.ddns.enabled_at and domains[0] != domains[1]:
+            cause = "ddhcp registers names under the option domain-name, which differs from the DDNS domain here"
+            note(place, subnet.network, cause, Severity.OPERATION)
+
+    def _add_classes(self, conditional: dict[Subnet, Parameters], guard: Condition) -> None:
+        """Append classes for decision lists. Subnets with the same list share them."""
+        sharing: dict[tuple[Key, Decisions], list[Subnet]] = {}
+        for subnet, parameters in conditional.items():
+            for item in parameters.items():
+                sharing.setdefault(item, []).append(subnet)
+        layers: list[Layer] = []
+        for (key, decisions), subnets in sharing.items():
+            start = 0  # each entry must come after the one before it
+            for condition, value in decisions:
+                wanted = all_of(guard, condition), subnets
+                same = (at for at in range(start, len(layers)) if (layers[at].condition, layers[at].subnets) == wanted)
+                start = next(same, len(layers))
+                if start == len(layers):
+                    layers.append(Layer(*wanted))
+                layers[start].profile[key] = value
+        self.classes += layers
+
+    def _deny(self, denials: dict[Subnet, Condition]) -> None:
+        for subnet, condition in list(denials.items()):
+            if condition == negate(KNOWN):  # written as: only = ["known"]
+                for pool in subnet.pools:
+                    pool.condition = all_of(pool.condition, KNOWN)
+                del denials[subnet]
+        self._add_classes({subnet: {DENY: ((x, True),)} for subnet, x in denials.items() if x != NEVER}, ALWAYS)
+
+    def _host_profile(self, host: Host, subnets: list[Subnet]) -> Profile:
+        _extract_hostname(host)
+        pool = tuple(self._findings.pools_of_reserved(subnets[0], host.address)) if host.address else "dynamic"
+        scopes = tuple(id(each) if id(each) in self._inherited_scopes else tuple(each) for each in host.scopes)
+        signature = tuple(subnets), pool, frozenset(host.tags), scopes  # most hosts are configured alike
+        if signature not in self._results:
+            self._results[signature] = self._evaluate_host(host, subnets)
+        result = self._results[signature]
+        host.tags = host.tags | {result.tag}
+        denials = {substitute(each, lambda atom: _for_mac(atom, host)) for each in result.denials}
+        if denials not in ({ALWAYS}, {NEVER}):
+            cause = "a host with a reservation is served even if its class or subnet is denied"
+            self._findings.note(host.place, host.address or "", cause, Severity.SERVICE)
+        return result.profile | ({DENY: True} if denials == {ALWAYS} else {})
+
+    def _evaluate_host(self, host: Host, subnets: list[Subnet]) -> _HostResult:
+        """Find what the host gets beyond what subnets and classes give it."""
+        result = _HostResult({}, f"hosts {len(self._results) + 1}", [])
+        own = {subnet: evaluate(self._findings, subnet, host) for subnet in subnets}
+        differences: dict[Subnet, Parameters] = {subnet: {} for subnet in subnets}
+        for subnet, parameters in own.items():
+            self._check(parameters, subnet)
+            excluded = negate(resolve(subnet.guard, host)) if host.address else NEVER
+            result.denials.append(any_of((when_true(parameters.pop(DENY, UNSET)), excluded)))
+            for key in parameters | self._general[subnet]:
+                decisions = parameters.get(key, UNSET)
+                if key in result.profile or decisions == specialise(self._general[subnet].get(key, UNSET), host):
+                    continue
+                if len(decisions) == 1 and all(each.get(key, UNSET) == decisions for each in own.values()):
+                    result.profile[key] = decisions[0][1]
+                else:
+                    differences[subnet][key] = decisions
+        self._add_classes(differences, Atom(Test.TAG, result.tag))
+        return result
+
+    def _hoist(self) -> Profile:
+        """Move the most common value of each setting that all subnets have to the global profile."""
+        profiles, everyone = list(self.subnets.values()), Profile()
+        local = set(_PER_SUBNET)
+        if all(
+            each[ROUTERS] == profiles[0][ROUTERS] and _is_on_link(each[ROUTERS], x) for x, each in self.subnets.items()
+        ):
+            local.remove(ROUTERS)
+        for key in [key for key in profiles[0] if key not in local and all(key in each for each in profiles)]:
+            value, count = Counter(each[key] for each in profiles).most_common(1)[0]
+            if count > len(profiles) // 2 and not any(isinstance(each[key], Incomplete) for each in profiles):
+                everyone[key] = value
+                for profile in profiles:
+                    if profile[key] == value:
+                        del profile[key]
+        return everyone
+
+
+def _is_on_link(routers: bytes | None, subnet: Subnet) -> bool:
+    return not routers or (len(routers) == 4 and IPv4Address(routers) in subnet.network)
+
+
+def _extract_hostname(host: Host) -> None:
+    """Turn a host's own option host-name into its name."""
+    named = [rule for scope in host.scopes[-1:] for rule in scope if rule.key == HOST_NAME]
+    if (
+        named
+        and named[-1].condition == ALWAYS
+        and (data := named[-1].value)
+        and data.isascii()
+        and is_name(data.decode())
+    ):
+        host.hostname = data.decode()
+        host.scopes = [*host.scopes[:-1], [rule for rule in host.scopes[-1] if rule.key != HOST_NAME]]
+
+
+def _for_mac(atom: Atom, host: Host) -> Condition:
+    outcomes = {mac.startswith(atom.value) for mac in host.macs}
+    return constant(outcomes.pop()) if atom.field == MAC and len(outcomes) == 1 else atom

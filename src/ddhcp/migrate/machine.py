@@ -1,0 +1,87 @@
+"""The interfaces and resolver of the old server's machine, which its configuration takes for granted."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+from collections.abc import Callable, Iterable, Mapping, Set
+from functools import cache
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+
+from ..daemon.links.host_network import look_around
+from ..daemon.links.interfaces import look
+from .options import DNS_SERVERS, ROUTERS
+
+_LONGEST_NETWORK = 30  # a longer prefix is a host address
+
+
+class Machine:
+    """Interface addresses: those of this machine, overridden by those that the user or the files give."""
+
+    def __init__(
+        self,
+        addresses: Iterable[tuple[str, IPv4Interface]] = (),
+        missing_roles: Mapping[IPv4Address, Set[int]] | None = None,
+        resolve: Callable[[str], list[IPv4Address]] = lambda name: [],
+    ) -> None:
+        self._missing_roles = dict(missing_roles or {})
+        self._local = list(addresses)
+        self._all = list(self._local)
+        self.interfaces = list(dict.fromkeys(name for name, _ in self._local))
+        self.resolve = cache(resolve)
+
+    def add(self, name: str, address: IPv4Interface) -> None:
+        """Add an address of the old server; ``name`` is "" if its interface is unknown."""
+        self._missing_roles.pop(address.ip, None)
+        self._all.insert(0, (name, address))
+
+    def network_of(self, *addresses: IPv4Address) -> IPv4Network | None:
+        """Return the attached network that contains all the addresses."""
+        for _, each in self._all:
+            if each.network.prefixlen <= _LONGEST_NETWORK and all(address in each.network for address in addresses):
+                return each.network
+        return None
+
+    def address_in(self, network: IPv4Network) -> IPv4Address | None:
+        """Return the server's own address in a network."""
+        return next((each.ip for _, each in self._all if each.ip in network), None)
+
+    def missing_roles(self, address: IPv4Address) -> Set[int]:
+        """Return the options (routers, DNS servers) for services that this machine does not provide at an address."""
+        return self._missing_roles.get(address, frozenset())
+
+    def interface_in(self, network: IPv4Network) -> str:
+        """Return the interface with an address in a network, preferring this machine's; "" if there is none."""
+        return next((name for name, each in (*self._local, *self._all) if name and each.ip in network), "")
+
+    def networks_on(self, name: str) -> list[IPv4Network]:
+        """Return the networks of an interface."""
+        return [each.network for known, each in self._all if known == name]
+
+    def of_interface(self, name: str) -> IPv4Interface | None:
+        """Return the address of an interface."""
+        return next((each for known, each in self._all if known == name), None)
+
+
+def this_machine() -> Machine:
+    """Inspect the interfaces of this machine."""
+    found, missing_roles = [], {}
+    for _, name in socket.if_nameindex():
+        with contextlib.suppress(OSError):
+            interface = look(name)
+            if interface is None or interface.ipv4 is None or IPv4Interface(interface.ipv4).is_loopback:
+                continue
+            around = look_around(interface)
+            for address in map(IPv4Interface, (interface.ipv4, *interface.more_ipv4)):
+                found.append((name, address))
+                roles = {ROUTERS: around.forwards, DNS_SERVERS: int(address.ip) in around.answers_at}
+                missing_roles[address.ip] = {code for code, is_provided in roles.items() if not is_provided}
+    return Machine(found, missing_roles, _resolve)
+
+
+def _resolve(name: str) -> list[IPv4Address]:
+    try:
+        answers = socket.getaddrinfo(name, None, socket.AF_INET, socket.SOCK_DGRAM)
+    except (OSError, ValueError):
+        return []
+    return list(dict.fromkeys(IPv4Address(answer[4][0]) for answer in answers))

@@ -1,0 +1,85 @@
+"""The import report: what was not carried over, grouped by cause and ordered by severity."""
+
+from __future__ import annotations
+
+import enum
+import textwrap
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+WIDTH = 78
+MAX_STATEMENT = 60  # characters quoted from a statement
+EXAMPLES = 3  # statements quoted per cause
+
+
+@dataclass(frozen=True)
+class Place:
+    """A line of a file, counted from 1; 0 for the whole file."""
+
+    file: str
+    line: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.file}:{self.line}" if self.line else self.file
+
+
+class Severity(enum.Enum):
+    """How much a difference matters, worst first. The value is its heading in the report."""
+
+    SERVICE = "Changes who is served, or with which address"
+    OPTIONS = "Changes the options that clients receive"
+    OPERATION = "Does not change the replies to clients"
+
+
+@dataclass(frozen=True)
+class Note:
+    """One difference from the old server. Notes with the same ``cause`` are shown together."""
+
+    place: Place
+    statement: str
+    cause: str
+    severity: Severity
+
+    @property
+    def text(self) -> str:
+        """The statement and the cause on one line."""
+        return f"{self.statement}: {self.cause}" if self.statement else self.cause
+
+
+def by_severity(notes: Iterable[Note]) -> list[Note]:
+    """Sort notes, worst first."""
+    return sorted(notes, key=lambda note: list(Severity).index(note.severity))
+
+
+def report(notes: Iterable[Note], *, all_places: bool) -> Iterator[str]:
+    """Format notes as lines. Beyond a few examples per cause, list line numbers (``all_places``) or only a count."""
+    groups: dict[Severity, dict[str, list[Note]]] = {}
+    for note in by_severity(notes):
+        groups.setdefault(note.severity, {}).setdefault(note.cause, []).append(note)
+    for severity, causes in groups.items():
+        yield f"{severity.value}:"
+        for cause, alike in causes.items():
+            yield from wrap(cause, "  ")
+            for note in alike[:EXAMPLES]:
+                if example := ": ".join(filter(None, (str(note.place), note.statement))):
+                    yield printable(f"    {example}")
+            if rest := alike[EXAMPLES:]:
+                yield from wrap(f"and {len(rest)} more" + (f": {_places(rest)}" if all_places else ""), "    ")
+
+
+def _places(notes: list[Note]) -> str:
+    lines: dict[str, dict[str, None]] = {}
+    for note in notes:
+        lines.setdefault(note.place.file, {})[str(note.place.line)] = None
+    return "; ".join(f"{file}:{', '.join(numbers)}" for file, numbers in lines.items())
+
+
+def wrap(text: str, indent: str = "") -> list[str]:
+    """Wrap a paragraph without breaking paths or setting names."""
+    lines = textwrap.wrap(printable(text), WIDTH - len(indent), break_long_words=False, break_on_hyphens=False)
+    return [indent + line for line in lines]
+
+
+def printable(text: str) -> str:
+    """Replace control characters, so that quoted input cannot leave a comment or drive the terminal."""
+    return "".join(char if char.isprintable() else "?" for char in text)

@@ -1,0 +1,161 @@
+"""Rules, and the decision lists that they add up to. As with ddhcp's classes, the last match wins."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple
+
+from .conditions import ALWAYS, NEVER, Condition, all_of, any_of, excludes, implies, is_negation, negate, operands
+
+MAX_COMBINATIONS = 2048  # of the conditions that one derived value depends on
+INFINITE_S = 0xFFFFFFFF  # RFC 2131 3.3
+
+# Parameters that are not options. Readers may use further keys, which their ``derive`` function consumes.
+TIMES, DENY, BROADCAST, DNS_DOMAIN = "times", "deny", "broadcast", "domain"
+NEXT_SERVER, BOOT_FILE, SERVER_NAME = "next-server", "boot-file", "server-name"
+
+
+class Suboption(NamedTuple):
+    """The key of an option in an encapsulated option space."""
+
+    space: str
+    code: int
+
+
+class Forced(NamedTuple):
+    """The key of the flag that sends an option to clients that do not request it."""
+
+    code: int
+
+
+class Incomplete(bytes):
+    """An address list that lacks the old server's own address, because that is unknown."""
+
+
+class Times(NamedTuple):
+    """A lease time, the bounds for a time that the client requests, and T1 and T2 (None: the default)."""
+
+    lease_s: int
+    min_s: int
+    max_s: int
+    renew_s: int | None = None
+    rebind_s: int | None = None
+
+
+Key = int | str | Suboption | Forced  # an int is an option code
+Decisions = tuple[tuple[Condition, Any], ...]  # begins with ALWAYS; the value None means "not set"
+Parameters = dict[Key, Decisions]
+UNSET: Decisions = ((ALWAYS, None),)
+
+
+@dataclass(frozen=True)
+class Rule:
+    """Set a parameter for the clients that meet a condition."""
+
+    key: Key
+    value: Any
+    condition: Condition = ALWAYS
+
+
+def restrict(rules: Iterable[Rule], condition: Condition) -> list[Rule]:
+    """Add a condition to each rule."""
+    return [replace(rule, condition=all_of(condition, rule.condition)) for rule in rules]
+
+
+def collect(rules: Iterable[Rule], resolve: Callable[[Condition], Condition]) -> Parameters:
+    """Build each parameter's decision list. ``resolve`` simplifies a condition with what is known of the client."""
+    found: dict[Key, list[tuple[Condition, Any]]] = {}
+    for rule in rules:
+        found.setdefault(rule.key, list(UNSET)).append((resolve(rule.condition), rule.value))
+    return {key: prune(entries) for key, entries in found.items()}
+
+
+def prune(entries: list[tuple[Condition, Any]]) -> Decisions:
+    """Drop the entries that never win, and those that change nothing."""
+    reachable: list[tuple[Condition, Any]] = []
+    for condition, value in reversed(entries):
+        if condition != NEVER and not any(implies(condition, later) for later, _ in reachable):
+            reachable.append((_widen(condition, [later for later, _ in reachable]), value))
+    kept: list[tuple[Condition, Any]] = []
+    for condition, value in reversed(reachable):
+        if not _is_redundant(condition, value, kept):
+            kept.append((condition, value))
+    return tuple(kept)
+
+
+def _widen(condition: Condition, later: list[Condition]) -> Condition:
+    """Drop each "and not X" for which a later entry catches the clients anyway."""
+    for part in filter(is_negation, operands(condition, "and")):
+        rest = all_of(*(each for each in operands(condition, "and") if each != part))
+        added = all_of(rest, negate(part))
+        if any(implies(added, each) for each in later):
+            condition = rest
+    return condition
+
+
+def _is_redundant(condition: Condition, value: object, earlier: list[tuple[Condition, Any]]) -> bool:
+    for other, its_value in reversed(earlier):
+        if its_value == value and implies(condition, other):
+            return True
+        if its_value != value and not excludes(condition, other):
+            break
+    return False
+
+
+def combine(function: Callable[..., Any], *inputs: Decisions) -> Decisions:
+    """Apply a function to every combination of values that a client can get. Raises ValueError."""
+    found: Decisions = ((ALWAYS, ()),)
+    for decisions in inputs:
+        pairs = [(all_of(one, other), (*values, value)) for one, values in found for other, value in decisions]
+        if sum(condition != NEVER for condition, _ in pairs) > MAX_COMBINATIONS:
+            raise ValueError(f"one value depends on more than {MAX_COMBINATIONS} combinations of classes")
+        found = prune(pairs)
+    return prune([(condition, function(*values)) for condition, values in found])
+
+
+def fall_back(*inputs: Decisions) -> Decisions:
+    """Use the first value that is set."""
+    return combine(lambda *values: next((each for each in values if each is not None), None), *inputs)
+
+
+def when_true(decisions: Decisions) -> Condition:
+    """Return the condition under which a flag is set."""
+    found = NEVER
+    for condition, value in decisions:
+        found = any_of((found, condition)) if value else all_of(found, negate(condition))
+    return found
+
+
+def spaces_of(parameters: Parameters) -> list[str]:
+    """Return the option spaces that have values."""
+    return list(dict.fromkeys(key.space for key in parameters if isinstance(key, Suboption)))
+
+
+def encapsulate(parameters: Parameters, space: str) -> Decisions:
+    """Encode the options of a space as code, length and value (RFC 2132 8.4)."""
+    keys = sorted(key for key in parameters if isinstance(key, Suboption) and key.space == space)
+
+    def pack(*values: bytes | None) -> bytes | None:
+        pairs = zip(keys, values, strict=True)
+        return b"".join(bytes((key.code, len(data))) + data for key, data in pairs if data is not None) or None
+
+    return combine(pack, *(parameters[key] for key in keys))
+
+
+def add_vendor(existing: Decisions, enterprise: int, options: Decisions) -> Decisions:
+    """Append one vendor's options to the value of option 125 (RFC 3925 4)."""
+
+    def append(before: bytes | None, data: bytes | None) -> bytes | None:
+        if data and (len(data) > 255 or enterprise >> 32):
+            raise ValueError(f"the options of enterprise {enterprise} do not fit option 125")
+        return (before or b"") + enterprise.to_bytes(4, "big") + bytes((len(data),)) + data if data else before
+
+    return combine(append, existing, options)
+
+
+def with_timers(times: Times, renew_s: int | None, rebind_s: int | None) -> Times:
+    """Add T1 and T2 as far as T1 < T2 < lease time; the other servers do not send them otherwise."""
+    rebind_s = rebind_s if rebind_s and 0 < rebind_s < times.lease_s else None
+    renew_s = renew_s if renew_s and 0 < renew_s < (rebind_s or times.lease_s) else None
+    return times._replace(renew_s=renew_s, rebind_s=rebind_s)

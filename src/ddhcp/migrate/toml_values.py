@@ -1,0 +1,125 @@
+"""Convert profiles and option values to their most readable form in ``ddhcp.toml``."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Collection, Mapping
+from typing import Any
+
+from ..control_protocol.options import encode_given
+from ..dhcp import OPTIONS, Kind, format_option, option_name
+from .conditions import Test
+from .options import LISTS, NUMBERS, kind_of
+from .rules import (
+    BOOT_FILE,
+    BROADCAST,
+    DENY,
+    INFINITE_S,
+    NEXT_SERVER,
+    SERVER_NAME,
+    TIMES,
+    Forced,
+    Incomplete,
+    Key,
+    Times,
+)
+
+_UNITS = (("w", 604800), ("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
+_MAX_TEXT = 254  # bytes of a boot file or server name
+Table = dict[str, Any]
+
+
+def duration(seconds: int) -> str:
+    """Format a duration, for example "1h30m"."""
+    if seconds >= INFINITE_S:
+        return "infinite"
+    text = ""
+    for unit, size in _UNITS:
+        count, seconds = divmod(seconds, size)
+        text += f"{count}{unit}" if count else ""
+    return text or "0s"
+
+
+def profile_table(profile: Mapping[Key, Any], inherited: Collection[Times], note: Callable[[str, str], None]) -> Table:
+    """Convert a profile. ``inherited``: the times of all layers that may lie below it."""
+    given = {key: value for key, value in profile.items() if value or not isinstance(value, Incomplete)}
+    table = _times(given[TIMES], inherited) if TIMES in given else {}
+    if NEXT_SERVER in given:
+        table[NEXT_SERVER] = str(given[NEXT_SERVER] or "0.0.0.0")
+    for key in filter(given.__contains__, (BOOT_FILE, SERVER_NAME)):
+        data = (given[key] or b"").partition(b"\0")[0]
+        text = data.decode(errors="replace")
+        if len(data) <= _MAX_TEXT and text.isprintable() and text.encode() == data:
+            table[key] = text
+        else:
+            note(text, f"dropped; {key} takes up to {_MAX_TEXT} bytes of printable text")
+    if BROADCAST in given:
+        table[BROADCAST] = "always" if given[BROADCAST] else "as-asked"
+    if given.get(DENY):
+        table[DENY] = True
+    if forced := sorted(key.code for key, value in given.items() if isinstance(key, Forced) and value):
+        table["force-options"] = [option_name(code) if code in OPTIONS else code for code in forced]
+    if codes := sorted(key for key in given if isinstance(key, int)):
+        table["options"] = {option_key(code): option_value(code, given[code] or b"") for code in codes}
+    return table
+
+
+def _times(times: Times, inherited: Collection[Times]) -> Table:
+    """Write the lease time, and those bounds and timers that would otherwise be inherited wrongly."""
+    lease_s, min_s, max_s, renew_s, rebind_s = times
+    table = {"lease-time": lease_s}
+    if {each.min_s for each in inherited} != {min_s}:
+        table["min-lease-time"] = min_s
+    if max_s > lease_s or any(each.max_s > lease_s for each in inherited):
+        table["max-lease-time"] = max_s
+    if rebind_s is None and (renew_s or any(each.rebind_s or each.renew_s for each in inherited)):
+        rebind_s = min(lease_s - 1, max(lease_s * 7 // 8, (renew_s or 0) + 1))
+    if renew_s is None and rebind_s:
+        renew_s = min(lease_s // 2, rebind_s - 1)
+    if renew_s and rebind_s and renew_s < rebind_s:
+        table |= {"renewal-time": renew_s, "rebinding-time": rebind_s}
+    return {key: duration(seconds) for key, seconds in table.items()}
+
+
+def option_key(code: int) -> str:
+    """Return an option's name, or its code if it has none."""
+    return option_name(code) if code in OPTIONS else str(code)
+
+
+def option_value(code: int, data: bytes) -> object:
+    """Return a typed value if it encodes to exactly these bytes, else text or hexadecimal."""
+    if not data:
+        return ""
+    for convert in (_typed, lambda _, data: f"text:{data.decode('ascii')}" if _is_text(data) else ""):
+        with contextlib.suppress(ValueError):
+            if encode_given(code, value := convert(code, data)) == data:
+                return value
+    return f"hex:{data.hex(':')}"
+
+
+def _typed(code: int, data: bytes) -> object:
+    kind, text = kind_of(code), format_option(code, data)
+    if kind in LISTS:
+        return text.split(", ")
+    if kind in NUMBERS:
+        return int(text)
+    if kind in (Kind.BOOL, Kind.FLAG):
+        return text == "true"
+    return data.decode() if kind is Kind.STRING or (kind is Kind.BYTES and _is_text(data)) else text
+
+
+def _is_text(data: bytes) -> bool:
+    return (
+        data.isascii() and data.decode().isprintable() and b"*" not in data and not data.startswith((b"hex:", b"text:"))
+    )
+
+
+def match_value(code: int, data: bytes, test: Test) -> object:
+    """Return the value for ``sends`` that matches these bytes."""
+    raw = f"hex:{data.hex(':')}"
+    if test is not Test.EQUALS:
+        return f"{'*' if test is Test.CONTAINS else ''}{data.decode() if _is_text(data) else raw}*"
+    value = option_value(code, data)
+    if isinstance(value, list):
+        return int(value[0]) if len(value) == 1 and value[0].isdecimal() else raw
+    return raw if b"*" in data else value
