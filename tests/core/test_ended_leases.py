@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from test_roaming import SERVER_ID, asks, message, sent
+from test_roaming import SERVER_ID, asks, message
 
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
@@ -14,7 +14,7 @@ from ddhcp.dhcp import constants as c
 from support.virtual_swarm import VirtualSwarm
 
 LEASE_S = 60
-KEPT_S = 1.5 * LEASE_S + 100  # for so long an address is kept if nobody is asked
+DOWN_S = 2 * LEASE_S + 100
 CONFIG = NodeConfig(
     Pool(0x0A000000, 27, 4), tentative_timeout_s=3, learning_phase=False, lease_time_s=LEASE_S, spare_leases=1
 )
@@ -58,26 +58,26 @@ def test_a_full_pool_serves_newcomers_soon_after_the_leases_end():
     assert swarm.duplicates == []
 
 
-def test_the_same_after_a_node_has_stopped_that_had_copies_of_the_leases():
-    """It stopped in good order, so it prolongs none of them any more."""
+def test_the_same_after_a_member_was_declared_down():
     swarm, before = full()
     swarm.feed(2, e.Stop())
     swarm.run_for(LEASE_S / 2)
     assert 2 in swarm.stopped
+    swarm.feed(0, e.DeclarePeerDown(swarm.addresses[2]))
     for client, address in before.items():
         swarm.client_sends(client % 2, message(c.REQUEST, client, 2000 + client, ciaddr=address))
     swarm.run_for(5)
     began_at, had = swarm.now, {}
     newcomers = [client for client in range(100, 160) if client % 3 != 2][: len(before)]
-    while swarm.now < began_at + LEASE_S + 15:
+    while swarm.now < began_at + LEASE_S + 30:
         had |= serve(swarm, [client for client in newcomers if client not in had])
-    assert len(had) > len(before) / 2, "all but those of the blocks that it gave away"
+    assert len(had) == len(before)
     assert swarm.duplicates == []
 
 
 def prolonged_elsewhere(without=()):
-    """A client has its lease prolonged by a replica, as the owner is cut off; then that comes back, and its own lease
-    of the address has ended."""
+    """A client has its lease prolonged by a replica, as the owner is cut off; its own record of
+    the lease is about to expire."""
     swarm = VirtualSwarm(3, replace(CONFIG, without=frozenset(without)))
     swarm.run_for(30)
     (address,) = serve(swarm, [0]).values()
@@ -86,7 +86,6 @@ def prolonged_elsewhere(without=()):
     ((kind, granted, _),) = asks(swarm, 1, message(c.REQUEST, 0, 7, ciaddr=address), 5)
     assert (kind, granted) == (c.ACK, address)
     swarm.run_for(LEASE_S / 2 - 15)
-    swarm.cut = lambda sender, receiver: False
     return swarm, address
 
 
@@ -106,7 +105,7 @@ def test_an_address_stays_closed_while_a_replica_cannot_be_asked(is_there):
     swarm.run_for(LEASE_S + 20)
     reclaimed = swarm.nodes[0].statistics().get("dhcp.leases_reclaimed", 0)
     assert (reclaimed > 0) is is_there
-    swarm.run_for(KEPT_S)
+    swarm.run_for(DOWN_S + LEASE_S)
     assert {lease.state for lease in swarm.nodes[0].leases()} <= {"expired"}
 
 
@@ -117,16 +116,4 @@ def test_if_one_does_not_answer_the_others_know_that_the_address_is_kept():
     swarm.cut = lambda sender, receiver: {sender, receiver} == {0, 2}
     swarm.run_for(15)
     kept = [lease.address for lease in swarm.nodes[0].leases() if lease.state == "kept"]
-    assert [address for address in kept if swarm.nodes[1]._components.copies.at(address) is None] == []
-
-
-def test_nobody_is_asked_while_there_are_addresses_enough():
-    config = replace(CONFIG, pool=Pool(0x0A000000, 20, 32))
-    swarm = VirtualSwarm(3, config)
-    swarm.run_for(30)
-    serve(swarm, range(6))
-    swarm.run_for(LEASE_S / 2)
-    before = sent(swarm, "direct.send_replicate")
-    swarm.run_for(LEASE_S)
-    assert sent(swarm, "direct.send_replicate") == before
-    assert {lease.state for node in swarm.nodes for lease in node.leases()} == {"kept"}
+    assert [address for address in kept if swarm.nodes[1]._components.leases.binding(address) is None] == []

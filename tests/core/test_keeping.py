@@ -4,13 +4,13 @@ keeps the addresses for them meanwhile."""
 from __future__ import annotations
 
 import pytest
-from test_replication import CONFIG, crash, lease, message, replicas, restart
+from test_replication import CONFIG, crash, lease, message
 
-from ddhcp.core import Node, NodeConfig
+from ddhcp.core import NodeConfig
 from ddhcp.core import events as e
 from ddhcp.core.policy import Conflicts
-from ddhcp.core.records import StoredBlock
 from ddhcp.dhcp import constants as c
+from ddhcp.sim.disk import Disk
 from support.virtual_swarm import VirtualSwarm
 
 LEASE_S = CONFIG.lease_time_s
@@ -70,7 +70,7 @@ def test_a_client_of_a_dead_owner_keeps_its_address_for_good() -> None:
     swarm.run_for(5)
     crash(swarm, 0)
     without_s = lives_on(swarm, 1, address, 3 * PROMISE_S)
-    assert without_s < 30, "once, when the owner's promise ends and a guardian adopts the block"
+    assert without_s == 0
     assert not swarm.duplicates
 
 
@@ -96,7 +96,7 @@ def test_the_address_is_free_again_in_the_end() -> None:
     swarm.run_for(LEASE_S + 1)
     (kept,) = (known for known in swarm.nodes[0].leases() if known.address == address)
     assert kept.state == "kept"
-    swarm.run_for(1.5 * LEASE_S + 100)
+    swarm.run_for(15)
     (kept,) = (known for known in swarm.nodes[0].leases() if known.address == address)
     assert kept.state == "expired"
 
@@ -107,9 +107,6 @@ def test_its_client_gets_a_kept_address_again_at_once() -> None:
     swarm.run_for(LEASE_S + 1)
     (offer,) = swarm.client_sends(0, message(c.DISCOVER, xid=9))
     assert offer.yiaddr == address
-    swarm.run_for(60)
-    (state,) = (known.state for known in swarm.nodes[0].leases() if known.address == address)
-    assert state == "kept", "an offer that was not taken up does not end the keeping"
     assert lease(swarm, 0) == address
 
 
@@ -140,8 +137,8 @@ def test_an_address_given_back_is_nobody_elses_while_a_replica_does_not_know() -
     assert offer.yiaddr == address, "but its client has it again at once"
     (refusal,) = swarm.client_sends(0, message(c.REQUEST, client=2, xid=12, o50=address))
     assert refusal.message_type == c.NAK
-    swarm.run_for(LEASE_S * 2.5 + 200)
-    assert state_of(swarm, address) == "expired", "not for ever"
+    swarm.run_for(PROMISE_S + LEASE_S + 30)
+    assert state_of(swarm, address) in ("released", "expired"), "not for ever"
 
 
 def test_an_address_declined_once_too_often_is_nobody_elses_while_a_replica_does_not_know() -> None:
@@ -182,33 +179,26 @@ def test_replicas_know_that_an_address_is_kept_whose_release_one_of_them_heard_l
     swarm.client_sends(0, message(c.RELEASE, xid=10, ciaddr=address), source=address)
     assert starts_over(swarm, 1, address, 11) is not None
     swarm.run_for(2)
-    (known,) = replicas(swarm, 2).of_block(CONFIG.pool.index_of(address))
-    assert known.address == address
-    assert known.kept_s > LEASE_S
+    assert swarm.disks[2].leases[address].state == "leased"
 
 
-def test_an_address_given_back_elsewhere_is_kept() -> None:
-    """Nobody knows how long ago that was, and who has stood in for its owner since."""
+def test_an_address_released_at_a_replica_is_free() -> None:
     swarm = swarm_of(3)
     address = lease(swarm, 0)
     swarm.run_for(2)
     swarm.client_sends(1, message(c.RELEASE, xid=10, ciaddr=address), source=address)
     swarm.run_for(5)
-    assert state_of(swarm, address) == "kept"
-    assert starts_over(swarm, 2, address, 11) == LEASE_S, "but for its client"
+    assert state_of(swarm, address) == "released"
+    assert starts_over(swarm, 2, address, 11) == LEASE_S
 
 
-def test_after_a_restart_it_is_not_known_who_knows() -> None:
+def test_the_replica_set_survives_a_restart() -> None:
     swarm = swarm_of(2)
     address = lease(swarm, 0)
     swarm.run_for(1)
-    (view,) = (view for view in swarm.nodes[0].block_views(swarm.now) if view.state == 4 and view.leased)
     swarm.cut = lambda sender, receiver: True
-    leases = tuple(swarm.nodes[0].leases())
-    swarm.nodes[0] = Node(CONFIG, swarm.rng)
-    swarm.feed(0, e.ClientLinkUp(e.ClientLink("client0", 0x0A000001, 20, b"\x02\0\0\0\0\x01")))
-    swarm.feed(0, e.Start((StoredBlock(view.index, swarm.now + view.timeout_s - 1),), leases))
-    swarm.feed(0, e.ServerLinkUp(b"\x02\0\0\0\x01\0", swarm.addresses[0]))
+    swarm.restart(0)
+    swarm.run_for(2)
     swarm.client_sends(0, message(c.RELEASE, xid=10, ciaddr=address), source=address)
     swarm.run_for(30)
     assert state_of(swarm, address) == "kept"
@@ -233,10 +223,10 @@ def test_after_a_restart_an_address_is_kept_as_long_as_before() -> None:
     swarm.run_for(10)
     crash(swarm, 0)
     swarm.run_for(LEASE_S + 50)
-    restart(swarm, 0)
+    swarm.restart(0)
     swarm.run_for(5)
     found = [known.state for known in swarm.nodes[0].leases() if known.address == address]
-    assert found in ([], ["kept"])
+    assert found == ["leased"], "not every renewal is written"
     others = {lease(swarm, 0, client) for client in range(2, 20)}
     assert address not in others
 
@@ -247,18 +237,12 @@ def test_a_restart_long_after_the_last_word_keeps_what_peers_may_have_prolonged(
     swarm = swarm_of(2)
     address = lease(swarm, 0)
     swarm.run_for(1)
-    index = CONFIG.pool.index_of(address)
-    leases, known_promise = tuple(swarm.nodes[0].leases()), StoredBlock(index, swarm.now + 60)
     crash(swarm, 0)
     swarm.run_for(LEASE_S / 2)
     assert renews(swarm, 1, address, 20) == LEASE_S, "from a replica"
     crash(swarm, 1)
     swarm.run_for(LEASE_S / 2 + 30)
-    swarm.nodes[0] = Node(CONFIG, swarm.rng)
-    swarm.stopped.discard(0)
-    swarm.feed(0, e.ClientLinkUp(e.ClientLink("client0", 0x0A000001, 20, b"\x02\0\0\0\0\x01")))
-    swarm.feed(0, e.Start((known_promise,), leases))
-    swarm.feed(0, e.ServerLinkUp(b"\x02\0\0\0\x01\0", swarm.addresses[0]))
+    swarm.restart(0)
     swarm.run_for(20)
     assert state_of(swarm, address) in ("leased", "kept"), "not every renewal is written"
     assert address not in {lease(swarm, 0, client) for client in range(2, 20)}
@@ -272,7 +256,7 @@ def test_an_owner_that_lost_its_memory_refuses_nobody() -> None:
     swarm.run_for(5)
     crash(swarm, 0)
     assert renews(swarm, 1, address, 20) == LEASE_S, "from a replica"
-    restart(swarm, 0)
+    swarm.restart(0, Disk())
     before = len(swarm.answers)
     renews(swarm, 1, address, 21)
     assert c.NAK not in {answer.message.message_type for answer in swarm.answers[before:]}

@@ -11,7 +11,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 from ddhcp.core import Pool
 from ddhcp.core.policy import Policy, Reservation
 from ddhcp.core.state.address_plan import AddressPlan
-from ddhcp.core.state.lease import ACTIVE, ITS_CLIENTS, TAKEN, Lease, LeaseState
+from ddhcp.core.state.lease import ACTIVE, ITS_CLIENTS, SELF, TAKEN, Lease, LeaseState
 from ddhcp.core.state.leases import LeaseTable
 
 POOL = Pool(0x0A000000, 27, 4)
@@ -45,10 +45,11 @@ class LeaseTableMachine(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.table = LeaseTable(POOL, AddressPlan(POOL, Policy()))
+        self.table = LeaseTable(AddressPlan(POOL, Policy()))
         self.now = 100.0
         self.blocks: dict[int, bool] = {}
         self.reserved: set[int] = set()
+        self.passed: set[int] = set()
         self.planned: set[int] = set()
         self.bindings: dict[int, Binding] = {}
 
@@ -59,21 +60,25 @@ class LeaseTableMachine(RuleBasedStateMachine):
     def is_free(self, address: int) -> bool:
         if address in (POOL.prefix, POOL.broadcast):
             return False
-        if not self.blocks.get(POOL.index_of(address)) or address in self.reserved | self.planned:
+        if not self.blocks.get(POOL.index_of(address)) or address in self.reserved | self.planned | self.passed:
             return False
         binding = self.bindings.get(address)
         return binding is None or binding.state not in TAKEN
 
     @rule(index=BLOCKS)
     def add_block(self, index: int) -> None:
-        self.table.add_block(index)
+        if index not in self.blocks:
+            self.table.add_block(index, SELF)
+            self.table.set_own(index, True)
+            self.table.allow_allocation(index, True)
         self.blocks.setdefault(index, True)
 
     @rule(index=BLOCKS)
     def drop_block(self, index: int) -> None:
-        dropped = {lease.address for lease in self.table.drop_block(index)}
+        if index in self.blocks:
+            self.table.drop_block(index)
+        self.passed -= set(self.addresses_of(index))
         gone = {address for address in self.addresses_of(index) if address in self.bindings}
-        assert dropped == gone
         self.blocks.pop(index, None)
         for address in gone:
             del self.bindings[address]
@@ -88,6 +93,12 @@ class LeaseTableMachine(RuleBasedStateMachine):
         else:
             self.table.resume_block(index)
             self.blocks[index] = True
+
+    @rule(address=ADDRESSES, allocator=st.sampled_from((SELF, b"peer")))
+    def change_allocator(self, address: int, allocator: bytes) -> None:
+        if POOL.index_of(address) in self.blocks:
+            self.table.set_version(address, 1, allocator)
+            (self.passed.add if allocator else self.passed.discard)(address)
 
     @rule(address=ADDRESSES)
     def reserve(self, address: int) -> None:
@@ -134,7 +145,7 @@ class LeaseTableMachine(RuleBasedStateMachine):
     @rule(data=st.data())
     def end(self, data: st.DataObject) -> None:
         if lease := self.lease_of(data):
-            self.table.end(lease, LeaseState.RELEASED)
+            self.table.end(lease, LeaseState.RELEASED, lease.expires_at)
             self.bindings[lease.address].state = LeaseState.RELEASED
 
     @rule(data=st.data(), seconds=st.floats(1, 60))
@@ -159,7 +170,7 @@ class LeaseTableMachine(RuleBasedStateMachine):
         while (lease := self.table.pop_expired(self.now)) is not None:
             popped.add(lease.address)
             if lease.state is LeaseState.LEASED:
-                self.table.end(lease, LeaseState.EXPIRED)
+                self.table.end(lease, LeaseState.EXPIRED, lease.expires_at)
                 self.bindings[lease.address].state = LeaseState.EXPIRED
             else:
                 self.table.forget(lease)
@@ -193,7 +204,6 @@ class LeaseTableMachine(RuleBasedStateMachine):
             assert self.table.is_unused(index) == all(state not in TAKEN for state in states)
         states = [b.state for b in self.bindings.values()]
         assert self.table.leased_count == states.count(LeaseState.LEASED)
-        assert self.table.kept_count == states.count(LeaseState.KEPT)
         assert self.table.declined_count == states.count(LeaseState.DECLINED)
 
     @invariant()

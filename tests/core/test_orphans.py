@@ -14,7 +14,6 @@ from ddhcp.core.membership.discovery import CAPABILITIES
 from ddhcp.core.records import StoredBlock, StoredLease, StoredPeer
 from ddhcp.core.remedies import Remedy
 from ddhcp.core.state.blocks import BlockEvent
-from ddhcp.core.state.lease_copies import CopiedBlock
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import HeardClaim, Hearsay, Hello, LeaseMessage, SwarmCodec, UpdateClaim, decode
 from ddhcp.swarm import constants as sc

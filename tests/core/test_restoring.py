@@ -1,4 +1,4 @@
-"""What a start makes of the rows in the store, against entering them one by one as clients would."""
+"""What a node makes of the rows in its store when it starts."""
 
 from __future__ import annotations
 
@@ -8,19 +8,17 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given
 
-from ddhcp.core import NodeConfig, Pool
+from ddhcp.core import Node, NodeConfig, Pool
+from ddhcp.core import events as e
 from ddhcp.core.policy import AddressRange, Network, Policy, Reservation, Subnet
-from ddhcp.core.records import StoredLease
+from ddhcp.core.records import StoredBlock, StoredLease
 from ddhcp.core.state.address_plan import AddressPlan
-from ddhcp.core.state.context import Context
-from ddhcp.core.state.lease import DECLINED, HELD, KEPT, LASTING, LEASED, LeaseState
-from ddhcp.core.state.lease_restore import LeaseRestorer
-from ddhcp.core.state.leases import LeaseTable
+from ddhcp.core.state.lease import HELD
+from ddhcp.sim.disk import Disk
 
 POOL = Pool(0x0A000000, 27, 4)
 NOW = 1000.0
 LEASE_TIME_S = 60
-RESERVED = POOL.prefix + 5  # an address of the node itself
 RESUMED = {0, 1, 2}
 CLIENTS = range(4)
 
@@ -47,93 +45,41 @@ def stored_leases(draw: st.DrawFn) -> StoredLease:
 ROWS = st.lists(stored_leases(), max_size=14, unique_by=lambda row: row.address)
 
 
-def make(replicas: int, *, is_restoring: bool = True) -> tuple[Context, LeaseTable]:
-    """A node's table with the blocks that are its own again."""
-    context = Context(NodeConfig(pool=POOL, lease_time_s=LEASE_TIME_S, replicas=replicas), random.Random(1))
-    table = LeaseTable(POOL, AddressPlan(POOL, Policy()))
-    table.reserve(RESERVED)
-    if is_restoring:
-        table.begin_restoring()
-    for index in sorted(RESUMED):
-        table.add_block(index)
-    return context, table
+def started(event: e.Start) -> Node:
+    node = Node(NodeConfig(pool=POOL, lease_time_s=LEASE_TIME_S), random.Random(1))
+    node.handle(event, NOW)
+    return node
 
 
-def enter_one_by_one(table: LeaseTable, rows: list[StoredLease], keep_s: int) -> None:
-    """The rule: the later of two leases of one client is its own, whatever it declined or had before."""
-    in_order = sorted(rows, key=lambda row: (row.state == "leased", row.expires_at))
-    past: list[tuple[StoredLease, LeaseState]] = []
-    for row in in_order:
-        if POOL.index_of(row.address) not in RESUMED or table.is_reserved(row.address):
-            continue
-        state = LeaseState(row.state)
-        ends_at = row.latest_end(NOW) if state is LEASED else row.expires_at
-        if state is LEASED and ends_at <= NOW and keep_s:
-            state, ends_at = KEPT, ends_at + keep_s
-        if ends_at > NOW and state in LASTING:
-            lease = table.bind(row.address, row.identity, row.chaddr, state, ends_at, row.hostname)
-            lease.granted_s, lease.held_until = row.granted_s, row.held_until
-        elif state is DECLINED:
-            table.taint(row.address)
-        else:
-            past.append((row, LeaseState.EXPIRED if state in HELD else state))
-    for row, state in past:
-        table.remember(row.address, row.identity, row.chaddr, state, row.expires_at, row.hostname)
-
-
-def picture(table: LeaseTable) -> object:
-    """Everything that a table answers."""
-    bindings = {lease.address: (lease.stored(), lease.scheduled_at) for lease in table}
-    of_clients = []
-    for client in CLIENTS:
-        for identified in (False, True):
-            lease = table.of(identity(client, identified), chaddr(client))
-            of_clients.append(None if lease is None else lease.address)
-    counts = (table.free_count, table.leased_count, table.kept_count, table.declined_count, len(table))
-    blocks = [(table.usage(index), table.is_unused(index)) for index in sorted(RESUMED)]
-    taken = [table.taken_by(chaddr(client)) for client in CLIENTS]
-    free = [address for address in range(POOL.prefix, POOL.broadcast + 1) if table.is_free(address)]
-    tainted = [address for address in range(POOL.prefix, POOL.broadcast + 1) if table.is_tainted(address)]
-    ends: list[object] = [table.next_expiry_at()]
-    while (lease := table.pop_expired(NOW + 10_000)) is not None:
-        ends.append((lease.address, lease.expires_at))
-        table.end(lease, LeaseState.EXPIRED)
-    return bindings, of_clients, counts, blocks, taken, free, tainted, ends
-
-
-@pytest.mark.parametrize("replicas", [0, 2])
-@given(rows=ROWS, shuffled=st.randoms(use_true_random=False))
-def test_bindings_are_as_if_they_had_been_made_one_by_one(
-    replicas: int, rows: list[StoredLease], shuffled: random.Random
-) -> None:
-    context, table = make(replicas)
-    shuffled.shuffle(rows)
-    LeaseRestorer(context, table, rows).enter(RESUMED, NOW)
-    _, expected = make(replicas, is_restoring=False)
-    enter_one_by_one(expected, rows, context.keep_s if replicas else 0)
-    assert picture(table) == picture(expected)
+def with_rows(rows: list[StoredLease]) -> Node:
+    return started(e.Start(tuple(StoredBlock(index, NOW + 100) for index in RESUMED), tuple(rows)))
 
 
 @given(rows=ROWS)
-def test_what_was_promised_covers_every_lease(rows: list[StoredLease]) -> None:
-    context, table = make(0)
-    restoring = LeaseRestorer(context, table, rows)
-    ends = restoring.latest_ends()
+def test_running_bindings_of_own_blocks_are_restored_and_not_free(rows: list[StoredLease]) -> None:
+    node = with_rows(rows)
+    table = node._components.leases
     for row in rows:
-        if row.state == "leased":
-            assert ends[POOL.index_of(row.address)] >= row.expires_at
-    restoring.enter(RESUMED, NOW)
-    for lease in table:
-        assert lease.state is not LEASED or lease.expires_at - NOW <= context.longest_lease_s
+        lease, ends_at = table.at(row.address), row.latest_end(NOW) if row.state == "leased" else row.expires_at
+        if POOL.index_of(row.address) not in RESUMED:
+            assert lease is None
+        elif row.state in ("leased", "kept", "declined") and ends_at > NOW:
+            assert (lease.identity, lease.state.value, lease.expires_at) == (row.identity, row.state, ends_at)
+            assert lease.hostname == row.hostname
+            assert not table.is_free(row.address)
+            if row.state == "leased":
+                assert table.of(row.identity, row.chaddr).state in HELD
+                assert node.inspect.block(POOL.index_of(row.address), NOW).timeout_s >= row.expires_at - NOW
+    addresses = [x for x in range(POOL.prefix + 1, POOL.broadcast) if POOL.index_of(x) in RESUMED]
+    assert table.free_count == sum(table.binding(address) is None for address in addresses)
 
 
-def test_rows_outside_the_pool_are_left_out() -> None:
-    context, table = make(0)
-    row = StoredLease(POOL.broadcast + 1, b"\1" + chaddr(1)[:6], chaddr(1), "leased", NOW + 10)
-    restoring = LeaseRestorer(context, table, [row])
-    restoring.enter(RESUMED, NOW)
-    assert restoring.latest_ends() == {}
-    assert len(table) == 0
+@given(rows=ROWS)
+def test_a_snapshot_restores_the_same_leases(rows: list[StoredLease]) -> None:
+    node, disk = with_rows(rows), Disk()
+    for effect in node.snapshot(NOW):
+        disk.apply(effect)
+    assert started(disk.start_event()).leases() == node.leases()
 
 
 SUBNET = Subnet(Network(0x0A000100, 24), ranges=(AddressRange(0x0A000110, 0x0A000190),), routers=(0x0A000120,))

@@ -10,8 +10,10 @@ from dataclasses import dataclass
 from ddhcp.core import Node, NodeConfig
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
+from ddhcp.core.membership.failure_detection import BEACON
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from ddhcp.sim.disk import Disk
 
 _LINK_DELAY_S = 0.001
 
@@ -55,10 +57,32 @@ class VirtualSwarm:
         self._sequence = 0
         self.addresses = [b"\xfe\x80" + bytes(13) + bytes((number + 1,)) for number in range(count)]
         self.nodes = [Node(config, random.Random(self.rng.random())) for _ in range(count)]
+        self.disks = [Disk() for _ in range(count)]
+        self.logs: list[tuple[int, f.Log]] = []
         for number in range(count):
-            self.feed(number, e.ClientLinkUp(e.ClientLink("client0", 0x0A000001, 20, b"\x02\0\0\0\0\x01")))
-            self.feed(number, e.Start())
+            self._boot(number)
+
+    def client_link(self, number: int) -> e.ClientLink:
+        """Return a node's client link; in a mesh all have the same address."""
+        return e.ClientLink("client0", 0x0A000001, 20, b"\x02\0\0\0\0\x01")
+
+    def _boot(self, number: int, *, has_carrier: bool = True) -> None:
+        self.feed(number, e.ClientLinkUp(self.client_link(number)))
+        self.feed(number, self.disks[number].start_event())
+        if has_carrier:
             self.feed(number, e.ServerLinkUp(b"\x02\0\0\0\x01" + bytes((number,)), self.addresses[number]))
+
+    def restart(self, number: int, disk: Disk | None = None, *, has_carrier: bool = True) -> None:
+        """Start a node again as after a crash, from its own disk or another."""
+        self.disks[number] = disk or self.disks[number]
+        self.nodes[number] = Node(self.nodes[number].config, random.Random(self.rng.random()))
+        self.stopped.discard(number)
+        self._boot(number, has_carrier=has_carrier)
+
+    def storing(self, address: int) -> list[int]:
+        """Return the nodes that have ``address`` on disk as leased."""
+        rows = [disk.leases.get(address) for disk in self.disks]
+        return [number for number, row in enumerate(rows) if row is not None and row.state == "leased"]
 
     def feed(self, number: int, event: e.Event) -> list[f.Effect]:
         """Give one node an event now; its effects are carried out and returned."""
@@ -75,6 +99,8 @@ class VirtualSwarm:
         elif isinstance(effect, f.SendUnicast):
             if effect.destination in self.addresses:
                 self._carry(number, self.addresses.index(effect.destination), effect.data, is_multicast=False)
+        elif isinstance(effect, f.SendDhcp) and effect.payload.startswith(BEACON):
+            self._on_beacon(effect)
         elif isinstance(effect, f.SendDhcp):
             message = Message.decode(effect.payload)
             self.answers.append(Answer(self.now, number, message))
@@ -87,6 +113,13 @@ class VirtualSwarm:
             self.on_memo(number, effect)
         elif isinstance(effect, f.Stopped):
             self.stopped.add(number)
+        elif isinstance(effect, f.Log):
+            self.logs.append((number, effect))
+        elif isinstance(effect, f.StoreEffect):
+            self.disks[number].apply(effect)
+
+    def _on_beacon(self, effect: f.SendDhcp) -> None:
+        """Realms of a mesh are separate links, so nobody hears it."""
 
     def _carry(self, sender: int, receiver: int, data: bytes, *, is_multicast: bool) -> None:
         if self.cut(sender, receiver) or self.rng.random() < self.loss:

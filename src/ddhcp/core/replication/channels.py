@@ -22,6 +22,7 @@ from .data_loss import DataLoss
 from .encoding import Encoder
 
 RETRY_DELAYS_S: Final = (0.25, 0.25, 0.5, 0.5, 1.0, 1.0, 1.0, 1.0, 1.0, 1.0)  # then the peer is unreachable
+ATTEMPTS_AT_STOP: Final = 4  # leaves a stopping node the time to choose another replica
 RETRANSMITTED: Final = 8  # segments per attempt
 MESH_PROBE_S: Final = 30.0  # between probes of an unreachable peer that is no partner
 MAX_MESH_SILENCE_S: Final = 600.0  # such a peer is probed after a missed announcement, or after this long
@@ -252,7 +253,7 @@ class Channels(Component):
             channel.in_flight.append([])
         elif not channel.peer.is_unreachable:
             channel.attempts += 1
-            if channel.attempts == len(RETRY_DELAYS_S):
+            if channel.attempts >= (ATTEMPTS_AT_STOP if self._context.stopping else len(RETRY_DELAYS_S)):
                 self._set_unreachable(channel, now)
         for offset in range(min(RETRANSMITTED, len(channel.in_flight))):
             self._send(channel, channel.base + offset, channel.in_flight[offset], now)

@@ -38,6 +38,7 @@ class SyncReceiver(Component):
         self._encoder = encoder
         self._data_loss = data_loss
         self._merger = merger
+        self.capacity = MAX_STORED_ADDRESSES
 
     def on_sync(self, message: Sync, peer: Peer, now: float) -> None:
         """Handle a segment from a peer."""
@@ -103,7 +104,7 @@ class SyncReceiver(Component):
         is_relearning = self._data_loss.is_relearning(now)
         if own is None or own.state == DOWN or not (is_needed or is_relearning or own.state == JOINING):
             return None
-        has_room = len(sets.all()) * pool.block_size < MAX_STORED_ADDRESSES and self._channels.has_room()
+        has_room = len(sets.all()) * pool.block_size < self.capacity and self._channels.has_room()
         if not pool.has_block(index) or not has_room or self._context.stopping:
             self._context.count("swarm.drop.replica-refused")
             return None

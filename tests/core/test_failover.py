@@ -1,0 +1,288 @@
+"""Outages of servers on one LAN, judged by what the clients are told."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from ddhcp.core import Pool
+from ddhcp.core import events as e
+from ddhcp.core.config import DEFAULT_LEAD_TIME_S as LEAD_S
+from ddhcp.core.config import NEVER
+from ddhcp.core.policy import INFINITE_LEASE_S, Policy, Reservation
+from ddhcp.dhcp import constants as c
+from ddhcp.sim.disk import Disk
+from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
+
+DOWN_S = 2 * LEASE_S + 100
+ALL = 1000  # more clients than addresses
+either = pytest.mark.parametrize(("a", "b"), [(0, 1), (1, 0)])
+
+
+def pair(count, **settings):
+    lan = VirtualLan(**settings)
+    clients = lan.arrive(count)
+    assert len(clients) == count
+    lan.run_for(20)
+    return lan, clients
+
+
+def health(lan, number):
+    view = lan.nodes[number].inspect.redundancy(lan.now)
+    return view.unreplicated, [peer.state for peer in view.peers]
+
+
+@pytest.mark.parametrize("lease_s", [300, 7 * 86400, INFINITE_LEASE_S])
+def test_a_healthy_pair_grants_the_full_time_at_once_and_stores_it_twice(lease_s):
+    lan, _ = pair(10, lease_time_s=lease_s)
+    assert set(lan.granted.values()) == {lease_s}
+    assert all(lan.storing(address) == [0, 1] for address in lan.held.values())
+    lan.run_for(250)
+    assert health(lan, 0) == health(lan, 1) == (0, ["up"])
+
+
+@pytest.mark.parametrize("lease_s", [300, 7 * 86400])
+def test_a_death_is_noticed_within_15_seconds(lease_s):
+    lan, _ = pair(10, lease_time_s=lease_s, heartbeat_s=5)
+    lan.kill(0)
+    assert health(lan, 1) == (10, ["unreachable"])
+
+
+@either
+@pytest.mark.parametrize(("lease_s", "heartbeat_s"), [(20, 5), (LEASE_S, 60), (7 * 86400, 6000)])
+def test_the_survivor_renews_at_full_length_for_good(a, b, lease_s, heartbeat_s):
+    lan = VirtualLan(lease_time_s=lease_s, heartbeat_s=heartbeat_s)
+    clients = lan.arrive(8)
+    lan.stopped.add(a)
+    assert lan.keep_renewing(clients, 4 * lease_s + 200) == {lease_s}
+    assert health(lan, b) == (8, ["down"])
+
+
+@either
+@pytest.mark.parametrize("has_carrier", [True, False])
+def test_the_survivor_serves_after_its_own_restart(a, b, has_carrier):
+    lan, clients = pair(30)
+    lan.kill(a)
+    lan.restart(b, has_carrier=has_carrier)
+    assert lan.keep_renewing(clients, LEASE_S) == {LEASE_S}
+    assert health(lan, b) == (30, ["unreachable"])
+    assert len(lan.arrive(20)) == 20
+    assert lan.keep_renewing(clients, DOWN_S) == {LEASE_S}
+
+
+@either
+def test_the_survivor_serves_without_carrier_on_the_sync_cable(a, b):
+    lan, clients = pair(5)
+    lan.feed(b, e.ServerLinkDown())
+    lan.kill(a)
+    assert lan.keep_renewing(clients, DOWN_S + LEASE_S) == {LEASE_S}
+    assert len(lan.arrive(ALL)) == RANGE_SIZE - 5
+
+
+@either
+@pytest.mark.parametrize("count", [0, 56, 110])
+def test_after_a_clean_restart_a_survivor_has_all_leases_and_its_share(a, b, count):
+    lan, clients = pair(count)
+    lan.renew(clients)
+    lan.feed(a, e.Stop())
+    lan.run_for(5)
+    lan.restart(a)
+    lan.run_for(20)
+    lan.kill(b)
+    assert lan.renew(clients) <= {LEASE_S}
+    assert 0.4 <= len(lan.arrive(ALL)) / (RANGE_SIZE - count) <= 0.6
+
+
+@either
+def test_leases_from_a_partition_are_short_until_they_are_replicated(a, b):
+    lan, _ = pair(4)
+    lan.partition(splits_lan=False)
+    clients = lan.arrive(6, at=a)
+    assert {lan.granted[client] for client in clients} == {LEAD_S}
+    lan.restart(a)
+    assert lan.renew(clients, at=a) == {LEAD_S}
+    lan.partition(False)
+    lan.run_for(70)
+    lan.kill(a)
+    assert lan.renew(clients) == {LEASE_S}
+
+
+@either
+@pytest.mark.parametrize("is_empty", [True, False], ids=["empty", "snapshot"])
+def test_a_lost_disk_is_refilled_and_survives_the_peers_death(a, b, is_empty):
+    lan, clients = pair(10)
+    disk = Disk() if is_empty else lan.disks[a].copy()
+    clients += lan.arrive(20)
+    lan.kill(a)
+    lan.restart(a, disk)
+    lan.run_for(15)
+    clients += lan.arrive(30)
+    assert len(clients) == 60
+    lan.kill(b)
+    assert lan.renew(clients) == {LEASE_S}
+    lan.run_for(LEAD_S)
+    assert lan.arrive(ALL)
+    assert not lan.duplicates
+
+
+@either
+@pytest.mark.parametrize("is_empty", [True, False], ids=["empty", "snapshot"])
+def test_what_only_a_lost_disk_knew_is_waited_out(a, b, is_empty):
+    """A new lease runs for the lead time, a renewal for the lease time."""
+    lan = VirtualLan()
+    disk = Disk() if is_empty else lan.disks[a].copy()
+    clients = lan.arrive(10)
+    lan.run_for(LEASE_S - 100)
+    lan.partition()
+    assert lan.renew(clients, at=a) == {LEASE_S}
+    assert lan.arrive(10, at=a)
+    lan.restart(a, disk)
+    lan.partition(False)
+    for wait_s in (20, 300, LEAD_S, LEASE_S / 2):
+        lan.run_for(wait_s)
+        lan.arrive(ALL)
+    assert not lan.duplicates
+    lan.run_for(2 * LEASE_S)
+    assert len(lan.arrive(ALL)) == RANGE_SIZE
+
+
+@either
+def test_peer_down_yields_free_addresses_after_the_lead_time_and_expired_ones_after_a_lease(a, b):
+    lan, clients = pair(10, peer_down_after_s=NEVER)
+    lan.run_for(LEASE_S - 100)
+    lan.partition()
+    lan.renew(clients, at=a)
+    lan.arrive(10, at=a)
+    lan.kill(a)
+    lan.feed(b, e.DeclarePeerDown(lan.addresses[a]))
+    new = lan.arrive(ALL)
+    lan.restart(b)
+    lan.run_for(15)
+    assert lan.renew(new) == {LEASE_S}
+    lan.run_for(LEAD_S + 20)
+    new += lan.arrive(ALL)
+    assert len(new) == RANGE_SIZE - 10
+    lan.run_for(15)
+    lan.keep_renewing(new, LEASE_S)
+    assert len(lan.arrive(ALL)) == 10
+    assert not lan.duplicates
+
+
+@either
+def test_a_server_that_was_declared_down_returns_with_its_old_disk(a, b):
+    lan, _ = pair(20)
+    lan.kill(a)
+    lan.run_for(DOWN_S + 2 * LEASE_S)
+    clients = lan.arrive(80)
+    lan.restart(a)
+    lan.run_for(30)
+    assert health(lan, a) == health(lan, b) == (0, ["up"])
+    lan.kill(b)
+    assert lan.renew(clients) == {LEASE_S}
+    assert len(lan.arrive(ALL)) >= 18
+    assert not lan.duplicates
+
+
+@pytest.mark.parametrize("splits_lan", [True, False], ids=["never", "heard on the LAN"])
+def test_a_long_partition_gives_no_duplicate(splits_lan):
+    lan, clients = pair(10, peer_down_after_s=NEVER if splits_lan else None)
+    lan.partition(splits_lan=splits_lan)
+    for side in (0, 1):
+        assert lan.keep_renewing(clients, 2 * DOWN_S, at=side) == {LEASE_S}
+    assert len(lan.arrive(ALL, at=0) + lan.arrive(ALL, at=1)) == RANGE_SIZE - 10
+    assert not lan.duplicates
+
+
+def test_after_a_wrong_declaration_one_client_keeps_each_address():
+    lan, _ = pair(1)
+    lan.partition()
+    lan.run_for(DOWN_S + 2 * LEASE_S)
+    clients = lan.arrive(70, at=0) + lan.arrive(70, at=1)
+    assert lan.duplicates
+    lan.partition(False)
+    lan.run_for(90)
+    for side in (0, 1):
+        kept = [lan.held[client] for client in clients if lan.renew([client], at=side) != {0}]
+        assert sorted(kept) == sorted({lan.held[client] for client in clients})
+    assert len(lan.arrive(ALL)) == RANGE_SIZE - len(kept)
+
+
+def test_a_member_that_agreed_to_an_end_does_not_renew():
+    lan, (client,) = pair(1)
+    lan.cut = lambda sender, receiver: sender == 1
+    lan.exchange(c.RELEASE, client, 0, ciaddr=lan.held[client])
+    lan.partition()
+    lan.restart(1)
+    assert lan.renew([client], at=1) == {0}
+    assert lan.renew([client], at=0) == {LEASE_S}
+    lan.partition(False)
+    lan.run_for(70)
+    lan.kill(0)
+    assert lan.renew([client]) == {LEASE_S}
+
+
+def host(client, address):
+    return Reservation((mac(client),), address=address)
+
+
+@either
+def test_the_survivor_serves_every_reservation(a, b):
+    wanted = {500 + n: 0x0A000096 + 32 * n for n in range(4)}
+    lan, _ = pair(10, policy=Policy(reservations=tuple(host(*each) for each in wanted.items())))
+    lan.stopped.add(a)
+    assert {lan.boot(client) for client in wanted} == {LEASE_S}
+    assert {client: lan.held[client] for client in wanted} == wanted
+    lan.restart(a)
+    lan.run_for(60)
+    assert all(lan.storing(address) == [0, 1] for address in wanted.values())
+
+
+def test_a_reservation_made_in_a_partition_does_not_take_an_address_that_the_peer_leased():
+    lan, _ = pair(4)
+    lan.partition()
+    (client,) = lan.arrive(1, at=1)
+    policy = Policy(reservations=(replace(host(500, lan.held[client]), is_shared=True),))
+    lan.feed(0, e.Reconfigure(replace(lan.nodes[0].config, policy=policy)))
+    lan.run_for(70)
+    assert lan.boot(500, at=0), "it gets another address meanwhile"
+    assert not lan.duplicates
+
+
+def test_a_server_that_cannot_commit_does_not_offer():
+    lan, _ = pair(4)
+    lan.feed(0, e.StoreHealth(False))
+    assert lan.exchange(c.DISCOVER, 500, 0) is None
+    assert len(lan.arrive(10)) == 10
+    lan.feed(0, e.StoreHealth(True))
+    assert lan.arrive(1, at=0)
+
+
+@pytest.mark.parametrize("keeps_disk", [True, False], ids=["new interface", "new machine"])
+def test_a_server_with_another_address_takes_the_place_of_the_old_one(keeps_disk):
+    lan, clients = pair(30)
+    lan.kill(0)
+    lan.addresses[0] = b"\xfe\x80" + bytes(13) + b"\x55"
+    lan.restart(0, None if keeps_disk else Disk())
+    lan.run_for(30)
+    lan.kill(1)
+    assert lan.keep_renewing(clients, DOWN_S + 2 * LEASE_S) == {LEASE_S}
+    assert len(lan.arrive(ALL)) == RANGE_SIZE - 30
+    assert not lan.duplicates
+
+
+def test_the_last_of_three_servers_renews_everything():
+    lan, clients = pair(20, servers=3)
+    lan.kill(0)
+    clients += lan.arrive(20)
+    assert set(lan.granted.values()) == {LEASE_S}
+    lan.kill(1)
+    assert lan.keep_renewing(clients, DOWN_S + 2 * LEASE_S) == {LEASE_S}
+    assert len(lan.arrive(ALL)) == RANGE_SIZE - 40
+
+
+@either
+def test_a_range_within_one_block_is_shared(a, b):
+    lan = VirtualLan(pool=Pool(0x0A000080, 28, 16))
+    lan.kill(a)
+    assert len(lan.arrive(ALL)) == 7

@@ -1,0 +1,100 @@
+"""Servers on one LAN in virtual time, with clients that act when the test says so."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import count
+
+from ddhcp.core import NodeConfig, Pool
+from ddhcp.core import effects as f
+from ddhcp.core import events as e
+from ddhcp.dhcp import Message
+from ddhcp.dhcp import constants as c
+from support.virtual_swarm import VirtualSwarm
+
+LEASE_S = 7200
+FIRST_SERVER = 0x0A000002
+RANGE_SIZE = 126
+
+
+def mac(client):
+    return b"\x02\0\0\0" + client.to_bytes(2, "big")
+
+
+class VirtualLan(VirtualSwarm):
+    """``held``: each client's address. ``granted``: the seconds of its latest ACK. Clients never answer ARP."""
+
+    def __init__(self, servers=2, *, seed=0, **settings):
+        config = replace(NodeConfig(Pool(0x0A000080, 25, 32), lease_time_s=LEASE_S, heartbeat_s=60), **settings)
+        self.held, self.granted = {}, {}
+        self.is_lan_split = False
+        self._xids, self._clients = count(1), count(1)
+        super().__init__(servers, config, seed=seed)
+        self.run_for(30)
+
+    def client_link(self, number):
+        return e.ClientLink("client0", FIRST_SERVER + number, 24, b"\x02\0\0\0\x01" + bytes((number,)))
+
+    def _on_beacon(self, effect: f.SendDhcp):
+        receiver = effect.address - FIRST_SERVER
+        if receiver not in self.stopped and not self.is_lan_split:
+            self.feed(receiver, e.DhcpReceived("client0", effect.payload, effect.source, effect.address))
+
+    def partition(self, is_cut=True, *, splits_lan=True):
+        """Cut or heal the server link, and with it the LAN unless told otherwise."""
+        self.cut = lambda sender, receiver: is_cut
+        self.is_lan_split = is_cut and splits_lan
+
+    def kill(self, number):
+        """Cut a server's power, and wait until the others have noticed."""
+        self.stopped.add(number)
+        self.run_for(self.nodes[0].config.heartbeat_s + 10)
+
+    def exchange(self, kind, client, at=None, *, ciaddr=0, options=()):
+        """Send a message to one server or all, and return the first reply within three seconds."""
+        encoded = {c.OPT_MESSAGE_TYPE: bytes((kind,))} | {code: value.to_bytes(4, "big") for code, value in options}
+        request = Message(xid=next(self._xids), chaddr=mac(client).ljust(16, b"\0"), ciaddr=ciaddr, options=encoded)
+        self.answers.clear()
+        for number in range(len(self.nodes)) if at is None else [at]:
+            if number not in self.stopped:
+                self.client_sends(number, request)
+        for wait_s in (0.01, 0.3, 0.7, 2):
+            self.run_for(wait_s)
+            for answer in self.answers:
+                if answer.message.xid == request.xid:
+                    return answer.message
+        return None
+
+    def _request(self, client, at, **fields):
+        reply = self.exchange(c.REQUEST, client, at, **fields)
+        if reply is None or reply.message_type != c.ACK:
+            return 0
+        self.held[client], self.granted[client] = reply.yiaddr, reply.lease_time_s
+        return reply.lease_time_s
+
+    def boot(self, client, at=None):
+        """Get a lease; returns its seconds, 0 if there is none."""
+        offer = self.exchange(c.DISCOVER, client, at)
+        return offer and self._request(client, at, options=[(50, offer.yiaddr), (54, offer.server_identifier)])
+
+    def arrive(self, wanted, at=None):
+        """Boot new clients until one gets no address; returns those that have one."""
+        served = []
+        while len(served) < wanted:
+            client = next(self._clients)
+            if not (self.boot(client, at) or self.boot(client, at)):
+                break
+            served.append(client)
+        return served
+
+    def renew(self, clients, at=None):
+        """Renew the clients' leases; returns the set of the seconds granted, with 0 for a failure."""
+        return {self._request(client, at, ciaddr=self.held[client]) for client in clients}
+
+    def keep_renewing(self, clients, seconds, at=None):
+        """Renew at half the lease time for so long; returns the set of the seconds granted."""
+        until, granted = self.now + seconds, set()
+        while self.now < until:
+            granted |= self.renew(clients, at)
+            self.run_for(min(self.granted[client] for client in clients) / 2)
+        return granted
