@@ -119,7 +119,9 @@ class DiscoverHandler(Component):
         elif self._lookup.ask_for(x.request, x.link, x.key, address, now):
             self._decisions.note(x.chaddr, now, "DISCOVER", "asking", "other-node", address)
             return True
-        elif self._authority.owner_address(index) is not None and not self._authority.is_serving(index, now):
+        elif self._authority.is_serving(index, now):
+            reason = "owner-silent"  # its allocator may not know the reservation
+        elif self._authority.owner_address(index) is not None:
             reason = "classic-owner"  # which knows no reservations and may give it to anyone
         elif self._table.state(index) is BlockState.BLOCKED:
             reason = "blocked"
