@@ -40,7 +40,10 @@ NODES = ("office", "lab", "attic", "lobby", "cafe")
 REALMS = len(NODES)
 LINKS = ("clt0", "clt0", "clt2", "clt3", "clt3")
 ADDRESSES = ("10.0.0.1/20", "10.0.0.2/20", "10.0.0.1/20", "192.168.20.1/24", "192.168.20.2/24")
-VENDOR_PREFIXES = ("3c22fb", "008077", "000e58", "3c286d", "accc8e", "240ac4", "b827eb")
+VENDOR_PREFIXES = (
+    "3c22fb", "008077", "000e58", "3c286d", "accc8e", "18b430", "84cfbf", "0012fb", "74c246", "b827eb", "3c22fb",
+    "240ac4",
+)  # fmt: skip
 HOSTNAMES = (
     "annas-laptop", "printer", "kitchen-radio", "pixel-7", "camera-east", "thermostat", "fairphone", "tv", "ereader",
     "weather", "studio-mac", "doorbell",
@@ -48,12 +51,14 @@ HOSTNAMES = (
 DENIED = b"\x02\0\0\0\0\x66"
 SETTINGS = f"""
 [dhcp]
+lease-time = "12h"
 deny = ["{DENIED.hex(":")}"]
 
 [[subnet]]
 name = "staff"
 network = "10.0.0.0/20"
 ranges = ["10.0.1.8-10.0.1.199"]
+routers = ["10.0.0.1"]
 
 [[subnet]]
 name = "guests"
@@ -63,7 +68,7 @@ ranges = ["192.168.20.104-192.168.20.167"]
 COLUMNS = 100
 ROWS = 34
 PATIENCE_S = 30
-FIRST_LOOK_S = 75  # until the lines of the last hour have a shape
+FIRST_LOOK_S = 75  # until the charts have several samples
 ARGUMENTS = ("-L", "-t", "2", "-b", "3")
 
 
@@ -73,7 +78,7 @@ def clients(realm: int) -> list[DhcpClient]:
     number = 12 if realm == 0 else rng.randint(3, 9)
     return [
         DhcpClient(
-            bytes.fromhex(VENDOR_PREFIXES[i % len(VENDOR_PREFIXES)]) + rng.randbytes(3),
+            bytes.fromhex(VENDOR_PREFIXES[i]) + rng.randbytes(3),
             rng,
             hostname=(f"{HOSTNAMES[i]}-{realm}" if realm else HOSTNAMES[i]).encode(),
         )
@@ -117,7 +122,7 @@ def mesh_at_work(directory: Path) -> Iterator[tuple[Mesh, str]]:
         mesh.wait_for_blocks(PATIENCE_S)
         daemon = Daemon(mesh.nodes[0].socket)
         daemon.ask("config-apply", toml=SETTINGS)
-        daemon.ask("reserve-host", mac=clients(0)[1].mac.hex(":"), address="10.0.0.17", name="printer")
+        daemon.ask("reserve-host", mac=clients(2)[1].mac.hex(":"), address="10.0.0.17", name="attic-printer")
         crowds = [stack.enter_context(contextlib.closing(Crowd(LINKS[r], clients(r)))) for r in range(REALMS)]
         denied = stack.enter_context(contextlib.closing(Crowd("clt0", [DhcpClient(DENIED, random.Random(0))])))
         for crowd in (*crowds, denied):
@@ -173,7 +178,7 @@ def dashboard(url: str) -> None:
             page = context.new_page()
             page.goto(url)
             page.locator("#leases tr").first.wait_for()
-            page.locator("#link", has_text="live").wait_for()
+            page.locator("#link", has_text="live").wait_for(state="attached")
             page.wait_for_timeout(2000)  # the map and the history are drawn
             if scheme == "dark":
                 page.get_by_role("button", name="Edit subnet").first.click()

@@ -22,7 +22,7 @@ function assess(status) {
   }
   if (up.length < peers.length) return ["warning", "Degraded", summary];
   if (!up.some((peer) => peer.partner)) return ["ok", "Replicated", `${summary} None serves this node's client links.`];
-  return ["ok", "Redundant", `${summary} ${plural(leases, "lease")} replicated.`];
+  return ["ok", "Redundant", `${summary} All leases stored here are replicated.`];
 }
 
 function nodePill(node) {
