@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from ddhcp.sim.campaign import Campaign
 from ddhcp.sim.families import FAMILIES, draw
 from ddhcp.sim.families.ordinary import draw_setup
 from ddhcp.sim.fault import FREEZE, LEAVE, MOVE, RUSH
@@ -124,3 +125,16 @@ def test_a_line_of_json_names_the_family(capsys: pytest.CaptureFixture[str]) -> 
 def test_what_a_family_decides_cannot_be_fixed(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--family", "rush", "--hours", "1", "--faults", "none"]) == 2
     assert "the family 'rush' decides what fails and when; leave out --hours and --faults" in capsys.readouterr().err
+
+
+REGRESSIONS = {
+    "a dismissed replica rejoins endlessly": ("rush", 3, {}),
+    "a frozen replica relies on an expired claim": ("paused", 0, {"nodes": 3}),
+}
+
+
+@pytest.mark.parametrize("name", REGRESSIONS)
+def test_a_seed_that_once_failed_passes(name: str) -> None:
+    family, seed, fixed = REGRESSIONS[name]
+    report, _ = Campaign(family, fixed).run(seed)
+    assert report.violations == []

@@ -260,9 +260,11 @@ class Node:
 
     def _on_registry_answered(self, event: e.RegistryAnswered, now: float) -> None:
         nodes = self._context.nodes
-        was_alone = not nodes
+        was_alone, has_lapsed = not nodes, self._components.registry.may_have_lapsed(now)
         if not self._components.registry.on_answered(event, now):
             return
+        if has_lapsed:
+            self._components.supervisor.fence(now)
         for index, owner_id, owner in event.refused:
             self._components.foreign_claims.refused(index, owner_id, owner, now)
         self._ownership.registered(now)
@@ -277,6 +279,7 @@ class Node:
         if self._peers:  # else nobody could have taken anything
             self._context.log(logging.WARNING, "clock-stood-still", seconds=int(event.seconds))
             self._components.supervisor.resynchronise(now)
+            self._components.authority.clock_stood_still(event.seconds, now)
             self._ownership.clock_stood_still(event.seconds, now)
 
     def _on_client_link_up(self, event: e.ClientLinkUp, now: float) -> None:

@@ -7,7 +7,7 @@ import math
 from dataclasses import dataclass, field
 
 from ..core import NodeConfig, Pool
-from ..core.config import DEFAULT_HEARTBEAT_S, NEVER
+from ..core.config import DEFAULT_HEARTBEAT_S, DEFAULT_LEAD_TIME_S, NEVER
 from ..core.policy import Policy
 from ..core.remedies import Remedy
 from .behaviour import Behaviour
@@ -74,6 +74,7 @@ class Setup:
     has_registry: bool = False
     lan: Lan | None = None
     heartbeat_s: float = DEFAULT_HEARTBEAT_S
+    lead_time_s: int = DEFAULT_LEAD_TIME_S
 
     def __post_init__(self) -> None:
         if unknown := sorted(self.without.difference(REMEDY_NAMES)):
@@ -132,6 +133,7 @@ class Setup:
             learning_phase=self.learning and not self.has_registry,
             has_registry=self.has_registry,
             lease_time_s=self.lease_s,
+            lead_time_s=self.lead_time_s,
             heartbeat_s=self.heartbeat_s,
             peer_down_after_s=NEVER if self.lan and not self.lan.has_peer_down_timer else None,
             policy=self.lan.policy() if self.lan else Policy(),

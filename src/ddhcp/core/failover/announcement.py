@@ -76,7 +76,7 @@ class Announcement(Component):
             self._inquirer.want_if_available(index, now)
         elif block is None or (block.state is BlockState.ORPHAN and block.owner_address in replicas.members):
             self._inquirer.begin([self._table.apply(index, BlockEvent.WE_INQUIRE)], now, URGENT_GAP_S)
-        return now + LOOK_AGAIN_S
+        return now + (LOOK_AGAIN_S if replicas.epoch else max(LOOK_AGAIN_S, context.config.heartbeat_s))
 
     def _take_over(self, block: Block, now: float) -> float:
         former = self._peers.get(block.owner_address)

@@ -25,7 +25,7 @@ REVIEWS_AT_ONCE: Final = 256  # more would keep clients waiting
 GATHER_S: Final = 0.2  # peers that appear together cause one review
 COMPARE_EVERY_S: Final = 3600.0
 STOP_WITHIN_S: Final = 3.5  # a stopping node waits no longer for its replicas
-PAUSED_S: Final = 30.0  # a timer that is this late shows that the process did not run
+PAUSED_S: Final = 5.0  # a timer that is this late shows that the process did not run
 
 
 class Supervisor(Component):
@@ -74,6 +74,14 @@ class Supervisor(Component):
         for replicas in self._replica_sets.all():
             self._replica_sets.resynchronise(replicas, now)
         self.review_all()
+
+    def fence(self, now: float) -> None:
+        """Suspend all shared blocks after this node's registration lapsed: any member may have taken over."""
+        for replicas in self._replica_sets.all():
+            for node in [x for x in replicas.members if x in self._context.nodes and not replicas.has_live(x)]:
+                self._replica_sets.join(replicas, node)
+            replicas.is_fenced = bool(replicas.peers)
+        self.resynchronise(now)
 
     def catch_up(self, now: float) -> None:
         """Resynchronise after a pause, in which this node may have been declared down."""
@@ -163,7 +171,8 @@ class Supervisor(Component):
         if replicas.has_active(replicas.contender) and replicas.contender and not replicas.uncompared:
             replicas.contender = b""
             self._holds.lift(replicas.index, now)
-        if replicas.syncing_since is None:
+        replicas.is_fenced = replicas.is_fenced and bool(replicas.uncompared)
+        if replicas.syncing_since is None or replicas.is_fenced:
             return math.inf
         if all(peer.is_unreachable or peer.address not in replicas.uncompared for peer in replicas.peers):
             replicas.syncing_since = None

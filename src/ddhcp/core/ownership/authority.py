@@ -36,17 +36,23 @@ class Authority(Component):
         self._registry = registry
         self._logged_limit_s = LONGEST_GRANT_S
         self._reserved_at: dict[int, float] = {}  # addresses that were reserved since the start
+        self._thawed_at, self._frozen_s = -math.inf, 0.0
+
+    def clock_stood_still(self, seconds: float, now: float) -> None:
+        """Count the time for which the machine was frozen against the claims that members announced before."""
+        self._thawed_at, self._frozen_s = now, seconds
 
     def is_serving(self, index: int, now: float) -> bool:
         """Return whether this node stores block ``index``, and a member's claim protects it."""
         replicas = self._replica_sets.get(index)
-        if replicas is None or replicas.is_settling(now):
+        if replicas is None or replicas.is_fenced or replicas.is_settling(now):
             return False
         block = self._table.get(index)
         if block is not None and block.state is BlockState.OURS:
             return block.expires_at > now or not self._context.has(Remedy.FENCING)
         if block is not None and block.state is BlockState.CLAIMED:
-            return block.owner_address in replicas.members
+            has_expired = block.announced_at < self._thawed_at and block.expires_at - self._frozen_s <= now
+            return block.owner_address in replicas.members and not has_expired
         return not replicas.epoch
 
     def is_settling(self, index: int, now: float) -> bool:

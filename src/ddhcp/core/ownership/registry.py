@@ -66,6 +66,10 @@ class Registry(Component):
         """Return for how much longer this node is certainly registered."""
         return self._until - now if self.is_used else math.inf
 
+    def may_have_lapsed(self, now: float) -> bool:
+        """Return whether peers can have seen this node unregistered. A running claim rules that out after a restart."""
+        return self.registered_s(now) <= 0 and not any(block.expires_at > now for block in self._table.ours.values())
+
     def view(self, now: float) -> RegistryView:
         """Return the state for status displays."""
         away_s = now - self.failing_since if self.failing_since is not None else 0.0

@@ -10,6 +10,7 @@ from ...swarm.sync import BlockSection, Sync
 from ..state.peers import Peer
 
 WINDOW: Final = 32  # unacknowledged segments; a burst that a socket buffer of default size holds
+ROUND_TRIP_STEP_S: Final = 0.5
 
 
 class Update:
@@ -45,6 +46,8 @@ class Channel:
         self.base = base
         self.attempts = 0
         self.sent_at = now
+        self.waiting_since = now  # for the next acknowledgement
+        self.round_trip_s = 0.0  # includes a commit at each end
         self.incarnation = peer.incarnation
         self.former_incarnation = b""
         self.restarted_at = -math.inf
@@ -67,6 +70,11 @@ class Channel:
             sections += self.in_flight.popleft()
             self.base += 1
         return sections
+
+    def note_acknowledged(self, now: float) -> None:
+        """Update the round-trip estimate. It rises slowly, since a long wait may be due to loss."""
+        self.round_trip_s = min(now - self.waiting_since, self.round_trip_s + ROUND_TRIP_STEP_S)
+        self.waiting_since = now
 
     def restart(self, incarnation: bytes, now: float) -> None:
         """Expect a new stream from a peer that has restarted."""

@@ -23,6 +23,7 @@ from .encoding import Encoder
 
 RETRY_DELAYS_S: Final = (0.25, 0.25, 0.5, 0.5, 1.0, 1.0, 1.0, 1.0, 1.0, 1.0)  # then the peer is unreachable
 ATTEMPTS_AT_STOP: Final = 4  # leaves a stopping node the time to choose another replica
+MAX_FIRST_RETRY_S: Final = 2.5  # with slow disks; a failed partner is still detected within 15 s
 RETRANSMITTED: Final = 8  # segments per attempt
 MESH_PROBE_S: Final = 30.0  # between probes of an unreachable peer that is no partner
 MAX_MESH_SILENCE_S: Final = 600.0  # such a peer is probed after a missed announcement, or after this long
@@ -186,6 +187,7 @@ class Channels(Component):
         peer, sections = channel.peer, channel.take_in_flight(number)
         channel.attempts, channel.sent_at = 0, now
         if sections:
+            channel.note_acknowledged(now)
             self._context.internal_events.append(RecordsStored(peer.address, sections))
         if peer.is_unreachable:
             peer.is_unreachable = False
@@ -228,7 +230,7 @@ class Channels(Component):
             sections = self._encoder.next_segment(channel, now)
             if sections:
                 if not channel.in_flight:
-                    channel.sent_at = now
+                    channel.sent_at = channel.waiting_since = now
                 channel.in_flight.append(sections)
                 self._send(channel, channel.base + len(channel.in_flight) - 1, sections, now)
 
@@ -236,7 +238,10 @@ class Channels(Component):
         """Return when to retransmit, or to probe an idle peer."""
         peer, context = channel.peer, self._context
         if not peer.is_unreachable and channel.in_flight:
-            return channel.sent_at + RETRY_DELAYS_S[channel.attempts]
+            delay_s = RETRY_DELAYS_S[channel.attempts]
+            if not channel.attempts and not context.stopping:
+                delay_s = max(delay_s, min(MAX_FIRST_RETRY_S, 2 * channel.round_trip_s))
+            return channel.sent_at + delay_s
         if peer.is_unreachable and peer.heard_at > channel.sent_at and not peer.has_left:
             return channel.sent_at + HEARD_PROBE_S
         if peer.partner_address:

@@ -18,6 +18,7 @@ from .encoding import Encoder
 from .merge import RecordMerger
 
 MAX_STORED_ADDRESSES: Final = 1 << 20  # in all stored blocks; beyond that this node joins no further replica set
+MAX_LEFT: Final = 4096  # replica sets that this node remembers having left
 
 
 class SyncReceiver(Component):
@@ -38,6 +39,7 @@ class SyncReceiver(Component):
         self._encoder = encoder
         self._data_loss = data_loss
         self._merger = merger
+        self._left: dict[int, tuple[int, int]] = {}  # by block: the epoch, and this node's last rank
         self.capacity = MAX_STORED_ADDRESSES
 
     def on_sync(self, message: Sync, peer: Peer, now: float) -> None:
@@ -104,6 +106,9 @@ class SyncReceiver(Component):
         is_relearning = self._data_loss.is_relearning(now)
         if own is None or own.state == DOWN or not (is_needed or is_relearning or own.state == JOINING):
             return None
+        left = self._left.get(index)
+        if left is not None and left[0] == section.epoch and own.rank <= left[1]:
+            return None  # the sender has not yet learned that this node left
         has_room = len(sets.all()) * pool.block_size < self.capacity and self._channels.has_room()
         if not pool.has_block(index) or not has_room or self._context.stopping:
             self._context.count("swarm.drop.replica-refused")
@@ -154,9 +159,15 @@ class SyncReceiver(Component):
             self._replica_sets.note_intact(replicas, peer.address, bool(section.flags & wire.IS_INTACT))
             self._replica_sets.note_compared(replicas, peer.address, section.answers)
         if section.flags & wire.MAY_LEAVE and self._may_leave(replicas):
-            for member in replicas.peers:
-                self._channels.update(member, index, now).gone_epoch = replicas.epoch
-            self._replica_sets.drop(index)
+            self._leave(replicas, now)
+
+    def _leave(self, replicas: ReplicaSet, now: float) -> None:
+        for member in replicas.peers:
+            self._channels.update(member, replicas.index, now).gone_epoch = replicas.epoch
+        if len(self._left) >= MAX_LEFT:
+            del self._left[next(iter(self._left))]
+        self._left[replicas.index] = replicas.epoch, replicas.members[SELF].rank
+        self._replica_sets.drop(replicas.index)
 
     def _may_leave(self, replicas: ReplicaSet) -> bool:
         leases, index = self._leases, replicas.index

@@ -33,10 +33,11 @@ class ReplicaSet:
     when this node's records may be stale, None if they are not. ``refused``: nodes that declined to join.
     ``contender``: a non-member that announced the block while this node did. ``is_staffed``: replicas were chosen.
     ``intact``: members that were declared down while they were active, and rejoin with their records.
+    ``is_fenced``: this node must compare with all live members, reachable or not, before it serves the block.
     """
 
     __slots__ = (
-        "contender", "epoch", "founder", "index", "intact",
+        "contender", "epoch", "founder", "index", "intact", "is_fenced",
         "is_staffed", "lost_at", "members", "peers", "refused", "round",
         "syncing_since", "uncompared",
     )  # fmt: skip
@@ -54,7 +55,7 @@ class ReplicaSet:
         self.refused: tuple[bytes, ...] = ()
         self.intact: tuple[bytes, ...] = ()
         self.contender = b""
-        self.is_staffed = False
+        self.is_staffed = self.is_fenced = False
 
     def has_live(self, node: bytes) -> bool:
         """Return whether ``node`` is a member that is not down."""

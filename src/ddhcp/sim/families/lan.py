@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from dataclasses import dataclass
 
+from ...core.config import DEFAULT_LEAD_TIME_S
 from ..behaviour import Behaviour
 from ..setup import Setup
 from ..topology import FIRST_SERVER, Lan, Segment
@@ -15,6 +16,7 @@ HOUR_S, DAY_S = 3600, 86400
 LEASES_S = (HOUR_S, HOUR_S, 2 * HOUR_S, 12 * HOUR_S, DAY_S, 7 * DAY_S)
 RANGE_SIZES = {10: 30, 16: 30, 25: 25, 50: 11, 100: 3, 250: 1}  # with weights: small ranges fail alike, and faster
 HEARTBEATS_PER_LEASE = 40  # heartbeats at the default interval would be nearly all events of a run
+LEAD_TIMES_PER_LEASE = 12  # likewise the renewals of unreplicated leases during a long outage
 MAX_SERVERS = 8
 PREFIXES = (0x0A000000, 0xC0A80100, 0xAC100500)  # 10.0.0.0, 192.168.1.0, 172.16.5.0
 
@@ -82,6 +84,7 @@ class LanFamily:
             lan=lan,
             lease_s=lease_s,
             heartbeat_s=max(5.0, lease_s / HEARTBEATS_PER_LEASE),
+            lead_time_s=max(DEFAULT_LEAD_TIME_S, lease_s // LEAD_TIMES_PER_LEASE),
             pool_prefix_len=24,
             behaviour=behaviour,
             commit_s=rng.choice((0.005, 0.005, 0.05)),

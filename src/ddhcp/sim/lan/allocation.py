@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 
-from ...core.config import DEFAULT_LEAD_TIME_S as LEAD_TIME_S
 from ...core.pool import dotted
 from ..client import Client
 from ..observer import Observer
@@ -27,6 +26,7 @@ class AllocationChecker:
         self._observer = observer
         self._availability = availability
         self._segment = segment
+        self._lead_s = observer.setup.lead_time_s
         self._reserved = dict(segment.reservations)
         self._free_at = {address: 0.0 for address in segment.addresses if address not in self._reserved.values()}
         self._complete_at = 0.0  # when all servers were last connected and recovered
@@ -48,7 +48,7 @@ class AllocationChecker:
     def checkpoint(self) -> None:
         """Record the free addresses if no outage is under way. Call before connectivity changes."""
         availability, now = self._availability, self._observer.engine.now
-        if availability.is_complete and availability.stable_s >= availability.sync_s + LEAD_TIME_S:
+        if availability.is_complete and availability.stable_s >= availability.sync_s + self._lead_s:
             if not self._is_recovering():
                 self._complete_at = now - availability.sync_s
             self._free_then = self._free(self._complete_at)
@@ -60,7 +60,7 @@ class AllocationChecker:
             return
         if availability.stable_s < availability.sync_s + PATIENCE_S:
             return
-        recovery_s = LEAD_TIME_S + availability.sync_s + PATIENCE_S
+        recovery_s = self._lead_s + availability.sync_s + PATIENCE_S
         ready = [
             number
             for number in servers
@@ -85,9 +85,9 @@ class AllocationChecker:
         if ready + len(declared) == len(availability.hosts) and availability.is_connected:
             # A restart may begin the waiting periods again.
             waited_s = min(availability.stable_s, now - max(declared, default=0.0)) - availability.sync_s - PATIENCE_S
-            if waited_s > LEAD_TIME_S + self._observer.setup.lease_s and not self._is_recovering():
+            if waited_s > self._lead_s + self._observer.setup.lease_s and not self._is_recovering():
                 return self._free(now - PATIENCE_S)
-            if waited_s > LEAD_TIME_S:
+            if waited_s > self._lead_s:
                 return free
         return FAIR_SHARE * self._free_then * ready / len(availability.hosts) - (self._free_then - free)
 
@@ -95,7 +95,8 @@ class AllocationChecker:
         """Return whether a lost disk or an upgrade may still keep expired leases from being reused."""
         lost_at = max([self._availability.upgraded_at, *self._availability.disk_lost_at.values()])
         return (
-            self._observer.engine.now - lost_at < self._observer.setup.lease_s + LEAD_TIME_S + self._availability.sync_s
+            self._observer.engine.now - lost_at
+            < self._observer.setup.lease_s + self._lead_s + self._availability.sync_s
         )
 
     def _free(self, since: float) -> int:
