@@ -1,7 +1,7 @@
 """What one machine on a client network can do to the others, by sending what it likes in as many names as it likes."""
 
 import pytest
-from ddhcp.core.bindings.endings import DECLINED_WITHIN_S
+from ddhcp.core.bindings.termination import DECLINED_WITHIN_S
 
 from ddhcp.core import Pool
 from ddhcp.core import effects as f
