@@ -177,7 +177,8 @@ def test_one_offer_for_each_client_whichever_it_takes(lan: Lan, tmp_path: Path) 
     assert [dotted(client.address) for client in known] == [f"10.0.7.{number}" for number in range(1, 5)]
     everybody = list(lan.crowd.clients.values())
     addresses(everybody)
-    assert sum(lan.mesh.nodes[realm].leased() for realm in (0, 1)) == len(everybody), "one address for each"
+    nodes = lan.mesh.nodes.values()  # reserved hosts are served before their block is claimed
+    wait_until(lambda: sum(node.leased() for node in nodes) == len(everybody), PATIENCE_S, "one address for each")
     assert not lost(everybody)
 
 

@@ -16,6 +16,7 @@ from itertools import islice
 
 from ...swarm import (
     CAN_CONSENT,
+    CAN_HANDOVER,
     CAN_HEARSAY,
     CAN_KEEP,
     CAN_LOOKUP,
@@ -38,6 +39,9 @@ ANSWER_PAUSE_S = 5.0  # at least, between two answers to HELLOs that asked every
 ANSWERED_WITHIN_S = ANSWER_PAUSE_S + MAX_SPREAD_S  # after this node asked everybody
 TOGETHER_S = 1.0  # nodes that are heard within this are asked for together
 ALL_FROM = 3  # nodes that asked meanwhile are told by one HELLO to all, fewer each by itself
+# A stopping 0.1 node hands its leases to any peer that answers its HELLO within 0.4 s, going by the capabilities that
+# the peer had before its upgrade, and then deletes them. This version takes no HANDOVER, so it answers later.
+HANDOVER_PROBE_S = 1.0
 CAPABILITIES = (
     CAN_LOOKUP | CAN_SYNC | CAN_REDIRECT | CAN_SURRENDER | CAN_HEARSAY | CAN_CONSENT | CAN_KEEP | CAN_TELL | CAN_SUBNETS
 )
@@ -190,6 +194,8 @@ class PeerDiscovery(Component):
         if message.wants_answer and is_to_all:
             if not message.wanted or self._context.address in message.wanted:
                 self._answer_later(peer, now)
+        elif message.wants_answer and not message.blocks and peer.can(CAN_HANDOVER) and not peer.can(CAN_KEEP):
+            self._answer_later(peer, now + HANDOVER_PROBE_S)
         elif message.wants_answer:
             answer = replace(self._hello(wants_answer=False), blocks=consents, are_doubted=message.are_doubted)
             self._context.tell(peer.address, answer, durable=bool(consents))  # what it says must outlast a crash
