@@ -43,7 +43,7 @@ class Layer:
 class _HostResult:
     profile: Profile
     tag: str  # of the classes that hold its conditional settings
-    denials: list[Condition]  # one per subnet
+    denials: set[Condition]  # in its subnets
 
 
 class Layers:
@@ -131,13 +131,13 @@ class Layers:
 
     def _evaluate_host(self, host: Host, subnets: list[Subnet]) -> _HostResult:
         """Find what the host gets beyond what subnets and classes give it."""
-        result = _HostResult({}, f"hosts {len(self._results) + 1}", [])
+        result = _HostResult({}, f"hosts {len(self._results) + 1}", set())
         own = {subnet: evaluate(self._findings, subnet, host) for subnet in subnets}
         differences: dict[Subnet, Parameters] = {subnet: {} for subnet in subnets}
         for subnet, parameters in own.items():
             self._check(parameters, subnet)
             excluded = negate(resolve(subnet.guard, host)) if host.address else NEVER
-            result.denials.append(any_of((when_true(parameters.pop(DENY, UNSET)), excluded)))
+            result.denials.add(any_of((when_true(parameters.pop(DENY, UNSET)), excluded)))
             for key in parameters | self._general[subnet]:
                 decisions = parameters.get(key, UNSET)
                 if key in result.profile or decisions == specialise(self._general[subnet].get(key, UNSET), host):
