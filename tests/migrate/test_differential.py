@@ -55,6 +55,8 @@ def test_no_unreported_difference(lab: Lab, tmp_path: Path, server: str, seed: i
             probe, result, "whole shared network"
         ):
             continue
+        if is_reported(result, f"{readable(old).get('address')}: ddhcp does not lease the address of a router"):
+            continue
         if probe.message(0).giaddr and is_reported(result, f"{generated.NETS[2]}.0/24: dnsmasq named itself"):
             found = {key: each for key, each in found.items() if key not in ("routers", "dns-servers", "next-server")}
         assert not found, f"{probe}: {found}"

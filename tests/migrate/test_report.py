@@ -27,6 +27,7 @@ PIHOLE = '[dhcp]\n%s\nstart = "10.1.0.10"\nend = "10.1.0.99"\n'
         KEA % '"invented": 1', KEA % '"valid-lifetime": "long"', KEA % '"relay": {"invented": true}',
         KEA % '"option-data": [{"code": 6, "data": "10.1.0.2", "invented": 1}]', KEA % '"reservations": [7]',
         DNSMASQ % "invented", DNSMASQ % "dhcp-option=tag:unset,26,1400", DNSMASQ % "pxe-service=x86PC,menu",
+        DNSMASQ % "dhcp-host=02:00:5e:00:00:01,10.1.0.2\ndhcp-option=3,10.1.0.2",
         OPENWRT % "option invented 1", PIHOLE % "invented = 1",
     ],
 )  # fmt: skip

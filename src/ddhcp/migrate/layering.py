@@ -60,7 +60,18 @@ class Layers:
         self._add_classes({net: {key: x[1:] for key, x in each.items()} for net, each in self._general.items()}, ALWAYS)
         self.hosts = {host: self._host_profile(host, applies) for host, applies in hosts.items()}
         self._deny(denials)
+        self._report_reserved_routers()
         self.everyone = self._hoist()
+
+    def _report_reserved_routers(self) -> None:
+        profiles = (*self.subnets.values(), *(each.profile for each in self.classes), *self.hosts.values())
+        values = {each.get(ROUTERS) or b"" for each in profiles}
+        routers = {value[at : at + 4] for value in values for at in range(0, len(value), 4)}
+        routers |= {relay.packed for subnet in self.subnets for relay in subnet.relays}
+        for host in self.hosts:
+            if host.address and host.address.packed in routers:
+                cause = "ddhcp does not lease the address of a router or relay agent; configure it statically"
+                self._findings.note(host.place, host.address, cause, Severity.SERVICE)
 
     def _subnet_profile(self, subnet: Subnet) -> Profile:
         parameters, derived = self._general[subnet], derived_options(subnet)
