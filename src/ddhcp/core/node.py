@@ -10,6 +10,7 @@ from collections.abc import Callable
 from ..dhcp.constants import OPT_LEASE_TIME
 from ..swarm import CAN_TELL, Memo
 from . import events as e
+from .bindings.address_space import MAX_ON_HOLD
 from .config import NodeConfig
 from .effects import (
     Effect,
@@ -36,7 +37,7 @@ from .subnet_inspection import SubnetInspection
 from .views import BlockView, NetworkView, NodeView
 from .wiring import Components
 
-MAX_HELD = 4096  # addresses that the operator may keep from being handed out; more is a range in the configuration
+MAX_HELD = MAX_ON_HOLD
 REFRESH_FACTOR = 4  # what classic control tools show; classic nodes refresh when a quarter of T has passed
 
 
@@ -58,7 +59,6 @@ class Node:
         self._server = components.server
         self.inspect = Inspection(components)
         self.subnets = SubnetInspection(components)
-        self._held: dict[int, None] = {}
         self._deadline = math.inf
         self._is_deadline_known = False
         self._has_stopped = False
@@ -71,11 +71,11 @@ class Node:
             e.SwarmReceived: PeerDispatcher(components).receive,
             e.ClientLinkUp: self._on_client_link_up,
             e.ClientLinkDown: self._on_client_link_down,
-            e.AddressProbed: components.offers.probed,
+            e.AddressProbed: components.probes.probed,
             e.SetOption: self._on_set_option,
             e.RemoveOption: self._on_remove_option,
             e.EndLease: self._on_end_lease,
-            e.HoldAddress: self._on_hold_address,
+            e.HoldAddress: components.address_space.on_hold_address,
             e.SendMemo: self._on_send_memo,
             e.ResetStatistics: self._on_reset_statistics,
             e.Reconfigure: self._on_reconfigure,
@@ -115,7 +115,7 @@ class Node:
     def is_known(self, event: e.DhcpReceived) -> bool:
         """Whether a datagram seems to come from a client that has an address here, or had one: when more come than can
         be answered, these go first."""
-        return self._server.is_known(event)
+        return self._components.admission.is_known(event)
 
     def deadline(self, now: float = -math.inf) -> float | None:
         """When the node next wants a Wake, in seconds on the clock of ``now``; None if nothing is pending. It may turn
@@ -136,7 +136,10 @@ class Node:
             return at
         # The least of two is compiled to a comparison, that of more to a call.
         at = min(at, self._ownership.deadline())
-        at = min(at, self._server.deadline())
+        at = min(at, components.termination.deadline())
+        at = min(at, components.load_balancer.deadline())
+        at = min(at, components.conflicts.deadline())
+        at = min(at, components.wait_queue.deadline())
         at = min(at, components.ack_gate.deadline())
         at = min(at, components.detector.deadline())
         at = min(at, components.balancer.deadline())
@@ -155,7 +158,7 @@ class Node:
         context.started_at = now
         replicated = [context.pool.first_address(each.index) for each in event.replica_sets]
         components.served_links.include_stored([*replicated, *(lease.address for lease in event.leases)])
-        self._block_out_unusable()
+        components.address_space.exclude_unusable_blocks()
         # Even if the store knows of nothing: a disk gets lost.
         context.past_until = now + self._ownership.longest_promise_s
         if event.node is not None:
@@ -172,13 +175,6 @@ class Node:
         components.supervisor.resynchronise(now)
         if context.has_partner and not context.link_up:
             self._join_swarm(now)
-
-    def _block_out_unusable(self) -> None:
-        """Blocks in which no address can ever be leased are never claimed."""
-        pool = self._context.pool
-        if pool.block_size == 1:
-            for index in (0, pool.home_blocks - 1):
-                self._components.table.block_out(index)
 
     def _on_stop(self, event: e.Stop, now: float) -> None:
         if self._context.stopping:
@@ -217,7 +213,10 @@ class Node:
         components.lending.questions.run(now)
         components.surrenders.questions.run(now)
         components.persisted_peers.run(now)
-        self._server.run(now)
+        components.termination.run(now)
+        components.server.run(now)
+        components.conflicts.run(now)
+        components.wait_queue.run(now)
         self._ownership.run(now)
         components.peer_log.run(now)
         self._components.served_links.ensure_supply(now)
@@ -322,7 +321,9 @@ class Node:
         self._context.reconfigure(config)
         self._components.authority.note_reservations(before.policy, config.policy, now)
         self._components.served_links.reconfigure(before, config)
-        self._server.reconfigure(before, config)
+        if config.policy != before.policy:
+            self._server.configure()
+            self._components.termination.configure()
         self._tell_of_links(now)
         if self._leases.plan.digest != plan:
             self._components.discovery.plan_changed(now)
@@ -330,16 +331,6 @@ class Node:
             self._components.discovery.tell_news(now)
         self._components.inquirer.ensure_supply(now)
         self._components.served_links.ensure_supply(now)
-
-    def _on_hold_address(self, event: e.HoldAddress, now: float) -> None:
-        if event.held:
-            if not self._leases.is_reserved(event.address) and len(self._held) < MAX_HELD:
-                self._held[event.address] = None
-                self._leases.reserve(event.address)
-        elif event.address in self._held:
-            del self._held[event.address]
-            self._leases.unreserve(event.address)
-            self._context.internal_events.append(AddressesFree())
 
     def _on_send_memo(self, event: e.SendMemo, now: float) -> None:
         peer = self._peers.get(event.destination)
@@ -398,7 +389,7 @@ class Node:
 
     def held(self) -> list[int]:
         """The addresses that the operator keeps from being handed out, in the order of asking."""
-        return list(self._held)
+        return list(self._components.address_space.held)
 
     @property
     def config(self) -> NodeConfig:

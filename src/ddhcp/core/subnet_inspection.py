@@ -49,7 +49,7 @@ class SubnetInspection(Component):
         super().__init__(components)
         self._policies = components.policies
         self._usage = components.usage
-        self._relays = components.server.relays
+        self._relays = components.relays
 
     @property
     def pool(self) -> Pool:

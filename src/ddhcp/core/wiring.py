@@ -4,15 +4,22 @@ from __future__ import annotations
 
 import random
 
+from .bindings.address_space import AddressSpace
 from .bindings.granting import Granting
 from .bindings.termination import Termination
+from .clients.admission.gate import Admission
 from .clients.admission.load_balancing import LoadBalancer
 from .clients.admission.rate_limits import RateLimits
+from .clients.admission.relay_filter import RelayFilter
+from .clients.allocation.address_search import AddressSearch
 from .clients.allocation.allocator import Allocator
+from .clients.allocation.commit import LeaseCommitter
 from .clients.allocation.offers import Offers
 from .clients.allocation.reservation_moves import ReservationMoves
+from .clients.allocation.reserved_offers import ReservedOffers
 from .clients.allocation.wait_queue import WaitQueue
 from .clients.conflicts.arp_probe import ArpProbes
+from .clients.conflicts.detector import ConflictDetector
 from .clients.conflicts.duplicate_client_id import DuplicateClientIds
 from .clients.conflicts.probed_addresses import ProbedAddresses
 from .clients.conflicts.proxy_arp import ProxyArpDetector
@@ -21,6 +28,7 @@ from .clients.handlers.ack_nak import AckNakDecider
 from .clients.handlers.discover import DiscoverHandler
 from .clients.handlers.leasequery import LeaseQueryHandler
 from .clients.handlers.release_decline import ReleaseDeclineHandler
+from .clients.handlers.remote_request import RemoteRequests
 from .clients.handlers.request import RequestHandler
 from .clients.replies import ReplySender
 from .clients.served_links import ServedLinks
@@ -156,6 +164,7 @@ class Components(State):
 
         # bindings: how an address is bound to a client, and how that ends
         termination = self.termination = Termination(self, authority, publisher, agreement)
+        self.address_space = AddressSpace(self)
         granting = Granting(self, authority, publisher, ack_gate, selector, termination, self.usage)
 
         # roaming: clients whose address is another node's
@@ -164,84 +173,43 @@ class Components(State):
         self.renewals = RemoteRenewals(self, ownership, relayed, authority, granting, termination, forwarding)
         lending = self.lending = Lending(self, authority, granting)
         lookup = self.lookup = Lookup(self, placement, authority, relayed, directory, lending)
-        surrenders = self.surrenders = Surrenders(self, relayed, termination)
+        surrenders = self.surrenders = Surrenders(self, relayed, termination, forwarding)
 
-        # clients: what a client is told
+        # clients: classification and subnet selection, replies
         policies = self.policies = PolicyResolver(self)
-        exchanges = Exchanges(self, policies)
-        load_balancer = self.load_balancer = LoadBalancer(self, policies)
+        exchanges = Exchanges(self, orphans, policies)
         replies = ReplySender(self)
-        arp_probes = ArpProbes(self, ProxyArpDetector(self, termination, policies))
-        probed_addresses, duplicate_ids = (
-            ProbedAddresses(self, arp_probes, termination),
-            DuplicateClientIds(self, arp_probes),
-        )
-        allocator = Allocator(self, granting, termination, arp_probes, probed_addresses)
+
+        # clients: admission
         rate_limits = RateLimits(self)
-        wait_queue = WaitQueue(self, lending, rate_limits, exchanges, replies)
-        offers = self.offers = Offers(
-            self,
-            authority,
-            inquirer,
-            granting,
-            termination,
-            exchanges,
-            replies,
-            arp_probes,
-            probed_addresses,
-            duplicate_ids,
-            allocator,
-            wait_queue,
-        )
-        discovers = DiscoverHandler(
-            self,
-            orphans,
-            authority,
-            inquirer,
-            lookup,
-            rate_limits,
-            exchanges,
-            replies,
-            duplicate_ids,
-            wait_queue,
-            offers,
-        )
+        self.relays = RelayFilter(self, policies)
+        self.load_balancer = LoadBalancer(self, self.address_space, policies)
+        admission = self.admission = Admission(self, policies, self.relays, rate_limits, self.load_balancer, replies)
+
+        # clients: conflict detection
+        probes = self.probes = ArpProbes(self, ProxyArpDetector(self, termination, policies))
+        probed, duplicate_ids = ProbedAddresses(self, probes, termination), DuplicateClientIds(self, probes)
+        conflicts = self.conflicts = ConflictDetector(self, termination, probes, probed, duplicate_ids)
+
+        # clients: allocation
+        search = AddressSearch(self, granting, termination, conflicts)
+        allocator = Allocator(self, authority, inquirer, granting, conflicts, search)
+        committer = LeaseCommitter(self, authority, granting, allocator, conflicts, replies)
+        self.wait_queue = WaitQueue(self, lending, rate_limits, exchanges, replies)
+        offers = self.offers = Offers(self, exchanges, allocator, self.wait_queue, conflicts, committer)
+        reserved = ReservedOffers(self, authority, inquirer, lookup, offers)
+        moves = ReservationMoves(self, inquirer, lookup, allocator, conflicts, replies)
+
+        # clients: message handlers
+        discovers = DiscoverHandler(self, lookup, exchanges, allocator, conflicts, offers, reserved)
+        ack_nak = AckNakDecider(self, admission, allocator, conflicts, committer, replies)
+        remote = RemoteRequests(self, ownership, forwarding, admission, committer, replies)
+        requests = self.requests = RequestHandler(self, authority, exchanges, moves, ack_nak, remote)
+        release_decline = ReleaseDeclineHandler(self, authority, termination, surrenders, policies, allocator, replies)
         queries = LeaseQueryHandler(self, authority)
-        moves = ReservationMoves(self, inquirer, termination, lookup, replies, arp_probes, offers)
-        ack_nak = AckNakDecider(
-            self, authority, granting, rate_limits, replies, arp_probes, duplicate_ids, moves, offers
-        )
-        requests = self.requests = RequestHandler(
-            self,
-            learning,
-            orphans,
-            ownership,
-            authority,
-            forwarding,
-            policies,
-            exchanges,
-            load_balancer,
-            rate_limits,
-            replies,
-            duplicate_ids,
-            moves,
-            ack_nak,
-        )
-        release_decline = ReleaseDeclineHandler(self, authority, termination, forwarding, surrenders, policies, replies)
-        self.served_links = ServedLinks(self, directory, policies, arp_probes, offers)
+        self.served_links = ServedLinks(self, self.address_space, directory, policies, conflicts, allocator)
         self.server = Server(
-            self,
-            termination,
-            policies,
-            exchanges,
-            load_balancer,
-            rate_limits,
-            replies,
-            offers,
-            discovers,
-            requests,
-            release_decline,
-            queries,
+            self, policies, admission, exchanges, discovers, requests, release_decline, queries, replies
         )
 
     def settle(self, now: float) -> None:

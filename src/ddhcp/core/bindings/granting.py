@@ -20,6 +20,7 @@ from .termination import Termination
 
 # Whoever takes addresses in made-up names has most of them back within this, while clients that are there renew.
 FIRST_LEASE_S: Final = 120
+OFFER_LIFETIME_S: Final = 12.0  # how long an offered address is held; the same as in ddhcpd
 REPEATED_S: Final = 10  # a REQUEST that comes so soon after the first one says the same again
 
 
@@ -37,6 +38,27 @@ class Granting(Component):
         self._selector = selector
         self._termination = termination
         self._usage = usage
+
+    def offer(self, address: int, key: bytes, chaddr: bytes, name: bytes, now: float) -> None:
+        """Hold an address for a client until its REQUEST, which may not repeat the host ``name``."""
+        lease = self._leases.at(address)
+        if lease is None or lease.state not in ITS_CLIENTS:
+            longest_s = self.longest_s(address, key, chaddr, now)
+            offered = self._leases.bind(address, key, chaddr, OFFERED, now + OFFER_LIFETIME_S, name)
+            offered.granted_s = int(longest_s) if longest_s < math.inf else 0
+            return
+        if lease.state is OFFERED:
+            lease.expires_at = now + OFFER_LIFETIME_S
+        if name and name != lease.hostname:
+            lease.hostname, lease.held_until = name, 0.0  # the next renewal must be persisted
+
+    def lend(self, address: int, key: bytes, chaddr: bytes, now: float) -> None:
+        """Hold a free address that another node will offer to a client."""
+        self._leases.bind(address, key, chaddr, OFFERED, now + OFFER_LIFETIME_S)
+
+    def withdraw_offer(self, lease: Lease) -> None:
+        """Free an offered address."""
+        self._leases.forget(lease)
 
     def bind(
         self, address: int, key: bytes, chaddr: bytes, term_s: int, now: float, request: Message | None = None,

@@ -139,6 +139,18 @@ class Termination(Component):
             self._agreement.suspend(lease, "released")
             self._end_early(lease, now, now)
 
+    def note_unused(self, address: int) -> None:
+        """Record that a probe found no conflict for an address."""
+        self._leases.untaint(address)
+
+    def note_alive(self, lease: Lease) -> None:
+        """Record that a lease is still in use, so that it is reclaimed last."""
+        self._leases.note_alive(lease)
+
+    def postpone_reclaim(self, address: int, until: float) -> None:
+        """Keep a declined address from being probed and reclaimed before ``until``."""
+        self._leases.keep_out_of_service(address, until)
+
     def _has_declined_enough(self) -> bool:
         leases, zones = self._leases, range(self._leases.plan.zone_count)
         stored = leases.offered_count + sum(leases.free_in_zone(zone) + leases.used_in_zone(zone) for zone in zones)

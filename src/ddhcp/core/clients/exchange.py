@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 from ...dhcp import Message, identity
+from ..ownership.orphans import Orphans
 from ..state.component import Component, State
+from ..state.lease import Lease, belongs
 from .renewal_cache import KnownRenewal
 from .subnets.client_policy import ClientPolicy, PolicyResolver
 
@@ -49,13 +53,18 @@ class Exchange:
         self.renewal = None
         self.alive_beside = 0
 
+    def owns(self, lease: Lease | None) -> bool:
+        """Return whether ``lease``, in any state, is this client's."""
+        return lease is not None and belongs(lease, self.key, self.chaddr)
+
 
 class Exchanges(Component):
     """Takes up messages again that had to wait: for another node's word, for an address, or for a block whose owner
     fell silent to have an owner again."""
 
-    def __init__(self, state: State, policies: PolicyResolver) -> None:
+    def __init__(self, state: State, orphans: Orphans, policies: PolicyResolver) -> None:
         super().__init__(state)
+        self._orphans = orphans
         self._policies = policies
         self._awaiting: dict[int, dict[bytes, Exchange]] = {}  # by block, then by client: of each the latest message
         self._awaiting_count = 0
@@ -68,6 +77,13 @@ class Exchanges(Component):
                 return  # it asks again by itself
             self._awaiting_count += 1
         waiting[x.key] = x
+
+    def await_adoption(self, index: int, x: Exchange, now: float) -> bool:
+        """Suspend an exchange if block ``index`` is an orphan that is about to be adopted. Returns whether it is."""
+        is_orphan = self._orphans.await_owner(index, now)
+        if is_orphan:
+            self.await_owner(index, x)
+        return is_orphan
 
     def take_awaiting(self, index: int) -> list[Exchange]:
         """The messages that waited for block ``index``, with what holds for their clients now."""
@@ -83,9 +99,14 @@ class Exchanges(Component):
             return None
         return x if terms is x.terms else Exchange(x.request, terms, x.key, x.source, x.is_unicast)
 
-    def taken_up_again(self, x: Exchange) -> Exchange | None:
-        """The same for an exchange that waited for something: None also if this node stops and decides no more."""
-        return None if self._context.stopping else self.refreshed(x)
+    def continuation(self, x: Exchange, step: Callable[[Exchange, float], None]) -> Callable[[float], None]:
+        """Return a callback that resumes an exchange at ``step``, unless its link is gone or the node is stopping."""
+        return partial(self._continue, x, step)
+
+    def _continue(self, x: Exchange, step: Callable[[Exchange, float], None], now: float) -> None:
+        current = None if self._context.stopping else self.refreshed(x)
+        if current is not None:
+            step(current, now)
 
     def resumed(self, request: Message, link_name: str) -> Exchange | None:
         """The exchange for a request about which another node was asked."""

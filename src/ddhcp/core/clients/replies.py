@@ -22,6 +22,17 @@ TIMER_JITTER: Final = 0.05
 # The members by name, for what every reply passes (see leases.py).
 _ALWAYS: Final = Broadcast.ALWAYS
 _NEVER: Final = Broadcast.NEVER
+_NAK_TEXTS: Final = {  # option 56, by the reason that is logged
+    "another-reserved": b"another address is reserved for you",
+    "in-use": b"address in use",
+    "no-owner": b"address not known here",
+    "not-available": b"address not available",
+    "outside-ranges": b"address not in this network",
+    "owner-refused": b"refused by the owner of the address",
+    "reserved-for-another": b"address reserved for another client",
+    "too-many-identities": b"too many identities",
+    "wrong-network": b"address not in this network",
+}
 
 
 def server_id(request: Message, terms: ClientPolicy) -> int:
@@ -80,7 +91,7 @@ class ReplySender(Component):
         )  # fmt: skip
         self._send(x, c.ACK, payload, address)
 
-    def nak(self, x: Exchange, text: bytes, reason: str, address: int, now: float) -> None:
+    def nak(self, x: Exchange, reason: str, address: int, now: float, text: bytes = b"") -> None:
         """Refuse an address. ``text`` is for the client's log, ``reason`` for ours."""
         if not self._nak_rate.allows(x.chaddr, now):
             self.ignore(x.request, x.link, "nak-rate", now, address)
@@ -93,7 +104,7 @@ class ReplySender(Component):
             link=x.link, **relayed(x.request),
         )  # fmt: skip
         payload = build_reply(
-            x.request, c.NAK, server_identifier=server_id(x.request, x.terms), text=text,
+            x.request, c.NAK, server_identifier=server_id(x.request, x.terms), text=text or _NAK_TEXTS[reason],
             echo_client_id=self._context.config.policy.echo_client_id, mtu=x.terms.link.mtu,
         )  # fmt: skip
         self._send(x, c.NAK, payload, 0)

@@ -6,14 +6,14 @@ from collections.abc import Iterable
 from itertools import chain
 
 from ...dhcp import constants as c
+from ..bindings.address_space import AddressSpace
 from ..config import NodeConfig
 from ..events import ClientLink
 from ..policy import Network
 from ..roaming.client_directory import ClientDirectory
-from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
-from .allocation.offers import Offers
-from .conflicts.arp_probe import ArpProbes
+from .allocation.allocator import Allocator
+from .conflicts.detector import ConflictDetector
 from .subnets.client_policy import EXPECTED, PolicyResolver
 from .subnets.network_options import addresses_in
 from .subnets.subnet_selection import networks_of
@@ -23,13 +23,20 @@ class ServedLinks(Component):
     """Rebuilds the address plan when a link or the configuration changes."""
 
     def __init__(
-        self, state: State, directory: ClientDirectory, policies: PolicyResolver, arp_probes: ArpProbes, offers: Offers
+        self,
+        state: State,
+        address_space: AddressSpace,
+        directory: ClientDirectory,
+        policies: PolicyResolver,
+        conflicts: ConflictDetector,
+        allocator: Allocator,
     ) -> None:
         super().__init__(state)
+        self._address_space = address_space
         self._directory = directory
         self._policies = policies
-        self._arp_probes = arp_probes
-        self._offers = offers
+        self._conflicts = conflicts
+        self._allocator = allocator
         self._subnets_here: tuple[int, ...] = ()
 
     def include_stored(self, addresses: Iterable[int]) -> None:
@@ -87,7 +94,7 @@ class ServedLinks(Component):
     def ensure_supply(self, now: float) -> None:
         """Keep spare addresses of the subnets on this node's own links, as the node does of all others."""
         for zone in self._subnets_here:
-            self._offers.ensure_supply(zone, now)
+            self._allocator.ensure_supply(zone, now)
 
     def _on_links_changed(self) -> None:
         self._follow_networks()
@@ -97,10 +104,11 @@ class ServedLinks(Component):
         zones = {zone: network for network in chain(*on_links.values()) for zone in plan.zones_of(network)}
         self._demand.is_at_home = (plan.zone_count == 1 and plan.size_of(0) > 0) or 0 in zones
         self._subnets_here = tuple(sorted(zone for zone in zones if zone and plan.size_of(zone)))
-        self._arp_probes.links = {
+        links = {
             zone: tuple(name for name, networks in on_links.items() if network in networks)
             for zone, network in zones.items()
         }
+        self._conflicts.set_links(links)
 
     def _follow_networks(self) -> None:
         networks = self._networks()
@@ -113,15 +121,9 @@ class ServedLinks(Component):
         return networks_of(list(self._policies.links.values()), config.pool, config.policy, self._leases.plan.networks)
 
     def _replan(self, networks: tuple[Network, ...]) -> None:
-        context, config = self._context, self._context.config
-        own = [each.span for each in networks if not config.policy.serves_prefix or config.pool.prefix not in each]
-        context.pool = context.pool.including([*config.pool.spans, *config.policy.spans(), *own])
-        if context.pool != self._table.pool:
-            self._table.grow(context.pool)
-        prefix = Network(config.pool.prefix, config.pool.prefix_len)
-        if self._leases.replan(AddressPlan(context.pool, config.policy, networks, prefix)):
+        if self._address_space.replan(networks):
             self._directory.replan()
-        self._offers.configure()
+        self._conflicts.configure()
 
     def _reserve_own(self) -> None:
         """Keep the addresses of this server and of routers from clients."""
@@ -137,4 +139,4 @@ class ServedLinks(Component):
             reserved.update(addresses_in(self._policies.node_options.get(code, b"")))
         for address in reserved:
             if address in pool:
-                self._leases.reserve(address)
+                self._address_space.exclude(address)

@@ -9,10 +9,8 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from ...dhcp import DecodeError, Message, identity, parse_bootp, parse_request
+from ...dhcp import DecodeError, identity, parse_bootp, parse_request
 from ...dhcp import constants as c
-from ..bindings.termination import Termination
-from ..config import NodeConfig
 from ..effects import RunHook
 from ..events import STALE_AFTER_S, ClientLink, DhcpReceived
 from ..formatting import mac_text
@@ -20,10 +18,7 @@ from ..pool import dotted
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated
 from ..state.limits import RateLimiter
-from .admission.load_balancing import LoadBalancer
-from .admission.rate_limits import RateLimits
-from .admission.relay_filter import RelayFilter, is_on_link
-from .allocation.offers import Offers
+from .admission.gate import CHADDR_AT, Admission
 from .exchange import Exchange, Exchanges
 from .handlers.discover import DiscoverHandler
 from .handlers.leasequery import LeaseQueryHandler
@@ -31,11 +26,8 @@ from .handlers.release_decline import ReleaseDeclineHandler
 from .handlers.request import RequestHandler
 from .renewal_cache import KnownRenewal, RenewalCache
 from .replies import ReplySender
-from .subnets.client_policy import ClientPolicy, PolicyResolver
+from .subnets.client_policy import PolicyResolver
 
-_CHADDR_AT: Final = 28  # in a message, where a client's hardware address would be
-_CHADDR_SIZE: Final = 16
-_CIADDR_AT: Final = 12
 FOREIGN_SERVER_LOG_S: Final = 60.0  # how often the answers of another DHCP server are reported
 _BOOTP_SIGNS: Final = ("bootp", "bad-cookie")
 GIVEN_UP_AFTER_S: Final = 30.0  # the client of an older message has asked anew since, perhaps at another node
@@ -47,46 +39,26 @@ class Server(Component):
     def __init__(
         self,
         state: State,
-        termination: Termination,
         policies: PolicyResolver,
+        admission: Admission,
         exchanges: Exchanges,
-        load_balancer: LoadBalancer,
-        rate_limits: RateLimits,
-        replies: ReplySender,
-        offers: Offers,
         discovers: DiscoverHandler,
         requests: RequestHandler,
         release_decline: ReleaseDeclineHandler,
         queries: LeaseQueryHandler,
+        replies: ReplySender,
     ) -> None:
         super().__init__(state)
-        self._termination = termination
         self._policies = policies
+        self._admission = admission
         self._exchanges = exchanges
-        self._load_balancer = load_balancer
-        self._rate_limits = rate_limits
-        self._replies = replies
-        self._offers = offers
         self._discovers = discovers
         self._requests = requests
         self._release_decline = release_decline
         self._queries = queries
+        self._replies = replies
         self._renewals = RenewalCache()
-        self.relays = RelayFilter(state, policies)
         self._foreign_rate = RateLimiter(1 / FOREIGN_SERVER_LOG_S, 1)
-
-    def is_known(self, event: DhcpReceived) -> bool:
-        """Whether the hardware address in a datagram is that of a client that has an address here, or had one; and has
-        the one that it says."""
-        data = event.data
-        chaddr = data[_CHADDR_AT : _CHADDR_AT + _CHADDR_SIZE]
-        if any(ciaddr := data[_CIADDR_AT : _CIADDR_AT + 4]):
-            return self._rate_limits.has_address(chaddr, int.from_bytes(ciaddr, "big"))
-        giaddr = int.from_bytes(data[_CHADDR_AT - 4 : _CHADDR_AT], "big")
-        if giaddr and not self._policies.places.accepts_relay(giaddr):
-            return False
-        zones = self._policies.places.zones_near(event.link, giaddr)
-        return any(self._rate_limits.is_known(chaddr, zone) for zone in zones)
 
     def receive(self, event: DhcpReceived, now: float) -> None:
         """A datagram from a client link."""
@@ -104,11 +76,11 @@ class Server(Component):
         if renewal is None:
             self._read(event, link, now)
             return
-        x = self._admit(renewal.again(event.data), renewal.key, link, event, now)
+        x = self._admission.admit(renewal.again(event.data), renewal.key, link, event, now)
         if x is not None:
             context.tally.requests += 1
             x.renewal = renewal
-            self._requests.receive(x, now)
+            self._requests.handle(x, now)
 
     def _read(self, event: DhcpReceived, link: ClientLink, now: float) -> None:
         policy = self._context.config.policy
@@ -121,7 +93,9 @@ class Server(Component):
         if request.message_type == c.LEASEQUERY:
             self._queries.answer(request, link, now)
             return
-        x = self._admit(request, identity(request, ignore_client_id=policy.ignore_client_id), link, event, now)
+        x = self._admission.admit(
+            request, identity(request, ignore_client_id=policy.ignore_client_id), link, event, now
+        )
         if x is not None:
             self._answer(x, event, now)
 
@@ -129,13 +103,13 @@ class Server(Component):
         context, kind = self._context, x.request.message_type
         if kind == c.DISCOVER:
             context.tally.discovers += 1
-            if not self._load_balancer.puts_off(x, now):
-                self._discovers.discover(x, now)
+            if self._admission.admit_discover(x, now):
+                self._discovers.handle(x, now)
         elif kind == c.REQUEST:
             context.tally.requests += 1
             if x.request.ciaddr and x.request.server_identifier is None:
                 x.renewal = KnownRenewal(x.request, x.key)
-            self._requests.receive(x, now)
+            self._requests.handle(x, now)
             if x.renewal is not None and x.renewal.answer is not None:
                 self._renewals.remember(event.data, x.renewal)
         elif event.waited_s > STALE_AFTER_S and kind in (c.RELEASE, c.DECLINE):
@@ -147,7 +121,6 @@ class Server(Component):
         elif kind == c.DECLINE:
             context.count("dhcp.recv_decline")
             self._release_decline.on_decline(x, now)
-            self._offers.ensure_supply(x.terms.zone, now)
         else:
             context.count("dhcp.recv_inform")
             self._on_inform(x, now)
@@ -161,7 +134,7 @@ class Server(Component):
             request = parse_bootp(event.data)
         except DecodeError:
             return False
-        x = self._admit(request, identity(request), link, event, now)
+        x = self._admission.admit(request, identity(request), link, event, now)
         if x is None:
             return True
         if x.terms.reserved is None:
@@ -174,38 +147,16 @@ class Server(Component):
         self._context.count(f"dhcp.drop.{reason}")
         self._context.log(
             logging.DEBUG, "datagram-dropped", reason=reason, source=dotted(event.source), link=event.link,
-            mac=mac_text(event.data[_CHADDR_AT:]) or "-", bytes=len(event.data),
+            mac=mac_text(event.data[CHADDR_AT:]) or "-", bytes=len(event.data),
         )  # fmt: skip
         is_own = any(link.has(event.source) for link in self._policies.links.values())
         if reason == "reply" and not is_own and self._foreign_rate.allows(event.link.encode(), now):
             self._context.log(logging.WARNING, "foreign-dhcp-server", address=dotted(event.source), link=event.link)
 
-    def _admit(
-        self, request: Message, key: bytes, link: ClientLink, event: DhcpReceived, now: float
-    ) -> Exchange | None:
-        """Who is not served, and why."""
-        reason = self.relays.check(request.giaddr, link, event.is_astray, now) if request.giaddr else ""
-        terms: ClientPolicy | None = None
-        if not reason and self._policies.is_denied(request):
-            reason = "denied"
-        elif not reason:
-            terms = self._policies.of(request, link)
-            reason = terms.denied if terms is not None else "no-subnet"
-            if terms is None and request.giaddr and not self._policies.places.networks(request, link):
-                self.relays.note_dropped(request.giaddr, link.name, reason, now)
-        if terms is None or reason:
-            self._replies.ignore(request, link.name, reason, now)
-            return None
-        return Exchange(request, terms, key, event.source, event.destination != c.BROADCAST_ADDRESS)
-
     def _on_inform(self, x: Exchange, now: float) -> None:
         """RFC 2131 4.3.5: parameters only; no lease is looked at, nothing is refused."""
         address = x.request.ciaddr or x.source
-        if not address or not (address in x.terms.network or is_on_link(address, x.terms.link)):
-            self._replies.ignore(x.request, x.link, "inform-from-elsewhere", now, address)
-            return
-        if not self._rate_limits.may_be_informed(x, now):
-            self._replies.ignore(x.request, x.link, "inform-rate", now, address)
+        if not self._admission.admit_inform(x, address, now):
             return
         self._replies.inform(x)
         self._context.effects.append(RunHook(("inform", dotted(address), mac_text(x.chaddr))))
@@ -228,30 +179,19 @@ class Server(Component):
             if self._context.stopping:
                 return
             if x.request.message_type == c.DISCOVER:
-                self._discovers.choose(x, now)
+                self._discovers.handle(x, now)
             else:
-                self._requests.receive(x, now)
+                self._requests.handle(x, now)
 
-    def reconfigure(self, before: NodeConfig, config: NodeConfig) -> None:
-        """Take a changed configuration."""
-        if config.policy != before.policy:
-            self._renewals = RenewalCache()
-            self.relays.forget()
-            self._replies.configure()
-            self._rate_limits.configure()
-            self._termination.configure()
-
-    # --- time -----------------------------------------------------------------------------------
-
-    def deadline(self) -> float:
-        """When :meth:`run` wants to be called next; infinity if never."""
-        return min(self._offers.deadline(), self._termination.deadline(), self._load_balancer.deadline())
+    def configure(self) -> None:
+        """Apply a changed policy."""
+        self._renewals = RenewalCache()
+        self._admission.configure()
+        self._replies.configure()
 
     def run(self, now: float) -> None:
-        """End what has run out."""
-        self._termination.run(now)
-        for x in self._load_balancer.take_due(now):
+        """Answer the DISCOVERs whose load balancing delay is over."""
+        for x in self._admission.take_deferred(now):
             current = self._exchanges.refreshed(x)
-            if current is not None:
-                self._discovers.discover(current, now)
-        self._offers.run(now)
+            if current is not None and self._admission.check_rate(current, "discover-rate", now):
+                self._discovers.handle(current, now)

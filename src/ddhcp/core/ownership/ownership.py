@@ -64,6 +64,11 @@ class Ownership(Component):
             self._inquirer.want(index, now)
 
     @property
+    def is_learning(self) -> bool:
+        """Whether the node is still listening for claims after its link came up."""
+        return self._learning.is_under_way
+
+    @property
     def is_asking(self) -> bool:
         """Whether the node has yet to hear who owns what, having just come up."""
         return self._sync.is_asking

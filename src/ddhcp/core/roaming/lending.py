@@ -19,7 +19,6 @@ from .pending_requests import PendingRequests
 
 DELAYS_S = (0.08, 0.08, 0.08)  # after each asking; then the client waits on
 MAX_LOANS: Final = 1024  # asked for at once
-LENT_S: Final = 12.0  # for so long a lent address waits for its client, as any that is offered
 LENDERS: Final = 2  # nodes that are asked, the second one if the first has none or is silent
 HAS_NONE_S: Final = 10.0  # one that had none is not asked again for so long
 
@@ -116,6 +115,6 @@ class Lending(Component):
             return None
         if not self._authority.may_grant(address, SHORTEST_GRANT_S, now):
             return None
-        self._leases.bind(address, client.identity, client.chaddr, OFFERED, now + LENT_S)
+        self._granting.lend(address, client.identity, client.chaddr, now)
         self._context.count("dhcp.addresses_lent")
         return address

@@ -12,6 +12,7 @@ from typing import Final
 
 from ...dhcp import Message
 from ...swarm import CAN_LOOKUP, Found, Locate, LookupMessage, Redirect, WantedClient
+from ..bindings.granting import OFFER_LIFETIME_S
 from ..membership.placement import Placement
 from ..ownership.authority import Authority
 from ..ownership.relayed_claims import RelayedClaims
@@ -21,7 +22,7 @@ from ..state.lease import DECLINED, HELD, MAX_UINT32, SELF, Lease
 from ..state.limits import RateLimiter
 from ..state.peers import Peer
 from .client_directory import ClientDirectory
-from .lending import LENT_S, Lending
+from .lending import Lending
 from .pending_requests import PendingRequests
 
 DELAYS_S = (0.08, 0.08, 0.08)  # after each asking; then the client gets another address: it soon asks again
@@ -247,7 +248,7 @@ class Lookup(Component):
             if here or is_to_all:
                 continue
             if message.wants_any:
-                self._tell_found(peer, client, self._lending.lend(client, zone, now), LENT_S)
+                self._tell_found(peer, client, self._lending.lend(client, zone, now), OFFER_LIFETIME_S)
             elif not self._tell_where(client, zone, peer):
                 self._tell_found(peer, client, None, 0.0)
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from ...dhcp import Message
 from ...swarm import CAN_SURRENDER, Redirect, Surrender, SurrenderAck
 from ..bindings.termination import Termination
 from ..ownership.relayed_claims import RelayedClaims
 from ..state.component import Component, State
 from ..state.lease import LEASED, is_named_by
 from ..state.peers import Peer
+from .forwarding import Forwarding
 from .pending_requests import PendingRequests
 
 DELAYS_S = (0.25, 0.5, 1.0, 2.0, 4.0)
@@ -26,13 +28,19 @@ class _Question:
 class Surrenders(Component):
     """Tells owners what their clients gave back here until they confirm it, and hears the same from others."""
 
-    def __init__(self, state: State, relayed: RelayedClaims, termination: Termination) -> None:
+    def __init__(self, state: State, relayed: RelayedClaims, termination: Termination, forwarding: Forwarding) -> None:
         super().__init__(state)
         self._relayed = relayed
         self._termination = termination
+        self._forwarding = forwarding
         self.questions: PendingRequests[tuple[int, int, bytes], _Question] = PendingRequests(
             DELAYS_S, MAX_SURRENDERS, ask=self._send, give_up=self._on_silence
         )
+
+    def release(self, request: Message, identity: bytes, owner: bytes, now: float) -> None:
+        """Forward a client's RELEASE to the owner of its address, by the classic protocol if necessary."""
+        if not self.tell(Surrender(request.ciaddr, request.xid, request.chaddr, identity), owner, now):
+            self._forwarding.tell_released(request, request.ciaddr, owner)
 
     def tell(self, message: Surrender, owner: bytes, now: float) -> bool:
         """Tell the owner of an address that its client is done with it. False if it does not speak our extensions."""

@@ -16,6 +16,7 @@ from typing import Final
 from ....dhcp import constants as c
 from ....digests import blake2b
 from ....swarm import ServedLink
+from ...bindings.address_space import AddressSpace
 from ...events import ClientLink
 from ...pool import dotted
 from ...state.component import Component, State
@@ -56,8 +57,9 @@ class _DeferredMessage:
 class LoadBalancer(Component):
     """Those of one node."""
 
-    def __init__(self, state: State, policies: PolicyResolver) -> None:
+    def __init__(self, state: State, address_space: AddressSpace, policies: PolicyResolver) -> None:
         super().__init__(state)
+        self._address_space = address_space
         self._policies = policies
         self._known: dict[bytes, _LinkPeer] = {}  # by address on the server link
         self._put_off: dict[
@@ -103,7 +105,7 @@ class LoadBalancer(Component):
         for address in addresses - self._reserved:
             if len(self._reserved) < MAX_ADDRESSES:
                 self._reserved.add(address)
-                self._leases.reserve(address)
+                self._address_space.exclude(address)
 
     def _compare(self, companion: _LinkPeer, link: ClientLink, served: ServedLink) -> None:
         """Whether clients are told the same there, whichever of the two they take. Told once for each change."""

@@ -1,132 +1,132 @@
-"""The search for an address for a client that has none: a free one, else one that somebody left without a word."""
+"""The allocation stage: choose the address for a client (RFC 2131 4.3.1)."""
 
 from __future__ import annotations
 
 from typing import Final
 
 from ...bindings.granting import Granting
-from ...bindings.termination import Termination
+from ...ownership.authority import Authority
+from ...ownership.inquirer import Inquirer
+from ...ownership.keepers import is_late
+from ...remedies import Remedy
 from ...state.component import Component, State
-from ...state.lease import OFFERED, Lease
-from ...state.subnet_leases import MAX_TRIED
-from ..conflicts.arp_probe import NOBODY, ArpProbes, Then
-from ..conflicts.probed_addresses import ProbedAddresses
+from ...state.lease import DECLINED, ITS_CLIENTS, KEPT, OFFERED, SELF, Lease, is_used_by
+from ...state.leases import SHORTEST_GRANT_S
+from ..conflicts.arp_probe import Then
+from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
+from .address_search import LATER, AddressSearch
 
-OFFER_LIFETIME_S: Final = 12.0  # an offer nobody took up is free again after this, as in classic nodes
-# One that nobody took up by now makes room when addresses are short: its client has asked again by now, or was none
-# (RFC 2131 4.1: the first retransmission comes after 4 s).
-OFFER_GRACE_S: Final = 4.0
-TRIED_AGAIN_S: Final = 60.0  # an address that is still in use is not tried again before this
-ALIVE_ENOUGH: Final = 3  # clients behind one hardware address that are there: then so are the others, it is assumed
-LATER: Final = 0  # instead of an address: it is being found out whether there is one
+_ONE_ADDRESS: Final = Remedy.ONE_ADDRESS  # enum attribute access is slow in Python 3.11
 
 
 class Allocator(Component):
-    """Looks in own blocks alone."""
+    """Chooses among the addresses that this node may grant, and keeps enough of them free."""
 
     def __init__(
         self,
         state: State,
+        authority: Authority,
+        inquirer: Inquirer,
         granting: Granting,
-        termination: Termination,
-        arp_probes: ArpProbes,
-        probed_addresses: ProbedAddresses,
+        conflicts: ConflictDetector,
+        search: AddressSearch,
     ) -> None:
         super().__init__(state)
+        self._authority = authority
+        self._inquirer = inquirer
         self._granting = granting
-        self._arp_probes = arp_probes
-        self._probed_addresses = probed_addresses
-        self._termination = termination
+        self._conflicts = conflicts
+        self._search = search
 
-    def find(self, x: Exchange, now: float, then: Then) -> int | None:
-        """An address of ours for a client; None if there is none. ``LATER``: ``then`` is called when to look again."""
-        zone = x.terms.zone
-        if self._granting.is_crowded(x.chaddr, zone) and x.alive_beside < ALIVE_ENOUGH:
-            address = self._make_room(x, x.chaddr, now, then)
-            if address is not None or x.alive_beside < ALIVE_ENOUGH:
-                return address
-        if not x.request.giaddr:
-            address = self._probed_addresses.take(x.key, zone, now)
-            if address is not None:
-                return address
-        address = self._leases.pick_free(x.key, zone)
-        if address is None:
-            address = self._recycle(zone, now)
-        if address is None:
-            address = self._make_room(x, b"", now, then)
-        return address if address is not None else self._try_again(x, now, then)
+    def choose(self, x: Exchange, now: float, then: Then) -> int | None:
+        """Return the client's current, previous or requested address, else a new one; None if there is none.
 
-    def _recycle(self, zone: int, now: float) -> int | None:
-        """The address of the oldest offer, if nobody took it up for long: floods of DISCOVERs shall not keep addresses
-        from those who go on to lease one (I25)."""
-        oldest = self._leases.oldest_offer(zone)
-        if oldest is None or not self._is_vain(oldest, now) or self._arp_probes.is_awaited(oldest.address):
-            return None
-        self._context.count("dhcp.offers_recycled")
-        return self._forget(oldest)
-
-    @staticmethod
-    def _is_vain(offer: Lease, now: float) -> bool:
-        return offer.expires_at - OFFER_LIFETIME_S + OFFER_GRACE_S <= now
-
-    def _forget(self, offer: Lease) -> int | None:
-        self._leases.forget(offer)
-        return offer.address if self._leases.is_free(offer.address) else None
-
-    def _abandon(self, lease: Lease, now: float) -> int | None:
-        self._termination.abandon(lease, now)
-        return lease.address if self._leases.is_free(lease.address) else None
-
-    def _make_room(self, x: Exchange, chaddr: bytes, now: float, then: Then) -> int | None:
-        """The address that has been unused for longest by the clients behind one hardware address, b"" for any that has
-        many, if nobody answers for it: a machine that calls itself something else at each start leaves one each time.
+        ``LATER`` means that a probe is running and ``then`` will be called.
         """
-        for _ in range(MAX_TRIED):
-            lease = self._leases.make_room(x.terms.zone, chaddr)
-            if lease is None:
-                return None
-            if lease.state is OFFERED:
-                return self._forget(lease) if self._is_vain(lease, now) else None
-            user = self._arp_probes.user(lease.address, now)
-            if user is None and self._can_ask(x):
-                return self._ask(x, lease.address, now, then)
-            if user == NOBODY or (user is None and self._has_missed_renewal(lease, now)):
-                if lease.chaddr == x.chaddr:  # it is the same machine, here
-                    return self._abandon(lease, now)
-                if not lease.place:  # else it was last heard at another node
-                    self._termination.release(lease.address, now)
-                    return lease.address if self._leases.is_free(lease.address) else None
-            elif user is None:
-                return None
-            self._leases.note_alive(lease)
-            x.alive_beside += 1
-            if x.alive_beside >= ALIVE_ENOUGH:
-                return None
+        lease = self.lease_of(x, now)
+        if lease is not None:
+            if lease.state in ITS_CLIENTS:  # no second address while the block of the first is fenced
+                return lease.address if self.can_lease(x, lease.address, now) else None
+            if lease.state is DECLINED:
+                if is_used_by(lease, x.chaddr) and self.can_lease(x, lease.address, now):
+                    return lease.address
+            elif self.is_grantable(x, lease.address, now):
+                return lease.address
+        wanted = x.request.requested_address
+        if wanted is not None and self.is_grantable(x, wanted, now) and self.is_for(wanted, x):
+            return wanted
+        address = self._search.find(x, now, then)
+        if address is None or address == LATER or self.can_lease(x, address, now):
+            return address
         return None
 
-    @staticmethod
-    def _has_missed_renewal(lease: Lease, now: float) -> bool:
-        """Whether the client should have renewed by now: at half of its lease, or somewhat later (RFC 2131 4.4.5)."""
-        return lease.granted_s > 0 and lease.expires_at - now < lease.granted_s / 4
+    def lease_of(self, x: Exchange, now: float) -> Lease | None:
+        """The client's binding, if it can be offered again.
 
-    def _try_again(self, x: Exchange, now: float, then: Then) -> int | None:
-        """The address that was out of service for longest, if nobody uses it any more."""
-        for _ in range(MAX_TRIED):
-            lease = self._leases.longest_out_of_service(x.terms.zone, now)
-            if lease is None:
-                return None
-            user = self._arp_probes.user(lease.address, now)
-            if user is None:
-                return self._ask(x, lease.address, now, then) if self._can_ask(x) else None
-            if user in (NOBODY, x.mac):
-                return self._abandon(lease, now)
-            self._leases.keep_out_of_service(lease.address, now + TRIED_AGAIN_S)
-        return None
+        It cannot if its address is by now reserved for another host, held back or in no range. Nor if the binding is
+        that of another machine that looks like this one, or if the address cannot be had for long.
+        """
+        lease = self._leases.in_zone(x.terms.zone, x.key, x.chaddr)
+        if lease is None or not self._context.has(_ONE_ADDRESS):
+            return None
+        if lease.state is KEPT and self._leases.is_reserved(lease.address):
+            return None
+        if self._conflicts.is_duplicate(x, lease, now, split=True):
+            return None
+        if lease.has_agreed or (lease.state is OFFERED and self._authority.node_for(lease.address, now) != SELF):
+            return None
+        if self._authority.is_lost(self._context.pool.index_of(lease.address)):
+            return None
+        claimed = self._table.claiming.get(self._context.pool.index_of(lease.address))
+        if claimed is not None and is_late(claimed, now):
+            return None
+        reservation = self._leases.plan.reservation(lease.address)
+        is_its_own = reservation is x.terms.reservation if reservation is not None else self.is_for(lease.address, x)
+        return lease if is_its_own else None
 
-    def _can_ask(self, x: Exchange) -> bool:
-        return not x.request.giaddr and self._arp_probes.can_ask(x.terms.zone)
+    def _may_have(self, x: Exchange, address: int) -> bool:
+        """Whether ``address``, in an own block, is free for this client."""
+        reservation = self._leases.plan.reservation(address)
+        if reservation is None:
+            return self._leases.is_free(address)
+        return reservation is x.terms.reservation and self._leases.is_open_to(address, x.key, x.chaddr)
 
-    def _ask(self, x: Exchange, address: int, now: float, then: Then) -> int:
-        self._arp_probes.ask(address, x.terms.zone, now, then, x.key)
-        return LATER
+    def is_grantable(self, x: Exchange, address: int, now: float) -> bool:
+        """Whether the client would be offered ``address``, in an own block, and have it granted."""
+        if address == x.terms.reserved:
+            self._authority.open_reserved(address, now)
+        return self._may_have(x, address) and self.can_lease(x, address, now)
+
+    def can_lease(self, x: Exchange, address: int, now: float) -> bool:
+        """Whether a REQUEST for ``address``, in an own block, would be granted: what could not is not offered
+        either."""
+        shortest_s = min(x.terms.lease_s, SHORTEST_GRANT_S)
+        return self._context.can_commit and self._authority.may_grant(address, shortest_s, now)
+
+    def is_for(self, address: int, x: Exchange) -> bool:
+        """Whether ``address`` is one for the client's subnet, and its own if it is reserved."""
+        plan = self._leases.plan
+        if plan.zone_count == 1:
+            return True
+        return plan.zone_at(address) == x.terms.zone and (address == x.terms.reserved or plan.is_in_ranges(address))
+
+    def ensure_supply(self, zone: int, now: float) -> None:
+        """Have more blocks claimed when free addresses run short, and know ahead who uses those that there are."""
+        self._conflicts.probe_ahead(zone, now)
+        if zone == 0:
+            self._inquirer.ensure_supply(now)
+            return
+        wanted = self._context.config.spare_leases + self._demand.in_zone(zone)
+        missing = wanted - self._leases.free_in_zone(zone)
+        if missing > 0:
+            self._inquirer.supply_zone(zone, missing, now)
+
+    def refusal(self, x: Exchange, address: int, holder: Lease | None, is_selecting: bool) -> str:
+        """Return why a client cannot have an unbound address that it requests, "" if it can."""
+        if self._granting.is_crowded(x.chaddr, x.terms.zone):
+            return "too-many-identities"  # its next DISCOVER reclaims one of the others
+        if not is_selecting and self._authority.is_renewable(address):
+            return ""
+        is_free = not self._leases.holds_another(address, x.key, x.chaddr) and self._may_have(x, address)
+        return "" if is_free and not self._conflicts.is_suspect(x, address, holder) else "not-available"

@@ -5,19 +5,16 @@ from __future__ import annotations
 
 from typing import Final
 
-from ...bindings.termination import Termination
 from ...ownership.inquirer import Inquirer
 from ...roaming.lookup import Lookup
-from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ...state.lease import HELD
 from ...state.limits import RateLimiter
-from ..conflicts.arp_probe import ArpProbes, Then
+from ..conflicts.arp_probe import Then
+from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
 from ..replies import ReplySender
-from .offers import Offers
-
-MOVED_SOON_S: Final = 120  # the lease of a client that is to have another address as soon as its block is claimed
+from .allocator import Allocator
 
 # Some come back without their reserved address, as they say only in some messages who they are. They are left alone for
 # so long, after two attempts: a NAK may be lost.
@@ -31,19 +28,17 @@ class ReservationMoves(Component):
         self,
         state: State,
         inquirer: Inquirer,
-        termination: Termination,
         lookup: Lookup,
+        allocator: Allocator,
+        conflicts: ConflictDetector,
         replies: ReplySender,
-        arp_probes: ArpProbes,
-        offers: Offers,
     ) -> None:
         super().__init__(state)
         self._inquirer = inquirer
-        self._termination = termination
         self._lookup = lookup
+        self._allocator = allocator
+        self._conflicts = conflicts
         self._replies = replies
-        self._arp_probes = arp_probes
-        self._offers = offers
         self._rate = RateLimiter(1 / MOVED_EVERY_S, 2)
 
     def begins(self, x: Exchange, address: int, reserved: int, then: Then, now: float) -> bool:
@@ -52,8 +47,9 @@ class ReservationMoves(Component):
         lease = self._leases.at(reserved)
         if x.request.ciaddr and lease is not None and lease.state in HELD:
             return False  # by another card of the same host, and both are in use
-        if self._offers.is_grantable(x, reserved, now):
-            return self._begins_here(x, address, reserved, then, now)
+        if self._allocator.is_grantable(x, reserved, now):
+            is_unused = self._conflicts.check_reserved(x, reserved, now, then)
+            return is_unused is None or (is_unused and self.move(x, address, now))
         if not self._seek(x, reserved, now):
             return False
         self._decisions.note(x.chaddr, now, "REQUEST", "asking", "other-node", reserved)
@@ -67,29 +63,9 @@ class ReservationMoves(Component):
         self._inquirer.want(self._context.pool.index_of(address), now)
         return False
 
-    def _begins_here(self, x: Exchange, address: int, reserved: int, then: Then, now: float) -> bool:
-        """The same where the reserved address is free in an own block: somebody may use it without a lease."""
-        user = self._arp_probes.user(reserved, now)
-        if user is None and not x.request.giaddr and self._arp_probes.can_ask(x.terms.zone):
-            self._arp_probes.ask(reserved, x.terms.zone, now, then, x.key)
-        elif user and user != x.mac:
-            self._termination.take_out(reserved, user, now)
-            return False
-        else:
-            return self.move(x, address, now)
-        return True
-
     def move(self, x: Exchange, address: int, now: float) -> bool:
         """Have the client start over. False if it did so lately, and came back without its reserved address."""
         is_moved = self._rate.allows(x.chaddr, now)
         if is_moved:
-            self._replies.nak(x, b"another address is reserved for you", "another-reserved", address, now)
+            self._replies.nak(x, "another-reserved", address, now)
         return is_moved
-
-    def lease_time_s(self, x: Exchange, address: int) -> int:
-        """For how long a client is to have ``address``."""
-        lease_s, reserved = x.terms.lease_time_s(x.request.lease_time_s), x.terms.reserved
-        if reserved is None or reserved == address:
-            return lease_s
-        is_to_come = self._table.state(self._context.pool.index_of(reserved)) is BlockState.CLAIMING
-        return min(lease_s, MOVED_SOON_S) if is_to_come else lease_s

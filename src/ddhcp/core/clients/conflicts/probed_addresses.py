@@ -95,7 +95,7 @@ class ProbedAddresses(Component):
             self.fill(zone, now)
             return
         stock.addresses[address] = now
-        self._leases.untaint(address)
+        self._termination.note_unused(address)
         self._check_again_at = min(self._check_again_at, now + CHECKED_AGAIN_S)
 
     def _on_known_late(self, address: int, now: float) -> None:

@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-from functools import partial
-
-from ...bindings.granting import Granting
-from ...ownership.authority import Authority
 from ...state.component import Component, State
-from ...state.lease import DECLINED, TAKEN, Lease, is_used_by
-from ..admission.rate_limits import RateLimits
-from ..allocation.offers import Offers
-from ..allocation.reservation_moves import ReservationMoves
-from ..conflicts.arp_probe import ArpProbes
-from ..conflicts.duplicate_client_id import DuplicateClientIds
+from ...state.lease import ACTIVE, DECLINED, TAKEN, Lease, is_used_by
+from ..admission.gate import Admission
+from ..allocation.allocator import Allocator
+from ..allocation.commit import LeaseCommitter
+from ..conflicts.arp_probe import Then
+from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
 from ..replies import ReplySender
 
@@ -23,51 +19,91 @@ class AckNakDecider(Component):
     def __init__(
         self,
         state: State,
-        authority: Authority,
-        granting: Granting,
-        rate_limits: RateLimits,
+        admission: Admission,
+        allocator: Allocator,
+        conflicts: ConflictDetector,
+        committer: LeaseCommitter,
         replies: ReplySender,
-        arp_probes: ArpProbes,
-        duplicate_ids: DuplicateClientIds,
-        moves: ReservationMoves,
-        offers: Offers,
     ) -> None:
         super().__init__(state)
-        self._authority = authority
-        self._granting = granting
-        self._rate_limits = rate_limits
+        self._admission = admission
+        self._allocator = allocator
+        self._conflicts = conflicts
+        self._committer = committer
         self._replies = replies
-        self._arp_probes = arp_probes
-        self._duplicate_ids = duplicate_ids
-        self._moves = moves
-        self._offers = offers
 
-    def give(self, x: Exchange, address: int, holder: Lease | None, now: float, *, is_selecting: bool) -> None:
+    def is_selected(self, x: Exchange, now: float) -> bool:
+        """Return whether a client in the SELECTING state chose this server, and withdraw the offer if it did not."""
+        is_selected = self._admission.admit_selection(x, now)
+        if not is_selected:
+            self._committer.withdraw_offer(x)
+        return is_selected
+
+    def implied_address(self, x: Exchange, now: float) -> int:
+        """Return the client's current address for a REQUEST that names none. Without one, drop it and return 0."""
+        lease = self._leases.in_zone(x.terms.zone, x.key, x.chaddr)
+        if lease is not None and lease.state in ACTIVE:
+            return lease.address
+        self._replies.ignore(x.request, x.link, "request-without-address", now)
+        return 0
+
+    def validate(self, x: Exchange, address: int, is_selecting: bool, now: float) -> bool:
+        """Return whether the configuration allows the client this address; if not, send a NAK or stay silent."""
+        plan = self._leases.plan
+        if plan.zone_at(address) != x.terms.zone:
+            self._refuse_elsewhere(x, address, is_selecting, "wrong-network", now)
+            return False
+        reservation = plan.reservation(address)
+        if reservation is not None and reservation is not x.terms.reservation:
+            self._replies.nak(x, "reserved-for-another", address, now)
+            return False
+        if reservation is None and not plan.is_in_ranges(address):
+            self._refuse_elsewhere(x, address, is_selecting, "outside-ranges", now)
+            return False
+        return True
+
+    def _refuse_elsewhere(self, x: Exchange, address: int, is_selecting: bool, reason: str, now: float) -> None:
+        """The address is not one for the client's subnet. Without a word from us about it, only who is the only server
+        may say so (RFC 2131 4.3.2)."""
+        is_foreign_network = address not in x.terms.network or address in self._context.pool
+        is_renewing_here = x.is_unicast and x.request.ciaddr != 0
+        may_refuse = self._context.config.policy.authoritative and (is_foreign_network or is_renewing_here)
+        if is_selecting or may_refuse or x.owns(self._leases.at(address)):
+            self._replies.nak(x, reason, address, now)
+            return
+        self._context.count("dhcp.unknown_address")
+        self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "not-ours", address)
+
+    def awaits_probe(self, x: Exchange, holder: Lease, now: float, then: Then) -> bool:
+        """Return whether a probe must first show which of two machines with one identity has the lease."""
+        return holder.state in TAKEN and x.owns(holder) and self._conflicts.probe_holder(x, holder, now, then)
+
+    def decide(self, x: Exchange, address: int, holder: Lease | None, now: float, *, is_selecting: bool) -> None:
         """``holder``: the latest binding of the address. ``is_selecting``: the client takes up an offer."""
         if holder is not None and holder.state in TAKEN:
             if not self._may_keep(x, holder, now, is_selecting=is_selecting):
-                self._replies.nak(x, b"address in use", "in-use", address, now)
+                self._replies.nak(x, "in-use", address, now)
                 return
-        elif not self._rate_limits.may_ask(x, now):
-            self._replies.ignore(x.request, x.link, "request-rate", now, address)
+        elif not self._admission.check_rate(x, "request-rate", now, address):
             return
-        elif self._granting.is_crowded(x.chaddr, x.terms.zone):
-            # It starts over, and one of those that have an address makes room.
-            self._replies.nak(x, b"too many identities", "too-many-identities", address, now)
+        elif reason := self._allocator.refusal(x, address, holder, is_selecting):
+            self._replies.nak(x, reason, address, now)
             return
-        elif (is_selecting or not self._authority.is_renewable(address)) and not self._may_take(x, address, holder):
-            self._replies.nak(x, b"address not available", "not-available", address, now)
-            return
-        elif not is_selecting and not self._context.config.policy.authoritative and not self.is_known(holder, x):
+        elif not is_selecting and not self._context.config.policy.authoritative and not x.owns(holder):
             # Nobody remembers this client, and other servers may be about.
             self._context.count("dhcp.unknown_client")
             self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "unknown-client", address)
             return
-        self._grant(x, address, holder, now)
-
-    def is_known(self, holder: Lease | None, x: Exchange) -> bool:
-        """Whether the client had an address last."""
-        return holder is not None and self._leases.belongs(holder, x.key, x.chaddr)
+        cached = x.renewal
+        is_repeat = (
+            cached is not None
+            and cached.answer is not None
+            and holder is not None
+            and holder.hostname == cached.hostname
+        )
+        lease_s = self._committer.lease_time_s(x, address)
+        if not self._committer.commit(x, address, lease_s, now, is_repeat=is_repeat):
+            self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "not-promised", address)
 
     def _may_keep(self, x: Exchange, holder: Lease, now: float, *, is_selecting: bool) -> bool:
         """Whether an address that is taken is the client's."""
@@ -75,45 +111,9 @@ class AckNakDecider(Component):
             # Who declined it and renews it uses it: somebody else declined it in its name. Who asks for it again may
             # have got it from a peer that had not heard of that.
             may_have_it = bool(x.request.ciaddr) or bool(self._replica_sets.at(holder.address).peers)
-            return not is_selecting and may_have_it and self.is_known(holder, x)
+            return not is_selecting and may_have_it and x.owns(holder)
         if self._leases.is_its_hosts(holder, x.chaddr):
             return True
-        if holder.chaddr != x.chaddr and self._duplicate_ids.is_another(x, holder, now):
+        if holder.chaddr != x.chaddr and self._conflicts.is_duplicate(x, holder, now):
             return False
-        return self.is_known(holder, x)
-
-    def _may_take(self, x: Exchange, address: int, holder: Lease | None) -> bool:
-        """Whether an address that is not taken can become the client's."""
-        if self._leases.holds_another(address, x.key, x.chaddr) or not self._offers.may_have(x, address):
-            return False
-        return not self._may_be_used(x, address, holder)
-
-    def _may_be_used(self, x: Exchange, address: int, holder: Lease | None) -> bool:
-        """Whether another client may be there with a free address that was its own: anybody can have given it back or
-        declined it in its name. It is offered to others after a check, and not granted without one."""
-        if self.is_known(holder, x) or x.request.giaddr or not self._arp_probes.can_ask(x.terms.zone):
-            return False
-        return x.terms.reserved != address and (holder is not None or self._leases.is_tainted(address))
-
-    def _grant(self, x: Exchange, address: int, holder: Lease | None, now: float) -> None:
-        lease_s = self._moves.lease_time_s(x, address)
-        is_described = (
-            x.renewal is not None
-            and x.renewal.answer is not None
-            and holder is not None
-            and holder.hostname == x.renewal.hostname
-        )
-        granted_s = self._granting.bind(address, x.key, x.chaddr, lease_s, now, None if is_described else x.request)
-        if granted_s <= 0:
-            self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "not-promised", address)
-            return
-        self._arp_probes.forget(address)  # its client uses it from now on
-        if self._granting.must_wait(address):
-            self._granting.wait(address, granted_s, partial(self.acknowledge, x, address), now)
-        else:
-            self.acknowledge(x, address, granted_s, now)
-
-    def acknowledge(self, x: Exchange, address: int, lease_s: int, now: float) -> None:
-        """The client has the address, by this node's word or its owner's."""
-        self._replies.ack(x, address, lease_s, now)
-        self._offers.ensure_supply(x.terms.zone, now)
+        return x.owns(holder)

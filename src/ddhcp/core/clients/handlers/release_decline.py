@@ -8,10 +8,10 @@ from typing import Final
 from ....swarm import Surrender
 from ...bindings.termination import Termination
 from ...ownership.authority import Authority
-from ...roaming.forwarding import Forwarding
 from ...roaming.surrender import Surrenders
 from ...state.component import Component, State
 from ...state.lease import HELD, is_named_by
+from ..allocation.allocator import Allocator
 from ..exchange import Exchange
 from ..replies import ReplySender
 from ..subnets.client_policy import PolicyResolver
@@ -27,17 +27,17 @@ class ReleaseDeclineHandler(Component):
         state: State,
         authority: Authority,
         termination: Termination,
-        forwarding: Forwarding,
         surrenders: Surrenders,
         policies: PolicyResolver,
+        allocator: Allocator,
         replies: ReplySender,
     ) -> None:
         super().__init__(state)
         self._authority = authority
         self._termination = termination
-        self._forwarding = forwarding
         self._surrenders = surrenders
         self._policies = policies
+        self._allocator = allocator
         self._replies = replies
 
     def on_release(self, x: Exchange, waited_s: float, now: float) -> None:
@@ -50,8 +50,7 @@ class ReleaseDeclineHandler(Component):
         owner = self._authority.node_for(address, now)
         if owner:
             self._decisions.note(x.chaddr, now, "RELEASE", "asking", "other-node", address)
-            if not self._surrenders.tell(Surrender(address, request.xid, x.chaddr, x.key), owner, now):
-                self._forwarding.tell_released(request, address, owner)
+            self._surrenders.release(request, x.key, owner, now)
             return
         lease = self._leases.at(address)
         if lease is None or lease.state not in HELD or not is_named_by(lease, x.key, x.chaddr):
@@ -62,6 +61,10 @@ class ReleaseDeclineHandler(Component):
 
     def on_decline(self, x: Exchange, now: float) -> None:
         """RFC 2131 4.3.3: the client found its address in use."""
+        self._decline(x, now)
+        self._allocator.ensure_supply(x.terms.zone, now)
+
+    def _decline(self, x: Exchange, now: float) -> None:
         request = x.request
         address = request.requested_address or 0
         if address not in self._context.pool or self._policies.names_another(request, x.terms):

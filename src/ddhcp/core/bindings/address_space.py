@@ -1,0 +1,53 @@
+"""Apply changes of the address plan and of excluded addresses to the tables."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ..events import HoldAddress
+from ..policy import Network
+from ..state.address_plan import AddressPlan
+from ..state.component import Component, State
+from ..state.internal_events import AddressesFree
+
+MAX_ON_HOLD: Final = 4096  # addresses on hold; larger exclusions belong in the configuration
+
+
+class AddressSpace(Component):
+    """Controls which addresses can be leased. ``held``: the addresses that the operator has put on hold."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self.held: dict[int, None] = {}
+
+    def replan(self, networks: tuple[Network, ...]) -> bool:
+        """Rebuild the address plan for these link networks. Returns whether the zones changed."""
+        context, config = self._context, self._context.config
+        own = [each.span for each in networks if not config.policy.serves_prefix or config.pool.prefix not in each]
+        context.pool = context.pool.including([*config.pool.spans, *config.policy.spans(), *own])
+        if context.pool != self._table.pool:
+            self._table.grow(context.pool)
+        prefix = Network(config.pool.prefix, config.pool.prefix_len)
+        return self._leases.replan(AddressPlan(context.pool, config.policy, networks, prefix))
+
+    def exclude(self, address: int) -> None:
+        """Exclude the address of a server or router from allocation."""
+        self._leases.reserve(address)
+
+    def exclude_unusable_blocks(self) -> None:
+        """Prevent claims of blocks that consist of the network or broadcast address alone."""
+        pool = self._context.pool
+        if pool.block_size == 1:
+            for index in (0, pool.home_blocks - 1):
+                self._table.block_out(index)
+
+    def on_hold_address(self, event: HoldAddress, now: float) -> None:
+        """Put an address on hold for the operator, or lift the hold."""
+        if event.held:
+            if not self._leases.is_reserved(event.address) and len(self.held) < MAX_ON_HOLD:
+                self.held[event.address] = None
+                self._leases.reserve(event.address)
+        elif event.address in self.held:
+            del self.held[event.address]
+            self._leases.unreserve(event.address)
+            self._context.internal_events.append(AddressesFree())

@@ -1,0 +1,112 @@
+"""The admission stage: decide whether this node answers a client message."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from ....dhcp import Message
+from ....dhcp import constants as c
+from ...events import ClientLink, DhcpReceived
+from ...state.component import Component, State
+from ..exchange import Exchange
+from ..replies import ReplySender
+from ..subnets.client_policy import ClientPolicy, PolicyResolver
+from .load_balancing import LoadBalancer
+from .rate_limits import RateLimits
+from .relay_filter import RelayFilter, is_on_link
+
+CHADDR_AT: Final = 28  # offsets in a DHCP message (RFC 2131 2)
+_CIADDR_AT: Final = 12
+_CHADDR_SIZE: Final = 16
+
+
+class Admission(Component):
+    """Turns accepted messages into exchanges, and records why the others are dropped."""
+
+    def __init__(
+        self,
+        state: State,
+        policies: PolicyResolver,
+        relays: RelayFilter,
+        rate_limits: RateLimits,
+        load_balancer: LoadBalancer,
+        replies: ReplySender,
+    ) -> None:
+        super().__init__(state)
+        self._policies = policies
+        self._relays = relays
+        self._rate_limits = rate_limits
+        self._load_balancer = load_balancer
+        self._replies = replies
+
+    def is_known(self, event: DhcpReceived) -> bool:
+        """Whether the hardware address in a datagram is that of a client that has an address here, or had one; and has
+        the one that it says."""
+        data = event.data
+        chaddr = data[CHADDR_AT : CHADDR_AT + _CHADDR_SIZE]
+        if any(ciaddr := data[_CIADDR_AT : _CIADDR_AT + 4]):
+            return self._rate_limits.has_address(chaddr, int.from_bytes(ciaddr, "big"))
+        giaddr = int.from_bytes(data[CHADDR_AT - 4 : CHADDR_AT], "big")
+        if giaddr and not self._policies.places.accepts_relay(giaddr):
+            return False
+        zones = self._policies.places.zones_near(event.link, giaddr)
+        return any(self._rate_limits.is_known(chaddr, zone) for zone in zones)
+
+    def admit(self, request: Message, key: bytes, link: ClientLink, event: DhcpReceived, now: float) -> Exchange | None:
+        """Who is not served, and why."""
+        reason = self._relays.check(request.giaddr, link, event.is_astray, now) if request.giaddr else ""
+        terms: ClientPolicy | None = None
+        if not reason and self._policies.is_denied(request):
+            reason = "denied"
+        elif not reason:
+            terms = self._policies.of(request, link)
+            reason = terms.denied if terms is not None else "no-subnet"
+            if terms is None and request.giaddr and not self._policies.places.networks(request, link):
+                self._relays.note_dropped(request.giaddr, link.name, reason, now)
+        if terms is None or reason:
+            self._replies.ignore(request, link.name, reason, now)
+            return None
+        return Exchange(request, terms, key, event.source, event.destination != c.BROADCAST_ADDRESS)
+
+    def admit_discover(self, x: Exchange, now: float) -> bool:
+        """Return whether a DISCOVER is answered now. One that is deferred comes back from :meth:`take_deferred`."""
+        if self._load_balancer.puts_off(x, now) or self._context.stopping:
+            return False
+        return self.check_rate(x, "discover-rate", now)
+
+    def admit_inform(self, x: Exchange, address: int, now: float) -> bool:
+        """Return whether an INFORM from ``address`` is answered."""
+        if not address or not (address in x.terms.network or is_on_link(address, x.terms.link)):
+            reason = "inform-from-elsewhere"
+        elif not self._rate_limits.may_be_informed(x, now):
+            reason = "inform-rate"
+        else:
+            return True
+        self._replies.ignore(x.request, x.link, reason, now, address)
+        return False
+
+    def admit_selection(self, x: Exchange, now: float) -> bool:
+        """Return whether a REQUEST in the SELECTING state names this server (RFC 2131 4.3.2)."""
+        request = x.request
+        if not self._policies.names_another(request, x.terms):
+            return True
+        self._load_balancer.chosen(x, request.server_identifier or 0)
+        self._context.count("dhcp.other_server_chosen")
+        self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "other-server-chosen", request.requested_address or 0)
+        return False
+
+    def check_rate(self, x: Exchange, reason: str, now: float, address: int = 0) -> bool:
+        """Return whether a client is within the allocation rate limit. If not, record a drop, given a ``reason``."""
+        is_allowed = self._rate_limits.may_ask(x, now)
+        if reason and not is_allowed:
+            self._replies.ignore(x.request, x.link, reason, now, address)
+        return is_allowed
+
+    def take_deferred(self, now: float) -> list[Exchange]:
+        """Return the deferred DISCOVERs that the preferred server has not answered in time."""
+        return self._load_balancer.take_due(now)
+
+    def configure(self) -> None:
+        """Apply a changed policy."""
+        self._relays.forget()
+        self._rate_limits.configure()

@@ -1,0 +1,92 @@
+"""Record offers and leases, and send the OFFER or ACK for them."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from ...bindings.granting import Granting
+from ...ownership.authority import Authority
+from ...state.blocks import BlockState
+from ...state.component import Component, State
+from ...state.lease import OFFERED
+from ..conflicts.detector import ConflictDetector
+from ..exchange import Exchange
+from ..replies import ReplySender
+from .allocator import Allocator
+
+MOVED_SOON_S: Final = 120  # lease time while the block of the client's reserved address is being claimed
+
+
+class LeaseCommitter(Component):
+    """Binds a chosen address to a client and replies, after replication where that is required."""
+
+    def __init__(
+        self,
+        state: State,
+        authority: Authority,
+        granting: Granting,
+        allocator: Allocator,
+        conflicts: ConflictDetector,
+        replies: ReplySender,
+    ) -> None:
+        super().__init__(state)
+        self._authority = authority
+        self._granting = granting
+        self._allocator = allocator
+        self._conflicts = conflicts
+        self._replies = replies
+
+    def hold(self, x: Exchange, address: int, now: float) -> None:
+        """Hold an address that is about to be offered to a client."""
+        self._granting.offer(address, x.key, x.chaddr, x.request.name, now)
+
+    def withdraw_offer(self, x: Exchange) -> None:
+        """Free the address offered to a client that has chosen another server."""
+        lease = self._leases.in_zone(x.terms.zone, x.key, x.chaddr)
+        if lease is not None and lease.state is OFFERED:
+            self._granting.withdraw_offer(lease)
+
+    def send_offer(self, x: Exchange, address: int, now: float) -> None:
+        """Send the OFFER for a held address, or lease it at once with Rapid Commit (RFC 4039)."""
+        lease_s = x.terms.lease_time_s(x.request.lease_time_s)
+        is_rapid = self._context.config.policy.rapid_commit and x.request.rapid_commit
+        if is_rapid and self.commit(x, address, lease_s, now, is_rapid=True):
+            return
+        longest_s = self._granting.longest_s(address, x.key, x.chaddr, now)
+        self._replies.offer(x, address, int(min(self._authority.limit_s(address, lease_s, now), longest_s)), now)
+
+    def send_unheld_offer(self, x: Exchange, address: int, lease_s: int, now: float) -> None:
+        """Send an OFFER that binds nothing here: of a peer's address, or of none (0)."""
+        self._replies.offer(x, address, lease_s, now)
+
+    def commit(
+        self, x: Exchange, address: int, lease_s: int, now: float, *, is_rapid: bool = False, is_repeat: bool = False
+    ) -> bool:
+        """Lease an address and acknowledge it. Returns False if the block's claim cannot cover the lease.
+
+        ``is_repeat``: the lease already holds the host name and relay information of this message.
+        """
+        granted_s = self._granting.bind(address, x.key, x.chaddr, lease_s, now, None if is_repeat else x.request)
+        if granted_s <= 0:
+            return False
+        self._conflicts.forget(address)
+        if self._granting.must_wait(address):
+            self._granting.wait(address, granted_s, partial(self.send_ack, x, address, is_rapid=is_rapid), now)
+        else:
+            self.send_ack(x, address, granted_s, now, is_rapid=is_rapid)
+        return True
+
+    def send_ack(self, x: Exchange, address: int, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
+        """Acknowledge a lease that this node or a peer has granted."""
+        self._replies.ack(x, address, lease_s, now, is_rapid=is_rapid)
+        if not is_rapid:
+            self._allocator.ensure_supply(x.terms.zone, now)
+
+    def lease_time_s(self, x: Exchange, address: int) -> int:
+        """For how long a client is to have ``address``."""
+        lease_s, reserved = x.terms.lease_time_s(x.request.lease_time_s), x.terms.reserved
+        if reserved is None or reserved == address:
+            return lease_s
+        is_to_come = self._table.state(self._context.pool.index_of(reserved)) is BlockState.CLAIMING
+        return min(lease_s, MOVED_SOON_S) if is_to_come else lease_s

@@ -1,0 +1,62 @@
+"""Offer a client its reserved address, whichever node owns the block."""
+
+from __future__ import annotations
+
+import logging
+
+from ...formatting import mac_text
+from ...ownership.authority import Authority
+from ...ownership.inquirer import Inquirer
+from ...pool import dotted
+from ...roaming.lookup import Lookup
+from ...state.blocks import BlockState
+from ...state.component import Component, State
+from ...state.lease import SELF
+from ..exchange import Exchange
+from .offers import Offers
+
+
+class ReservedOffers(Component):
+    """Obtains a reserved address locally, from its owner, or by claiming its block."""
+
+    def __init__(self, state: State, authority: Authority, inquirer: Inquirer, lookup: Lookup, offers: Offers) -> None:
+        super().__init__(state)
+        self._authority = authority
+        self._inquirer = inquirer
+        self._lookup = lookup
+        self._offers = offers
+
+    def offer(self, x: Exchange, address: int, now: float) -> bool:
+        """Offer the client its reserved address, if need be after asking its block's owner or claiming the block. False
+        if it cannot be had, and another address has to do."""
+        index = self._context.pool.index_of(address)
+        self._authority.open_reserved(address, now)
+        if self._authority.is_settling(index, now) or not self._context.can_commit:
+            self._offers.wait(x, now)
+            return True
+        if self._authority.node_for(address, now) == SELF:
+            if self._offers.offer_reserved(x, address, now):
+                return True
+            reason = "in-use"
+        elif self._lookup.ask_for(x.request, x.link, x.key, address, now):
+            self._decisions.note(x.chaddr, now, "DISCOVER", "asking", "other-node", address)
+            return True
+        elif self._authority.is_serving(index, now):
+            reason = "owner-silent"  # its allocator may not know the reservation
+        elif self._authority.owner_address(index) is not None:
+            reason = "classic-owner"  # which knows no reservations and may give it to anyone
+        elif self._table.state(index) is BlockState.BLOCKED:
+            reason = "blocked"
+        else:
+            self._offers.wait(x, now)
+            self._inquirer.want(index, now)
+            return True
+        self.log_unavailable(x, address, reason)
+        return False
+
+    def log_unavailable(self, x: Exchange, address: int, reason: str) -> None:
+        """Count and log that a client cannot have its reserved address."""
+        self._context.count("dhcp.reservations_unavailable")
+        self._context.log(
+            logging.WARNING, "reservation-unavailable", mac=mac_text(x.chaddr), address=dotted(address), reason=reason
+        )

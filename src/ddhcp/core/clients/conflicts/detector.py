@@ -1,0 +1,145 @@
+"""The conflict detection stage: find out whether another device uses an address (RFC 2131 2.2)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from ...bindings.termination import Termination
+from ...policy import Probe
+from ...state.component import Component, State
+from ...state.lease import Lease
+from ..exchange import Exchange
+from .arp_probe import NOBODY, ArpProbes, Then
+from .duplicate_client_id import DuplicateClientIds
+from .probed_addresses import ProbedAddresses
+
+
+class ConflictDetector(Component):
+    """Decides when an address is probed, and quarantines addresses that turn out to be in use."""
+
+    def __init__(
+        self,
+        state: State,
+        termination: Termination,
+        probes: ArpProbes,
+        probed: ProbedAddresses,
+        duplicate_ids: DuplicateClientIds,
+    ) -> None:
+        super().__init__(state)
+        self._termination = termination
+        self._probes = probes
+        self._probed = probed
+        self._duplicate_ids = duplicate_ids
+        self.configure()
+
+    def configure(self) -> None:
+        """Apply a changed policy or address plan."""
+        self._checks_new = self._context.config.policy.conflicts.probe is Probe.ALWAYS
+        self._probes.configure()
+        self._probed.configure()
+
+    def set_links(self, links: Mapping[int, tuple[str, ...]]) -> None:
+        """Set the client links on which each zone is probed by ARP."""
+        self._probes.links = links
+
+    # --- before an offer ------------------------------------------------------------------------
+
+    def needs_probe(self, x: Exchange, address: int, before: Lease | None, now: float) -> bool:
+        """Return whether an offer of ``address``, whose latest binding is ``before``, must wait for a probe."""
+        if self._is_to_be_checked(x, address, before) and self._probes.user(address, now) != NOBODY:
+            return True
+        return self._probes.is_awaited(address)
+
+    def _is_to_be_checked(self, x: Exchange, address: int, before: Lease | None) -> bool:
+        """Whether somebody may use ``address``, whose latest binding is ``before``: a new address, or one that another
+        client had. The client would itself answer for its own."""
+        if not self._probes.can_check(x, address):
+            return False
+        if before is not None and (
+            self._leases.belongs(before, x.key, x.chaddr) or self._leases.is_its_hosts(before, x.chaddr)
+        ):
+            return self._leases.is_tainted(address)
+        return self._checks_new or before is not None or self._leases.is_tainted(address)
+
+    def probe(self, x: Exchange, address: int, now: float, then: Then) -> None:
+        """Probe an address for a client, and call ``then`` when the result is known."""
+        self._probes.ask(address, x.terms.zone, now, then, x.key)
+
+    def confirm_offer(self, x: Exchange, address: int, now: float) -> bool:
+        """Return whether a probed address may be offered; quarantine it if another device answered."""
+        user = self._probes.user(address, now)
+        if user and not (user == x.mac and self._leases.taken_by(x.chaddr, x.terms.zone) <= 1):
+            self._termination.take_out(address, user, now)
+            return False
+        self._termination.note_unused(address)
+        return True
+
+    def check_reserved(self, x: Exchange, address: int, now: float, then: Then) -> bool | None:
+        """Return whether a client's reserved address is unused. None: it is being probed, and ``then`` follows."""
+        user = self._probes.user(address, now)
+        if user is None and self.can_probe(x):
+            self.probe(x, address, now, then)
+            return None
+        if user and user != x.mac:
+            self._termination.take_out(address, user, now)
+            return False
+        return True
+
+    def is_suspect(self, x: Exchange, address: int, before: Lease | None) -> bool:
+        """Return whether a free address must not be granted unprobed: its RELEASE or DECLINE may have been forged."""
+        if x.owns(before) or not self.can_probe(x):
+            return False
+        return x.terms.reserved != address and (before is not None or self._leases.is_tainted(address))
+
+    def can_probe(self, x: Exchange) -> bool:
+        """Return whether ARP probes reach the link of a client."""
+        return not x.request.giaddr and self._probes.can_ask(x.terms.zone)
+
+    def responder(self, address: int, now: float) -> bytes | None:
+        """Return the MAC that answered a recent probe of ``address``, ``NOBODY``, or None without a recent probe."""
+        return self._probes.user(address, now)
+
+    def is_awaited(self, address: int) -> bool:
+        """Return whether a client is waiting for a probe of ``address``."""
+        return self._probes.is_awaited(address)
+
+    def forget(self, address: int) -> None:
+        """Discard the probe result of an address that has just been leased."""
+        self._probes.forget(address)
+
+    # --- duplicate client identifiers -----------------------------------------------------------
+
+    def probe_holder(self, x: Exchange, lease: Lease, now: float, then: Then) -> bool:
+        """Probe a lease that may belong to another machine with the client's identity. Returns whether to wait."""
+        return self._duplicate_ids.find_out(x, lease, now, then)
+
+    def is_duplicate(self, x: Exchange, lease: Lease, now: float, *, split: bool = False) -> bool:
+        """Return whether ``lease`` belongs to another machine. ``split``: if so, give the client its own identity."""
+        is_another = self._duplicate_ids.is_another(x, lease, now)
+        if is_another and split:
+            self._duplicate_ids.tell_apart(x, lease)
+        return is_another
+
+    # --- probing ahead --------------------------------------------------------------------------
+
+    def take_probed(self, x: Exchange, now: float) -> int | None:
+        """Return a free address that was probed in advance, if there is one for the client."""
+        return None if x.request.giaddr else self._probed.take(x.key, x.terms.zone, now)
+
+    def probe_ahead(self, zone: int, now: float) -> None:
+        """Probe free addresses of a zone in advance, if few are ready."""
+        self._probed.fill(zone, now)
+
+    def probe_all_ahead(self, now: float) -> None:
+        """Probe free addresses in advance on all client links."""
+        for zone in self._probes.links:
+            self._probed.fill(zone, now)
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due, infinity if never."""
+        return min(self._probes.deadline(), self._probed.deadline())
+
+    def run(self, now: float) -> None:
+        """Finish the probes that have timed out, and repeat outdated ones."""
+        self._probes.run(now)
+        self._probed.run(now)

@@ -1,0 +1,73 @@
+"""Handle a REQUEST for an address that this node cannot grant."""
+
+from __future__ import annotations
+
+from ...ownership.ownership import Ownership
+from ...roaming.forwarding import Forwarding
+from ...state.component import Component, State
+from ...state.internal_events import RenewalAnswered
+from ..admission.gate import Admission
+from ..allocation.commit import LeaseCommitter
+from ..exchange import Exchange
+from ..replies import ReplySender
+
+
+class RemoteRequests(Component):
+    """Forwards a REQUEST to the owner of the address, or searches for one, and passes on the result."""
+
+    def __init__(
+        self,
+        state: State,
+        ownership: Ownership,
+        forwarding: Forwarding,
+        admission: Admission,
+        committer: LeaseCommitter,
+        replies: ReplySender,
+    ) -> None:
+        super().__init__(state)
+        self._ownership = ownership
+        self._forwarding = forwarding
+        self._admission = admission
+        self._committer = committer
+        self._replies = replies
+
+    def forward(self, x: Exchange, address: int, owner: bytes, now: float) -> None:
+        """Ask ``owner`` whether the client may have ``address``."""
+        if self._admission.check_rate(x, "request-rate", now, address):
+            self._decisions.note(x.chaddr, now, "REQUEST", "asking", "other-node", address)
+            self._forwarding.ask(x.request, x.link, address, self._committer.lease_time_s(x, address), owner, now)
+
+    def find_owner(self, x: Exchange, address: int, is_selecting: bool, now: float) -> None:
+        """Handle a REQUEST for an address whose owner is unknown, by asking the block's likely replicas."""
+        index, lease_s = self._context.pool.index_of(address), x.terms.lease_time_s(x.request.lease_time_s)
+        if is_selecting and not self._ownership.is_learning and not self._leases.has_block(index):
+            self._replies.nak(x, "no-owner", address, now, b"address no longer available")
+        elif not is_selecting and self._forwarding.ask_around(x.request, x.link, address, lease_s, now):
+            self._decisions.note(x.chaddr, now, "REQUEST", "asking", "other-node", address)
+        else:
+            self._without_owner(x, address, now)
+
+    def _without_owner(self, x: Exchange, address: int, now: float) -> None:
+        """No node is known to have the block of an address that a client would keep."""
+        index = self._context.pool.index_of(address)
+        is_new_here = self._context.config.policy.authoritative and self._ownership.is_nobodys(index, now)
+        if is_new_here and not x.request.ciaddr:
+            # As a rule it comes from another network with the same addresses. Else it is recognised when it starts
+            # over.
+            self._replies.nak(x, "no-owner", address, now)
+            return
+        # Silence: whoever owns it may answer, else the client starts over. If it uses an address that another server
+        # gave it, before this one was here, it is to keep that.
+        self._ownership.find_owner(index, now, is_needed=is_new_here and self._admission.check_rate(x, "", now))
+        self._context.count("dhcp.unknown_owner")
+        self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "owner-unknown", address)
+
+    def owner_answered(self, x: Exchange, news: RenewalAnswered, now: float) -> None:
+        """The owner of an address has decided about a client here."""
+        if news.lease_s is None:
+            self._without_owner(x, news.address, now)
+        elif news.lease_s:
+            self._committer.withdraw_offer(x)  # it chose another's, who has the address of this server
+            self._committer.send_ack(x, news.address, news.lease_s, now)
+        else:
+            self._replies.nak(x, "owner-refused", news.address, now)
