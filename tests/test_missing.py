@@ -52,7 +52,7 @@ def test_the_daemon_needs_a_library_for_etcd(action: str, tmp_path: Path) -> Non
     result = run("ddhcp", action, *registry, "-c", "lo", "-N", "10.0.0.0/24")
     assert result.returncode == 2
     assert result.stderr.splitlines() == [
-        "ddhcp: for a registry the Python package etcd3gw is missing; "
+        "ddhcp: to use etcd: the Python package etcd3gw is missing; "
         "get it with `pip install etcd3gw` or `apt install python3-etcd3gw`"
     ]
 

@@ -31,14 +31,14 @@ def build_parser() -> argparse.ArgumentParser:
     """The parser of the command line."""
     parser = argparse.ArgumentParser(
         prog="ddhcp-install",
-        description="Install the systemd unit ddhcp@, the man pages and the shell completions\n"
-        "of this ddhcp, which pip, pipx or uv installed. Debian's package has them.",
+        description="Install the ddhcp@ systemd unit, man pages and shell completions after an\n"
+        "installation with pip, pipx or uv. The Debian package includes them.",
         epilog=_EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("--remove", action="store_true", help="take them away again")
+    parser.add_argument("--remove", action="store_true", help="uninstall these files")
     parser.add_argument(
-        "--root", metavar="PATH", type=Path, default=Path("/"), help="the system to put them into (default: /)"
+        "--root", metavar="PATH", type=Path, default=Path("/"), help="root directory to install into (default: /)"
     )
     parser.add_argument("-V", "--version", action="version", version=f"ddhcp-install {__version__}")
     return parser
@@ -54,7 +54,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         files = dict(_files())
         if not files:
             raise ValueError(
-                "this installation brings no unit and no pages; install the wheel that `make wheel` builds"
+                "this installation includes no unit or man pages; install the wheel that `make wheel` builds"
             )
         for source, target in files.items():
             target = given.root / target.relative_to("/")
@@ -91,7 +91,7 @@ def _require_readable(programs: Path) -> None:
     ):
         for directory in (path, *path.parents):
             if directory.stat().st_mode & _OTHERS_READ != _OTHERS_READ or directory in _HIDDEN:
-                raise ValueError(f"the service runs as user ddhcp, who cannot look into {directory}; {cure}")
+                raise ValueError(f"the service runs as user ddhcp, who cannot access {directory}; {cure}")
 
 
 if __name__ == "__main__":

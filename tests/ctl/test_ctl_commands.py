@@ -65,7 +65,7 @@ PEER = {
 }  # fmt: skip
 DECISION = {
     "mac": "02:00:00:00:00:01", "ago_s": 75.2, "times": 3, "message": "REQUEST", "outcome": "refused",
-    "reason": "in-use", "why": "somebody else holds the address", "address": "10.0.0.97",
+    "reason": "in-use", "why": "another client holds the address", "address": "10.0.0.97",
 }  # fmt: skip
 EVENT = {"seq": 7, "time": 1.0, "level": "info", "event": "lease-granted", "fields": {"name": EVIL, "blocks": [1, 2]}}
 ANSWERS: dict[str, Any] = {
@@ -322,7 +322,7 @@ def test_a_classic_daemon_answers_as_far_as_it_can(run: Run, daemon: Daemon, arg
 
 def test_explain_shows_what_was_decided_before(run: Run) -> None:
     _, out, _ = run("explain", "10.0.0.97")
-    for word in ("1m 15s", "02:00:00:00:00:01", "REQUEST", "refused", "(3 times)", "somebody else holds the address"):
+    for word in ("1m 15s", "02:00:00:00:00:01", "REQUEST", "refused", "(3 times)", "another client holds the address"):
         assert word in " ".join(out.split()), word
 
 

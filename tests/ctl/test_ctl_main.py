@@ -159,7 +159,7 @@ def test_who_is_not_root_is_told_who_may_ask_the_daemon_of_the_machine(
     monkeypatch.setattr(connection, "CLASSIC_SOCKET_PATH", tmp_path / "none")
     monkeypatch.setattr(connection, "SYSTEM_DIRECTORY", tmp_path)
     assert ctl.main(["status"]) == 2
-    assert capsys.readouterr().err.endswith("ask the machine's own one as root\n")
+    assert capsys.readouterr().err.endswith("run as root to reach the system daemon\n")
 
 
 def test_a_path_that_no_socket_can_have(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -251,7 +251,7 @@ def test_explain_says_who_decides(host: Host) -> None:
     address = lease(host.swarm, 0, 1)
     ours = host.ask("explain", subject=address)
     assert ours["lease"]["mac"] == "02:00:00:00:02:01"  # type: ignore[index]
-    assert "this node decides" in " ".join(ours["because"])  # type: ignore[arg-type]
+    assert "this node announces it" in " ".join(ours["because"])  # type: ignore[arg-type]
     theirs = next(row for row in host.ask("blocks")["blocks"] if row["state_name"] == "claimed")  # type: ignore[attr-defined]
     other = host.ask("explain", subject=theirs["last"])
     assert theirs["owner_address"] in " ".join(other["because"])  # type: ignore[arg-type]
@@ -357,7 +357,7 @@ def test_a_refused_client_is_explained(host: Host) -> None:
     assert nak.message_type == c.NAK
     found = host.ask("explain", subject="02:00:00:00:02:02")
     assert found["decision"]["outcome"] == "refused"  # type: ignore[index]
-    assert "somebody else holds the address" in found["because"][0]  # type: ignore[index]
+    assert "another client holds the address" in found["because"][0]  # type: ignore[index]
 
 
 def test_what_came_before_is_told(host: Host) -> None:
@@ -375,7 +375,7 @@ def test_what_came_before_is_told(host: Host) -> None:
     of_address = host.ask("explain", subject=address)["decisions"]
     assert [(row["mac"], row["times"]) for row in of_address] == [*[(mac, 1)] * 3, (other, 2)]  # type: ignore[attr-defined]
     assert of_address[-1]["reason"] == "in-use"  # type: ignore[index]
-    assert of_address[-1]["why"] == "somebody else holds the address"  # type: ignore[index]
+    assert of_address[-1]["why"] == "another client holds the address"  # type: ignore[index]
 
 
 def test_a_renewal_that_another_node_asked_for_is_told() -> None:

@@ -77,7 +77,9 @@ def test_an_http_interface_that_answers_nobody_is_told(check):
     text = f'{ALONE}http.listen = "192.0.2.1:8067"\n'
     status, said = check(text)
     assert status == 0
-    assert said.startswith("ddhcp: warning: f.toml:3: http.listen: nobody may read there; give a token with --http-")
+    assert said.startswith(
+        "ddhcp: warning: f.toml:3: http.listen: all requests will be denied; set a token with --http-"
+    )
     assert check(f"{text}http.open = true\n") == (0, "")
     assert check(f"{ALONE}http.listen = 8067\n") == (0, "")
 
@@ -85,7 +87,7 @@ def test_an_http_interface_that_answers_nobody_is_told(check):
 def test_name_servers_that_are_none_are_told(check):
     status, said = check(f'{ALONE}[options]\nname-servers = "10.0.0.1"\n')
     assert status == 0
-    assert "f.toml:3: options: name-servers (5) are those of 1979" in said
+    assert "f.toml:3: options: name-servers (5) is the obsolete" in said
 
 
 def interface(name, *addresses):
@@ -168,7 +170,7 @@ def test_the_example_with_all_settings_is_printed_as_a_valid_file(tmp_path, caps
 
 
 def test_why_an_interface_has_no_ipv6(tmp_path):
-    assert "without IPv6" in lack_of_address("a", 1500, tmp_path / "none")
+    assert "IPv6 is disabled in the kernel" in lack_of_address("a", 1500, tmp_path / "none")
     (tmp_path / "a").mkdir()
     assert "(yet)" in lack_of_address("a", 1500, tmp_path)
     assert "MTU" in lack_of_address("a", 1279, tmp_path)

@@ -61,8 +61,8 @@ def test_what_is_printed_is_taken_again() -> None:
 @pytest.mark.parametrize(
     ("wrong", "said"),
     [
-        ('any-of = "phone"', "class[1].any-of: no class phone stands before this; there are known"),
-        ('none-of = "knwon"', "class[1].none-of: no class knwon stands before this; did you mean known?"),
+        ('any-of = "phone"', "class[1].any-of: no class phone is defined before this; there are known"),
+        ('none-of = "knwon"', "class[1].none-of: no class knwon is defined before this; did you mean known?"),
         ('sends = { vendorclass = "x" }', "class[1].sends.vendorclass: "),
         ('sends = { hostname = "" }', 'class[1].sends.hostname: has an empty value; "*" stands for any'),
         ('sends = { client-arch = "x86" }', "class[1].sends.client-arch: "),

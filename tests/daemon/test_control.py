@@ -161,7 +161,7 @@ def test_a_live_socket_is_refused_and_a_stale_one_replaced(served: Served, tmp_p
 def test_a_file_of_that_name_is_left_alone(tmp_path: Path) -> None:
     path = tmp_path / "precious"
     path.write_text("data")
-    with pytest.raises(StartError, match="no socket"):
+    with pytest.raises(StartError, match="not a socket"):
         Served(path)
     assert path.read_text() == "data"
     with pytest.raises(StartError, match="-C"):

@@ -306,14 +306,14 @@ def test_what_etcd_refuses_is_told_in_one_line(member: tuple[str, ssl.SSLContext
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ('[registry]\nendpoints = ["http://10.1.0.1:2379"]', "needs a key that all servers share"),
+        ('[registry]\nendpoints = ["http://10.1.0.1:2379"]', "needs a key in strict mode"),
         (
             '[swarm]\nkey-file = "/k"\nkey-mode = "mixed"\n[registry]\nendpoints = ["http://10.1.0.1:2379"]',
             "needs a key",
         ),
-        ('[registry]\naddress = "10.1.0.1"', "does nothing without a registry"),
-        ('[registry]\nendpoints = ["10.1.0.1:2379"]', "no endpoint of etcd"),
-        ('[registry]\naddress = "fe80::1%eth0"', "not an address of one machine"),
+        ('[registry]\naddress = "10.1.0.1"', "has no effect without etcd"),
+        ('[registry]\nendpoints = ["10.1.0.1:2379"]', "not an etcd endpoint"),
+        ('[registry]\naddress = "fe80::1%eth0"', "not a routable unicast address"),
     ],
 )
 def test_settings_that_cannot_work_are_refused(text: str, why: str) -> None:

@@ -342,8 +342,8 @@ def test_a_policy_that_cannot_be_is_refused_at_its_table(text: str, says: str, t
             "network = '10.0.0.0/28'\nblock-bits = 6",
             "f.toml:2: block-bits: a block of 64 addresses is larger than the pool of 16",
         ),
-        ("[swarm]\nkey-mode = 'mixed'", "f.toml:2: swarm.key-mode: says what to do with a key; give one"),
-        ("[http]\ntoken-file = '/token'", "f.toml:2: http.token-file: does nothing without HTTP; say where"),
+        ("[swarm]\nkey-mode = 'mixed'", "f.toml:2: swarm.key-mode: has no effect without a key; set"),
+        ("[http]\ntoken-file = '/token'", "f.toml:2: http.token-file: has no effect without HTTP; set"),
     ],
 )
 def test_settings_that_do_not_go_together_are_refused_at_the_one_to_blame(text: str, says: str, tmp_path: Path) -> None:
@@ -379,7 +379,7 @@ def test_a_file_with_very_many_errors_tells_some() -> None:
     assert len(lines) == 51
     assert lines[-1] == "f.toml: 950 more"
     lines = refused("\n".join(f"[[reservation]]\nwrong{n} = 1" for n in range(5000)))
-    assert lines[0] == "f.toml: it has more than 1000 mistakes; the rest was not looked at"
+    assert lines[0] == "f.toml: more than 1000 errors; the rest was not checked"
 
 
 # -- the example ----------------------------------------------------------------------------------------------

@@ -180,14 +180,14 @@ def test_odd_spaces_within_text_stay():
         ("network = “10.0.0.0/16”", "use plain quotes"),
         ("server-interface: bat0", "write KEY = VALUE"),
         ("; a remark", "a comment begins with #"),
-        ("block-bits = 03", "a number has no zeros in front"),
+        ("block-bits = 03", "remove the leading zeros"),
         ('server-interface = "bat0', "a quote is missing"),
         ("client-interfaces = ['a' 'b']", "a comma or ] is missing"),
         ("block-bits = 3;", "nothing may follow the value"),
         ("block-bits =", "the value is missing"),
         ("[claiming]\nlearning-phase = True", "write true or false, in lower case"),
         ("[class]\nname = 'a'\n[class]", "write [[class]] before each of them"),
-        ("[log]\n[dhcp]\n[log]", "this stands in the file already"),
+        ("[log]\n[dhcp]\n[log]", "this is already defined"),
     ],
 )
 def test_what_is_not_toml_is_told_with_the_cure(line, says):
@@ -202,7 +202,10 @@ def test_what_is_not_toml_is_told_with_the_cure(line, says):
         ("lease-time = 5", "f.toml:1: lease-time: lease-time belongs in [dhcp]"),
         ("[claiming]\nclient-interfaces = 'a'", "belongs at the top of the file, before the first [table]"),
         ("[options]\nserver-interface = 'a'", "belongs at the top of the file, before the first [table]"),
-        ("[options]\nboot_file = 'a'", "f.toml:2: options.boot_file: boot-file is no option; it belongs in [dhcp]"),
+        (
+            "[options]\nboot_file = 'a'",
+            "f.toml:2: options.boot_file: boot-file is not a DHCP option; it belongs in [dhcp]",
+        ),
         ("mac = 'a'", "f.toml:1: mac: mac belongs in a [[reservation]]"),
         ("[[dhcp.reservation]]\nmac = 'a'", "reservation is a table of its own; write it [[reservation]]"),
         ("[[reservation]]\nhardware-address = 'a'", "unknown key; did you mean mac?"),

@@ -180,7 +180,7 @@ def test_a_lease_is_explained_and_ended(site: Site, page: Page) -> None:
     _, address = site.lease()
     lease_row(page, address).get_by_role("button", name=address, exact=True).click()
     dialog = page.get_by_role("dialog")
-    expect(dialog).to_contain_text("this node decides here")
+    expect(dialog).to_contain_text("this node announces it")
     dialog.get_by_role("button", name="Release").click()
     dialog.get_by_label("Token").fill("wrong")
     dialog.get_by_role("button", name="Release").click()

@@ -109,7 +109,7 @@ def test_ipv6_that_is_switched_off_is_named_and_waited_for(make_mesh: Callable[[
     wait_until(logged(node, "server-link-down"), PATIENCE_S, "the cause")
     assert "sysctl -w net/ipv6/conf/server0/disable_ipv6=0" in node.read_log()
     (problem,) = [each for each in api(node, "status")["problems"] if each["name"] == "server-link-down"]
-    assert "IPv6 is switched off" in problem["text"]
+    assert "IPv6 is disabled" in problem["text"]
     with kernel.entered(mesh.network.require_realm(0)):
         switch.write_text("0")
     wait_until(logged(node, "server-link-up"), PATIENCE_S, "the link")

@@ -40,7 +40,7 @@ def test_every_step_happens(isolated: None, client: str) -> None:
     told = tell(str(ROOT / "network-test"), "demo", "--client", client)
     assert told.returncode == 0, told.stdout + told.stderr
     assert f"runs {client}, unmodified" in told.stdout
-    assert "All of it happened" in told.stdout
+    assert "The demo succeeded" in told.stdout
     assert "\x1b" not in told.stdout, "no colours where there is no terminal"
     with Netlink() as netlink:
         assert set(netlink.links()) == {"lo"}
@@ -60,5 +60,5 @@ def test_a_step_that_does_not_happen_is_a_failure(isolated: None) -> None:
     )
     told = tell(sys.executable, "-c", program)
     assert told.returncode == 1
-    assert "It did not happen" in words(told)
+    assert "The demo failed" in words(told)
     assert "--tentative-timeout" in words(told), "the node's own words are shown"

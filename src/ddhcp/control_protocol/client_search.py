@@ -134,11 +134,11 @@ def with_whereabouts(explained: Row, clients: Iterable[Row]) -> Row:
         who = row["hostname"] or row["mac"]
         who += f" ({row['maker']})" if row["maker"] else ""
         if row["state"] != "leased":
-            told.append(f"{row['address']} was had by {who} before; that lease is {row['state']}.")
+            told.append(f"{row['address']} was last leased to {who}; that lease is {row['state']}.")
             continue
         if row["node"] is None:
             lessor = row.get("lessor_name") or row["lessor"]
-            told.append(f"{who} has {row['address']} from {lessor}, which does not tell where it is.")
+            told.append(f"{who} has {row['address']} from {lessor}, which does not report the client's location.")
             continue
         since = "" if row["there_s"] is None else f" for {duration(row['there_s'])}"
         heard = "" if row["heard_ago_s"] is None else f", and was last heard {duration(row['heard_ago_s'])} ago"

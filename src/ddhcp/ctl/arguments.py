@@ -119,7 +119,9 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "Recording needs store.history; querying other nodes needs the swarm key.",
     )  # fmt: skip
     history.add_argument("subject", metavar="CLIENT", help=CLIENT_HELP)
-    history.add_argument("--at", type=_instant, metavar="TIME", help='at that moment: 14:12, or "2026-05-01 14:12"')
+    history.add_argument(
+        "--at", type=_instant, metavar="TIME", help='show the holder at this time: 14:12, or "2026-05-01 14:12"'
+    )
     add_config_commands(add, common)
     options = add(
         "options", commands.dhcp_options, "show DHCP options, or change them locally and temporarily",
@@ -141,7 +143,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "assigned twice. It rejoins by itself when it returns.",
     )  # fmt: skip
     peer_down.add_argument("node", metavar="NODE", help="the peer's name, address or node ID")
-    add("drain", commands.drain, "hand all blocks over to other nodes, then stop the daemon")
+    add("drain", commands.drain, "flush leases to replicas, then stop the daemon")
     add("reload", commands.reload, "reload this node's configuration file")
 
 

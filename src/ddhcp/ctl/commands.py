@@ -53,8 +53,8 @@ def _run_online(options: argparse.Namespace) -> Object | None:
         return handler(daemon, options)
     except (KeyError, TypeError, IndexError, AttributeError) as error:
         raise CtlError(
-            f"the answer of the daemon at {daemon.path} is not understood ({type(error).__name__}: {error}); is its "
-            "version that of this tool?"
+            f"unexpected response from the daemon at {daemon.path} ({type(error).__name__}: {error}); check that its "
+            "version matches ddhcpctl"
         ) from None
 
 
@@ -311,7 +311,9 @@ def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def drain(daemon: Daemon, options: argparse.Namespace) -> Object:
-    found = _act(daemon, options, "drain", "The daemon hands its blocks over and stops. Blocks: {blocks}.")
+    found = _act(
+        daemon, options, "drain", "The daemon is flushing its leases to replicas and stopping. Blocks: {blocks}."
+    )
     if not options.json and found["blocks"] and found.get("takers") == 0:
         print("No other ddhcp node is known: its leases stay in this node's store.")
     return found

@@ -99,7 +99,7 @@ def printable(text: str) -> str:
 def _explain(path: Path, error: OSError) -> str:
     match error:
         case FileNotFoundError() if os.geteuid() != 0 and path == default_socket_path() and SYSTEM_DIRECTORY.exists():
-            return f"no daemon of yours has a control socket at {path}; ask the machine's own one as root"
+            return f"no control socket for this user at {path}; run as root to reach the system daemon"
         case FileNotFoundError():
             return f"no control socket at {path}; is the daemon running? (-C names another one)"
         case ConnectionRefusedError():
@@ -109,4 +109,4 @@ def _explain(path: Path, error: OSError) -> str:
         case ConnectionResetError() | BrokenPipeError():
             return f"the daemon at {path} closed the connection"
         case _:
-            return f"cannot ask the daemon at {path}: {error.strerror or error}"
+            return f"cannot query the daemon at {path}: {error.strerror or error}"

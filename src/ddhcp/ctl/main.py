@@ -69,9 +69,7 @@ def build_parser() -> argparse.ArgumentParser:
     actions.add_argument("-b", "--blocks", action="store_true", help="show blocks in use and their owners")
     actions.add_argument("-d", "--dhcp-options", action="store_true", help="show the options for clients")
     actions.add_argument("-s", "--statistics", action="store_true", help="show packet and block counters")
-    actions.add_argument(
-        "-S", "--reset-statistics", action="store_true", help="show the counters, then start again from 0"
-    )
+    actions.add_argument("-S", "--reset-statistics", action="store_true", help="show the counters, then reset them")
     actions.add_argument(
         "-o",
         "--set-option",
@@ -80,8 +78,8 @@ def build_parser() -> argparse.ArgumentParser:
     )
     actions.add_argument("-r", "--remove-option", metavar="OPTION", help="remove a DHCP option, by name or code")
     actions.add_argument("-l", "--lease-time", metavar="SECONDS", help="set the lease time (DHCP option 51)")
-    actions.add_argument("-v", "--log-level", metavar="LEVEL", help="set the log level (0: least)")
-    actions.add_argument("--status", action="store_true", help="show the node (not on a classic daemon)")
+    actions.add_argument("-v", "--log-level", metavar="LEVEL", help="set the log level (0 is the quietest)")
+    actions.add_argument("--status", action="store_true", help="show node information (not on a classic daemon)")
 
     how = parser.add_argument_group("options")
     default = str(default_socket_path()).replace("%", "%%")  # argparse formats its help texts

@@ -77,7 +77,7 @@ class PoolMap:
         one = "one block" if size == 1 else f"{size} blocks"
         lines.append(
             Text(
-                f"{FREE} free   {TENTATIVE} being asked for   {CLAIMING} being claimed by this node   each sign: {one}",
+                f"{FREE} free   {TENTATIVE} inquired by a peer   {CLAIMING} being claimed by this node   cell: {one}",
                 style="dim",
             )
         )

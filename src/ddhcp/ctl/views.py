@@ -102,8 +102,8 @@ def _waits(found: Object) -> str:
     """Describe what the node waits for before it can serve clients; empty if nothing."""
     waits = found.get("waits")
     if not waits:
-        return "learning who owns what" if found["learning"] else ""
-    what = "learning who owns what" if waits["reason"] == "learning" else "claiming its first addresses"
+        return "learning existing claims" if found["learning"] else ""
+    what = "learning existing claims" if waits["reason"] == "learning" else "claiming its first addresses"
     return f"{what}, for another {duration(math.ceil(waits['seconds']))}"
 
 

@@ -20,27 +20,28 @@ from ..store.location import find_store
 
 _LEVELS = ("warning", "info", "debug")
 
-_DESCRIPTION = """\
-A distributed DHCP daemon. Every realm has its own server; the servers agree
-over the server interface which of them leases which block of one address pool,
-so a client keeps its address when it moves to another realm."""
+_DESCRIPTION = (
+    "A highly available, distributed DHCPv4 server. Servers share the address pool\n"
+    "and replicate leases over the server interface, so a client keeps its address\n"
+    "when its server fails or when it roams to another one."
+)
 
-_EXAMPLES = """\
-examples:
-  the pool is the network of client0's address:
-    ddhcp -i server0 -c client0
-  a range on a LAN, shared by all servers there:
-    ddhcp -i eth0 -c eth0 --range 192.168.1.100-192.168.1.199
-  part of a network, router and DNS server given:
-    ddhcp -i bat0 -c br-client -N 10.0.128.0/17 -b 5 -t 15 -B 60 \\
-          -o router=10.0.0.1 -o dns-servers=10.0.0.53
-  in the background, two client interfaces, a hook:
-    ddhcp -d -H /etc/ddhcp/hook -c br0 -c br1
-  everything from a file; other flags go before what it says:
-    ddhcp -F /etc/ddhcp/ddhcp.toml
-
-ddhcpctl shows and changes what a running daemon does.
-Exit status: 0 stopped when told to, 2 could not start."""
+_EXAMPLES = (
+    "examples:\n"
+    "  serve the network of client0:\n"
+    "    ddhcp -i server0 -c client0\n"
+    "  serve a range on a LAN, shared by all servers there:\n"
+    "    ddhcp -i eth0 -c eth0 --range 192.168.1.100-192.168.1.199\n"
+    "  serve a mesh, with router and DNS options:\n"
+    "    ddhcp -i bat0 -c br-client -N 10.0.128.0/17 -b 5 -t 15 -B 60 \\\n"
+    "          -o router=10.0.0.1 -o dns-servers=10.0.0.53\n"
+    "  run in the background, with two client interfaces and a hook:\n"
+    "    ddhcp -d -H /etc/ddhcp/hook -c br0 -c br1\n"
+    "  read a configuration file; flags override it:\n"
+    "    ddhcp -F /etc/ddhcp/ddhcp.toml\n\n"
+    "Use ddhcpctl to inspect and manage a running daemon.\n"
+    "Exit status: 0 normal shutdown, 2 startup failed."
+)
 
 # The flags by group, in the order of the help: (title, the settings that have a flag there).
 _GROUPS: tuple[tuple[str, tuple[Setting[object], ...]], ...] = (
@@ -163,7 +164,7 @@ def build_parser() -> argparse.ArgumentParser:
         for setting in settings:
             _add_flag(groups[title], setting)
     groups["interfaces"].add_argument(
-        "-S", "--no-clients", action="store_true", help="serve no clients, take part in the swarm only"
+        "-S", "--no-clients", action="store_true", help="join the swarm without serving clients"
     )
     groups["DHCP"].add_argument(
         "-o", "--option", metavar="OPTION", type=_option, action="append", default=[],
@@ -177,14 +178,14 @@ def build_parser() -> argparse.ArgumentParser:
     running.add_argument("-v", "--verbose", action="count", default=0, help="log more")
     config = parser.add_argument_group("configuration file")
     config.add_argument(
-        "-F", "--config", metavar="PATH", type=_path, help="read settings from a file; flags go before what it says"
+        "-F", "--config", metavar="PATH", type=_path, help="configuration file; flags override its settings"
     )
     config.add_argument(
         "--check-config", metavar="PATH", nargs="?", const="", type=_path,
-        help=f"say what is wrong with the file (default: that of -F, or {DEFAULT_PATH}), and end",
+        help=f"validate a configuration file and exit (default: the file of -F, or {DEFAULT_PATH})",
     )  # fmt: skip
     config.add_argument(
-        "--print-config", action="store_true", help="print the settings in force and where each comes from, and end"
+        "--print-config", action="store_true", help="print the effective settings with their sources and exit"
     )
     config.add_argument("-V", "--version", action="version", version=f"ddhcp {__version__} ({build()})")
     config.add_argument("-h", "--help", action="help", help="show this")

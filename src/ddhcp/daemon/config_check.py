@@ -105,12 +105,12 @@ def _places(settings: Settings) -> Iterable[Problem]:
         path = Path(name)
         if setting is names.FILE and not path.parent.is_dir():
             yield Problem(
-                f"the directory {path.parent} does not exist; until it does there is no such file", setting.place
+                f"the directory {path.parent} does not exist; the file is not written until it does", setting.place
             )
             continue
         nearest = next(each for each in (path, *path.parents) if each.exists())
         if not os.access(nearest, os.W_OK):
-            yield Problem(f"you may not write to {nearest}; the daemon has to", setting.place)
+            yield Problem(f"you may not write to {nearest}; the daemon needs write access", setting.place)
 
 
 def _look_at_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem]]:
@@ -140,7 +140,7 @@ def _lacking(settings: Settings) -> Iterable[Problem]:
         lacking = [option_name(code) for code in EXPECTED if code not in view.options]
         if lacking:
             reason = f"clients on {view.interface}, in {view.network}, get no {' and no '.join(lacking)}"
-            yield Problem(f'{reason}; set them, or set them to "" if that is meant', dhcp.OPTIONS_OF_ALL.place)
+            yield Problem(f'{reason}; set them, or set them to "" if this is intended', dhcp.OPTIONS_OF_ALL.place)
 
 
 def _unread(settings: Settings) -> Iterable[Problem]:
@@ -148,7 +148,7 @@ def _unread(settings: Settings) -> Iterable[Problem]:
     listen = settings[schema.HTTP_LISTEN]
     readers = (schema.HTTP_OPEN, schema.HTTP_TOKEN_FILE, schema.HTTP_READ_TOKEN_FILE)
     if listen is not None and not any(settings[each] for each in readers) and not is_private(parse_listen(listen)):
-        yield Problem(f"nobody may read there; {HOW_TO_READ}", schema.HTTP_LISTEN.place)
+        yield Problem(f"all requests will be denied; {HOW_TO_READ}", schema.HTTP_LISTEN.place)
 
 
 def _look(name: str) -> Interface | None:

@@ -137,7 +137,7 @@ class Reloads:
         assert self._reloader is not None
         task, self._task = self._task, None
         self._unwatch(task.fileno())
-        answer: dict[str, object] | Exception = RuntimeError("a bug in the daemon; its log says more")
+        answer: dict[str, object] | Exception = RuntimeError("internal error; see the daemon's log")
         try:
             change = task.result()
             self._apply(change, now)

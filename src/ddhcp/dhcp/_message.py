@@ -158,7 +158,7 @@ class Message:
             self.siaddr, self.giaddr, self.chaddr, self.sname, self.file, _COOKIE,
         )  # fmt: skip
         if c.OPT_PAD in self.options or c.OPT_END in self.options:
-            raise ValueError("0 (Pad) and 255 (End) are no options")
+            raise ValueError("0 (Pad) and 255 (End) are not options")
         return (fixed + pack_options(self.options) + _END).ljust(min_size, b"\0")
 
     # --- the fixed part -------------------------------------------------------------------------

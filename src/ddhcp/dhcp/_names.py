@@ -60,7 +60,7 @@ def _read_name(data: bytes, position: int) -> tuple[tuple[bytes, ...], int]:
     earliest = position
     while True:
         if position >= len(data):
-            raise ValueError("name without end")
+            raise ValueError("unterminated name")
         length = data[position]
         if length >= _POINTER:
             if position + 2 > len(data):
@@ -68,7 +68,7 @@ def _read_name(data: bytes, position: int) -> tuple[tuple[bytes, ...], int]:
             after = after or position + 2
             position = int.from_bytes(data[position : position + 2], "big") & 0x3FFF
             if position >= earliest:
-                raise ValueError("pointer that does not lead backwards")
+                raise ValueError("compression pointer does not point backwards")
             earliest = position
             continue
         position += 1

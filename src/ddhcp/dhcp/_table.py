@@ -25,7 +25,7 @@ class Kind(enum.Enum):
     U8S = "a list of numbers from 0 to 255"
     U16S = "a list of numbers from 0 to 65535"
     BOOL = "true or false"
-    FLAG = "true (its presence is its meaning)"
+    FLAG = "true (a flag without data)"
     STRING = "text"
     DOMAIN = "a domain name"
     DOMAINS = "a list of domain names"

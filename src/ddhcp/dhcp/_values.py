@@ -126,7 +126,7 @@ def _bool(value: object) -> bool:
     word = value.strip().lower() if isinstance(value, str) else value
     found = _BOOLS.get(word) if isinstance(word, bool | str) else None
     if found is None:
-        raise ValueError(f"{value!r} is neither")
+        raise ValueError(f"{value!r} is not a boolean")
     return found
 
 

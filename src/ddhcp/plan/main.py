@@ -12,14 +12,14 @@ from collections.abc import Sequence
 from .. import __version__, output
 from .sizing import Demand, Plan, PlanError, make_plan
 
-_EXAMPLES = """\
-examples:
-  ddhcp-plan --nodes 40 --clients 300
-  ddhcp-plan --nodes 12 --clients 2000 --busiest 600 --stay 4h --lease 30m
-  ddhcp-plan --nodes 40 --clients 300 --json
-
-The estimates are averages; docs tell the assumptions.
-Exit status: 0 planned, 2 not possible."""
+_EXAMPLES = (
+    "examples:\n"
+    "  ddhcp-plan --nodes 40 --clients 300\n"
+    "  ddhcp-plan --nodes 12 --clients 2000 --busiest 600 --stay 4h --lease 30m\n"
+    "  ddhcp-plan --nodes 40 --clients 300 --json\n\n"
+    "The estimates are averages; the manual lists the assumptions under Sizing.\n"
+    "Exit status: 0 success, 2 invalid or infeasible input."
+)
 
 _UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 
@@ -36,22 +36,25 @@ def build_parser() -> argparse.ArgumentParser:
     """The parser of the command line."""
     parser = argparse.ArgumentParser(
         prog="ddhcp-plan",
-        description="Work out how large the pool, its blocks and its times should be for a mesh,\n"
-        "and what the nodes will say to each other while nothing happens.",
+        description="Recommend pool size, block size and timeouts for a mesh, and estimate the\n"
+        "idle traffic between its nodes.",
         epilog=_EXAMPLES,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("--nodes", metavar="N", type=int, required=True, help="how many nodes serve clients")
-    parser.add_argument("--clients", metavar="N", type=int, required=True, help="clients at the busiest time, in all")
+    parser.add_argument("--nodes", metavar="N", type=int, required=True, help="number of nodes that serve clients")
+    parser.add_argument("--clients", metavar="N", type=int, required=True, help="total number of clients at peak time")
     parser.add_argument(
-        "--busiest", metavar="N", type=int, help="clients at the fullest node then (default: four times the average)"
+        "--busiest",
+        metavar="N",
+        type=int,
+        help="peak number of clients on the busiest node (default: four times the average)",
     )
     parser.add_argument(
         "--stay", metavar="TIME", type=duration_s, default=3600,
-        help="how long a client stays before it is gone for good, on average (default 1h)",
+        help="average time that a client stays in the network (default 1h)",
     )  # fmt: skip
     parser.add_argument("--lease", metavar="TIME", type=duration_s, default=300, help="lease time (default 5m)")
-    parser.add_argument("--spares", metavar="N", type=int, default=2, help="free leases each node keeps (default 2)")
+    parser.add_argument("--spares", metavar="N", type=int, default=2, help="spare addresses per node (default 2)")
     parser.add_argument("--json", action="store_true", help="print the plan as JSON")
     parser.add_argument("-V", "--version", action="version", version=f"ddhcp-plan {__version__}")
     return parser
@@ -82,17 +85,17 @@ def _show(plan: Plan) -> None:
     rows = (
         ("pool", str(plan.pool), f"{plan.pool.num_addresses:,} addresses; any network of this size will do"),
         ("block", f"{size}", f"addresses (-b {plan.block_bits}), so {plan.blocks:,} blocks"),
-        ("lease", f"{plan.demand.lease_s} s", "how long an address is kept without asking again"),
-        ("addresses held", f"{plan.held_addresses:,}", "at the busiest time, clients just gone included"),
+        ("lease", f"{plan.demand.lease_s} s", "clients renew after half of it"),
+        ("addresses held", f"{plan.held_addresses:,}", "at peak time, including departed clients"),
         ("busiest node", f"{plan.busiest_blocks}", "blocks"),
-        ("claims hold for", f"{plan.promise_s} s", "at most so long is a crashed node's block closed"),
-        ("announcement", f"{plan.refresh_period_s:g} s", "between two of one node while all is quiet"),
+        ("claim lifetime", f"{plan.promise_s} s", "for blocks with leases"),
+        ("announcement", f"{plan.refresh_period_s:g} s", "interval per idle node"),
         (
             "life cycle",
             f"{plan.idle_packets_per_s:g}/s",
             f"multicast packets of all nodes, {plan.idle_bytes_per_s:g} bytes/s",
         ),
-        ("renewals", f"{plan.renewals_per_s:g}/s", "of all clients, each with its own node only"),
+        ("renewals", f"{plan.renewals_per_s:g}/s", "total, each handled by the local node"),
     )
     name_width, value_width = (max(len(row[column]) for row in rows) for column in (0, 1))
     for name, value, meaning in rows:

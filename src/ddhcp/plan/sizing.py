@@ -131,9 +131,9 @@ def _block_bits(demand: Demand, held: int, busiest_held: int) -> int:
 def _notes(demand: Demand, busiest_blocks: int) -> list[str]:
     notes = []
     if demand.stay_s < demand.lease_s:
-        notes.append("clients stay shorter than a lease runs: a shorter lease time would save addresses")
+        notes.append("clients leave before their lease expires: a shorter lease time would save addresses")
     if busiest_blocks > MAX_CLAIMS_PER_PACKET:
         notes.append(f"the busiest node needs {busiest_blocks} blocks, more than fit into one announcement")
     if demand.nodes == 1:
-        notes.append("a single node has nobody to hand its leases to when it stops")
+        notes.append("a single node has no replica for its leases")
     return notes

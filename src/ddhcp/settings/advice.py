@@ -10,9 +10,7 @@ from .setting import Problem, Setting, Settings
 MIN_V6ONLY_WAIT_S = 300  # RFC 8925 3.4: clients wait for that long at least
 
 OPT_IEN116_NAME_SERVERS = 5
-_NO_DNS = (
-    "name-servers (5) are those of 1979 (IEN 116), which no client asks for; the servers of DNS are dns-servers (6)"
-)
+_NO_DNS = "name-servers (5) is the obsolete IEN 116 service; for DNS use dns-servers (6)"
 
 
 def advice(settings: Settings) -> list[Problem]:
@@ -47,7 +45,7 @@ def _late_timers(settings: Settings) -> Iterator[Problem]:
 
 def _capped(name: str, value: int) -> str | None:
     if name == dhcp.V6ONLY_WAIT.name and value < MIN_V6ONLY_WAIT_S:
-        return f"clients wait for {MIN_V6ONLY_WAIT_S} s at least, whatever they are told"
+        return f"clients wait for {MIN_V6ONLY_WAIT_S} s at least, even if the value is lower"
     return None
 
 

@@ -50,29 +50,30 @@ REBINDING_TIME: Setting[int | None] = Setting(
     "about seven eighths of the lease", example="2h", reloadable=True,
 )  # fmt: skip
 FORCED: Setting[tuple[int, ...]] = Setting(
-    "force-options", ListOf(OPTION_NAME, MAX_LIST), (), "Options sent even to clients that do not ask for them",
+    "force-options", ListOf(OPTION_NAME, MAX_LIST), (), "Options sent even if the client does not request them",
     example=["domain-search"], reloadable=True,
 )  # fmt: skip
 NEXT_SERVER: Setting[IPv4Address | None] = Setting(
-    "next-server", ADDRESS, None, "The boot server's address, for clients that boot over the network",
+    "next-server", ADDRESS, None, "Address of the network boot server (siaddr)",
     "this server, if there is a boot-file and no other server is named", example="10.0.0.2", reloadable=True,
 )  # fmt: skip
 BOOT_FILE: Setting[str | None] = Setting(
-    "boot-file", Text("the name of a file", empty=True), None, "The file that such clients load", "none",
+    "boot-file", Text("the name of a file", empty=True), None, "Boot file name for network boot", "none",
     example="pxelinux.0", reloadable=True,
 )  # fmt: skip
 SERVER_NAME: Setting[str | None] = Setting(
-    "server-name", Text("a host name", empty=True), None, "The boot server's name", "none",
+    "server-name", Text("a host name", empty=True), None, "Host name of the boot server (sname)", "none",
     example="boot.example", reloadable=True,
 )  # fmt: skip
 BROADCAST: Setting[str | None] = Setting(
     "broadcast", Choice(*(each.value for each in policy.Broadcast)), None,
-    "How a client without address is answered: as it asks, or always or never by broadcast", '"as-asked"',
+    "Whether to broadcast replies to clients without an address; \"as-asked\" follows their broadcast flag",
+    '"as-asked"',
     example="as-asked", reloadable=True,
 )  # fmt: skip
 V6ONLY_WAIT: Setting[int | None] = Setting(
     "v6only-wait", Seconds(0, 0xFFFFFFFF), None,
-    "Tell clients that can do with IPv6 alone to do so for this long (RFC 8925)", "they are not told", example="30m",
+    "How long IPv6-only capable clients should disable DHCPv4 (option 108, RFC 8925)", "not sent", example="30m",
     reloadable=True,
 )  # fmt: skip
 PROFILE: tuple[Setting[object], ...] = (
@@ -80,7 +81,7 @@ PROFILE: tuple[Setting[object], ...] = (
     SERVER_NAME, BROADCAST, V6ONLY_WAIT,
 )  # fmt: skip
 OWN_OPTIONS: Setting[Mapping[int, bytes]] = Setting(
-    "options", OPTIONS, {}, "DHCP options, on top of those for everyone", "none",
+    "options", OPTIONS, {}, "DHCP options that extend or override the global ones", "none",
     example={"dns-servers": ["10.0.0.3"]}, reloadable=True,
 )  # fmt: skip
 
@@ -88,8 +89,8 @@ _EVERYONE = tuple(setting.within("dhcp") for setting in PROFILE)
 LEASE_TIME_OF_ALL = LEASE_TIME.within("dhcp")
 OPTIONS_OF_ALL: Setting[Mapping[int, bytes]] = Setting(
     "options", OPTIONS, {},
-    "By name or code",
-    "mask and broadcast address, and router and name servers as above",
+    "Global DHCP options, by name or code",
+    "subnet mask, broadcast address, and this host's router and DNS servers",
     example={
         "routers": ["10.0.0.1"], "dns-servers": ["10.0.0.1", "10.0.0.2"], "domain-name": "mesh.example",
         "routes": ["10.1.0.0/16 via 10.0.0.1"],
@@ -101,7 +102,7 @@ OPTIONS_OF_ALL: Setting[Mapping[int, bytes]] = Setting(
 
 IGNORE_CLIENT_ID = Setting(
     "dhcp.ignore-client-id", SWITCH, _policy.ignore_client_id,
-    "Tell clients apart by hardware address alone, so that a machine has one address in all its systems",
+    "Identify clients by MAC address only, so that a dual-boot host keeps one address",
     reloadable=True,
 )  # fmt: skip
 ECHO_CLIENT_ID = Setting(
@@ -110,21 +111,21 @@ ECHO_CLIENT_ID = Setting(
 )  # fmt: skip
 AUTHORITATIVE = Setting(
     "dhcp.authoritative", SWITCH, _policy.authoritative,
-    "No other DHCP server is in these networks: clients with a foreign address are refused at once",
+    "NAK requests for foreign addresses immediately; use only if the networks have no other DHCP server",
     reloadable=True,
 )  # fmt: skip
 RAPID_COMMIT = Setting(
     "dhcp.rapid-commit", SWITCH, _policy.rapid_commit,
-    "Lease at once to clients that ask for it (RFC 4039). Where several servers are on one segment, they have to "
-    "talk to each other on it", reloadable=True,
+    "Allow the two-message exchange of RFC 4039. Servers that share a client link must also use it as their server "
+    "link", reloadable=True,
 )  # fmt: skip
 DENY: Setting[_Names] = Setting(
-    "dhcp.deny", ListOf(MAC, MAX_RESERVATIONS), (), "Hardware addresses that are not served",
+    "dhcp.deny", ListOf(MAC, MAX_RESERVATIONS), (), "MAC addresses that are denied service",
     example=["02:00:5e:00:00:66"], reloadable=True,
 )  # fmt: skip
 RELAYS: Setting[tuple[IPv4Network, ...]] = Setting(
     "dhcp.relays", ListOf(SOURCE, MAX_LIST), (),
-    "Relay agents (giaddr) that are accepted, beside those of subnets; others are dropped",
+    "Accepted relay agents (giaddr), in addition to those listed in subnets",
     example=["10.0.5.1"], reloadable=True,
 )  # fmt: skip
 RELAY_INTERFACES: Setting[tuple[str, ...]] = Setting(
@@ -139,10 +140,10 @@ RANGES: Setting[tuple[Span, ...]] = Setting(
 )  # fmt: skip
 SUBNET_SELECTION = Setting(
     "dhcp.subnet-selection", SWITCH, _policy.subnet_selection,
-    "Any host may name the subnet that it wants an address of (RFC 3011)", reloadable=True,
+    "Honour the subnet selection option (118, RFC 3011) from any client", reloadable=True,
 )  # fmt: skip
 LEASEQUERY_SOURCES: Setting[tuple[IPv4Network, ...]] = Setting(
-    "dhcp.leasequery-sources", ListOf(SOURCE, MAX_LIST), (), "Who may ask about leases (RFC 4388)",
+    "dhcp.leasequery-sources", ListOf(SOURCE, MAX_LIST), (), "Hosts allowed to send DHCPLEASEQUERY (RFC 4388)",
     example=["10.0.0.9"], reloadable=True,
 )  # fmt: skip
 
@@ -155,19 +156,19 @@ PROBE = Setting(
 )  # fmt: skip
 PROBE_TIMEOUT = Setting(
     "conflicts.probe-timeout", Number(0.01, policy.MAX_PROBE_TIMEOUT_S), _conflicts.probe_timeout_s,
-    "How long to listen for an answer, in seconds", reloadable=True,
+    "Seconds to wait for a reply to a conflict probe", reloadable=True,
 )  # fmt: skip
 PROBATION = Setting(
     "conflicts.probation", Seconds(1, 86400), _conflicts.probation_s,
-    "How long an address is left alone that a client declined or that was found in use", reloadable=True,
+    "How long a declined or conflicting address is withheld", reloadable=True,
 )  # fmt: skip
 DECLINES_PER_CLIENT = Setting(
     "conflicts.declines-per-client", Whole(1, 1000), _conflicts.declines_per_client,
-    "How many addresses one client may decline within the probation", reloadable=True,
+    "Maximum DECLINEs accepted per client within the probation period", reloadable=True,
 )  # fmt: skip
 MAX_DECLINED_SHARE = Setting(
     "conflicts.max-declined-share", Number(0.001, 1.0), _conflicts.max_declined_share,
-    "Beyond this share of the node's addresses declines are not believed", reloadable=True,
+    "Maximum fraction of this node's addresses on probation; further DECLINEs are ignored", reloadable=True,
 )  # fmt: skip
 _RATE, _COUNT = Number(0, 1e6), Whole(0, 1_000_000)
 LIMITS: dict[str, Setting[float]] = {
@@ -175,17 +176,17 @@ LIMITS: dict[str, Setting[float]] = {
                   text, reloadable=True)
     for name, kind, text in (
         (
-            "identities_per_mac", _COUNT, "Client identifiers with an address under one hardware address; beyond that "
-            "the one unused for longest makes room",
+            "identities_per_mac", _COUNT,
+            "Maximum client identifiers with a lease per MAC address; the least recently used is evicted",
         ),
-        ("discover_per_s", _RATE, "DISCOVERs per second of one hardware address"),
-        ("discover_burst", _COUNT, "How many of those may come at once"),
-        ("total_discover_per_s", _RATE, "DISCOVERs per second of all together"),
-        ("total_discover_burst", _COUNT, "How many of those may come at once"),
-        ("nak_per_s", _RATE, "Refusals per second to one hardware address"),
-        ("nak_burst", _COUNT, "How many of those may leave at once"),
-        ("total_nak_per_s", _RATE, "Refusals per second to all together"),
-        ("total_nak_burst", _COUNT, "How many of those may leave at once"),
+        ("discover_per_s", _RATE, "DISCOVERs per second per MAC address"),
+        ("discover_burst", _COUNT, "Burst size of DISCOVERs per MAC address"),
+        ("total_discover_per_s", _RATE, "DISCOVERs per second from all clients"),
+        ("total_discover_burst", _COUNT, "Burst size of DISCOVERs from all clients"),
+        ("nak_per_s", _RATE, "NAKs per second per MAC address"),
+        ("nak_burst", _COUNT, "Burst size of NAKs per MAC address"),
+        ("total_nak_per_s", _RATE, "NAKs per second to all clients"),
+        ("total_nak_burst", _COUNT, "Burst size of NAKs to all clients"),
     )
 }  # fmt: skip
 
@@ -197,41 +198,43 @@ SETTINGS: tuple[Setting[object], ...] = (
 
 # --- hosts, classes, subnets --------------------------------------------------------------------------
 
-NAME: Setting[str | None] = Setting("name", Text("a name"), None, "What it is called in logs and answers", "derived")
-DENIED = Setting("deny", SWITCH, False, "Do not serve at all")
+NAME: Setting[str | None] = Setting("name", Text("a name"), None, "Label in logs and command output", "derived")
+DENIED = Setting("deny", SWITCH, False, "Deny service to matching clients")
 
-HOST_MAC: Setting[_Names] = Setting("mac", OneOrMore(MAC, MAX_NAMES), (), "Its hardware address")
+HOST_MAC: Setting[_Names] = Setting("mac", OneOrMore(MAC, MAX_NAMES), (), "Match the host's MAC address")
 HOST_CLIENT_ID: Setting[_Names] = Setting(
-    "client-id", OneOrMore(OCTETS, MAX_NAMES), (), "Its client identifier, option 61 as it is sent"
+    "client-id", OneOrMore(OCTETS, MAX_NAMES), (), "Match the client identifier (raw value of option 61)"
 )
 HOST_DUID: Setting[_Names] = Setting(
-    "duid", OneOrMore(OCTETS, MAX_NAMES), (), "The DUID within its client identifier (RFC 4361)"
+    "duid", OneOrMore(OCTETS, MAX_NAMES), (), "Match the DUID in the client identifier (RFC 4361)"
 )
 HOST_CALLED: Setting[tuple[str, ...]] = Setting(
     "called", OneOrMore(Text("a host name"), MAX_NAMES), (),
-    "The host name that it sends, upper or lower case alike; anybody can send it",
+    "Match the host name that the client sends, ignoring case; any client can forge it",
 )  # fmt: skip
 HOST_ADDRESS: Setting[IPv4Address | None] = Setting(
-    "address", ADDRESS, None, "Its fixed address, anywhere in a subnet", "any"
+    "address", ADDRESS, None, "Reserved IP address, anywhere in a subnet", "any"
 )
-HOST_HOSTNAME: Setting[str | None] = Setting("hostname", Text("a host name"), None, "The name that it is given", "none")
+HOST_HOSTNAME: Setting[str | None] = Setting(
+    "hostname", Text("a host name"), None, "Host name assigned to the client", "none"
+)
 HOST_CIRCUIT_ID: Setting[_Names] = Setting(
-    "circuit-id", OneOrMore(OCTETS, MAX_PORTS), (), "The circuit id that its relay agent adds (option 82)"
+    "circuit-id", OneOrMore(OCTETS, MAX_PORTS), (), "Match the relay agent's circuit ID (option 82)"
 )
 HOST_REMOTE_ID: Setting[_Names] = Setting(
     "remote-id",
     OneOrMore(OCTETS, MAX_PORTS),
     (),
-    "The remote id that its relay agent adds; with circuit-id, both match",
+    "Match the relay agent's remote ID; with circuit-id, both must match",
 )
 _CLASSES = OneOrMore(Text("the name of a class"), MAX_NAMES)
-HOST_CLASSES: Setting[tuple[str, ...]] = Setting("classes", _CLASSES, (), "Classes that it is always a member of")
+HOST_CLASSES: Setting[tuple[str, ...]] = Setting("classes", _CLASSES, (), "Classes that the host always belongs to")
 IN_SUBNETS: Setting[tuple[IPv4Network, ...]] = Setting(
-    "subnets", ListOf(NETWORK, MAX_SUBNETS), (), "The only subnets in which it applies", "all"
+    "subnets", ListOf(NETWORK, MAX_SUBNETS), (), "Restrict this entry to these subnets", "all"
 )
 RESERVATION = Entries(
     "reservation",
-    "A host that gets its own address, options or none at all. It is recognised by any of mac, client-id, duid, "
+    "A host reservation: a fixed address, options or a denial. It is matched by any of mac, client-id, duid, "
     "called and its relay port.",
     (
         HOST_MAC, HOST_CLIENT_ID, HOST_DUID, HOST_CALLED, HOST_CIRCUIT_ID, HOST_REMOTE_ID, HOST_ADDRESS, HOST_HOSTNAME,
@@ -242,38 +245,43 @@ RESERVATION = Entries(
 )  # fmt: skip
 
 VENDOR_CLASS: Setting[tuple[str, ...]] = Setting(
-    "vendor-class", OneOrMore(Text(), MAX_NAMES), (), "What the vendor class (option 60) begins with"
+    "vendor-class", OneOrMore(Text(), MAX_NAMES), (), "Match a prefix of the vendor class (option 60)"
 )
 USER_CLASS: Setting[tuple[str, ...]] = Setting(
-    "user-class", OneOrMore(Text(), MAX_NAMES), (), "What the user class (option 77) is or contains"
+    "user-class", OneOrMore(Text(), MAX_NAMES), (), "Match a user class (option 77) that equals or contains this value"
 )
 MAC_PREFIX: Setting[_Names] = Setting(
-    "mac-prefix", OneOrMore(MAC_BEGINNING, MAX_NAMES), (), "What the hardware address begins with"
+    "mac-prefix", OneOrMore(MAC_BEGINNING, MAX_NAMES), (), "Match a prefix of the MAC address"
 )
 CIRCUIT_ID: Setting[_Names] = Setting(
-    "circuit-id", OneOrMore(OCTETS, MAX_NAMES), (), "The circuit identifier that the relay agent adds"
+    "circuit-id", OneOrMore(OCTETS, MAX_NAMES), (), "Match the relay agent's circuit ID (option 82)"
 )
 REMOTE_ID: Setting[_Names] = Setting(
-    "remote-id", OneOrMore(OCTETS, MAX_NAMES), (), "The remote identifier that the relay agent adds"
+    "remote-id", OneOrMore(OCTETS, MAX_NAMES), (), "Match the relay agent's remote ID (option 82)"
 )
 CLASS_SENDS: Setting[Mapping[str, list[object]]] = Setting(
-    "sends", SENT, {}, "Any other options that its clients send", "none", example={"client-architecture": [7, 9]}
+    "sends",
+    SENT,
+    {},
+    "Match the values of other options that the client sends",
+    "none",
+    example={"client-architecture": [7, 9]},
 )
 ANY_OF: Setting[tuple[str, ...]] = Setting(
-    "any-of", _CLASSES, (), f'It is in one of these classes, which stand before this one; "{policy.KNOWN}" are all '
-    "hosts with a [[reservation]]",
+    "any-of", _CLASSES, (),
+    f"Match members of any of these earlier classes; \"{policy.KNOWN}\" means hosts with a [[reservation]]",
 )  # fmt: skip
-ALL_OF: Setting[tuple[str, ...]] = Setting("all-of", _CLASSES, (), "It is in all of these classes")
-NONE_OF: Setting[tuple[str, ...]] = Setting("none-of", _CLASSES, (), "It is in none of these classes")
+ALL_OF: Setting[tuple[str, ...]] = Setting("all-of", _CLASSES, (), "Match members of all of these classes")
+NONE_OF: Setting[tuple[str, ...]] = Setting("none-of", _CLASSES, (), "Match clients that are in none of these classes")
 CLASS_RANGES: Setting[tuple[Span, ...]] = Setting(
     "ranges", ListOf(RANGE, MAX_LIST), (),
-    "Addresses that only these clients get, and others when none of them is free",
-    "none of their own",
+    "Ranges exclusive to this class; when they are full, members get ordinary addresses",
+    "none",
 )  # fmt: skip
-CLASS_NAME = Setting("name", Text("a name"), "", "What the class is called")
+CLASS_NAME = Setting("name", Text("a name"), "", "Name of the class")
 CLASS = Entries(
     "class",
-    "Clients that have something in common: every criterion that is given must hold, by any of its values.",
+    "A client class. All given criteria must match; a list matches if any of its values does.",
     (
         CLASS_NAME, VENDOR_CLASS, USER_CLASS, MAC_PREFIX, CIRCUIT_ID, REMOTE_ID, CLASS_SENDS, ANY_OF, ALL_OF, NONE_OF,
         CLASS_RANGES, IN_SUBNETS, DENIED, OWN_OPTIONS,
@@ -281,24 +289,28 @@ CLASS = Entries(
     MAX_CLASSES, PROFILE, reloadable=True, required=("name",), example={"name": "phones", "vendor-class": "yealink"},
 )  # fmt: skip
 
-SUBNET_NETWORK: Setting[IPv4Network | None] = Setting("network", NETWORK, None, "Its network, /8 to /30")
+SUBNET_NETWORK: Setting[IPv4Network | None] = Setting("network", NETWORK, None, "Prefix of the subnet, /8 to /30")
 SUBNET_RANGES: Setting[tuple[Span, ...]] = Setting(
-    "ranges", ListOf(RANGE, MAX_LIST), (), "Its dynamic addresses", "all addresses"
+    "ranges", ListOf(RANGE, MAX_LIST), (), "Dynamic address ranges of the subnet", "all addresses"
 )
 SUBNET_RESERVATIONS_ONLY = Setting(
     "reservations-only", SWITCH, False, "Serve only reserved addresses and class ranges; ignore other clients"
 )
 SUBNET_ROUTERS: Setting[tuple[IPv4Address, ...]] = Setting(
-    "routers", ListOf(ADDRESS, MAX_ROUTERS), (), "Its routers, which are never leased"
+    "routers", ListOf(ADDRESS, MAX_ROUTERS), (), "Default routers of the subnet; these addresses are never leased"
 )
 SUBNET_RELAYS: Setting[tuple[IPv4Network, ...]] = Setting(
-    "relays", ListOf(SOURCE, MAX_LIST), (), "Relay agents (giaddr) whose clients belong to it"
+    "relays", ListOf(SOURCE, MAX_LIST), (), "Relay agents (giaddr) that select this subnet"
 )
 SUBNET_ONLY: Setting[tuple[str, ...]] = Setting(
-    "only", _CLASSES, (), f'The classes of clients that it is for, "{policy.KNOWN}" among them', "everybody"
+    "only",
+    _CLASSES,
+    (),
+    f'Restrict the subnet to these client classes; "{policy.KNOWN}" means hosts with a reservation',
+    "all clients",
 )
 SUBNET_INTERFACE: Setting[str | None] = Setting(
-    "interface", INTERFACE, None, "The client interface that it is on, if that has no address in it", "none"
+    "interface", INTERFACE, None, "Client interface of the subnet, needed if the interface has no address in it", "none"
 )
 SUBNET = Entries(
     "subnet",

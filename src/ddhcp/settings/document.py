@@ -17,14 +17,14 @@ from .setting import Entries, Setting, Settings
 
 _WIDTH = 100
 _NONE = "none"  # the default in words, which a table leaves out
-_HEAD = """\
-Configuration of ddhcp, with every setting that there is, each as a comment: take the # away in front of those that \
-you need. Three are enough for a working node: server-interface, client-interfaces and network.
-
-Try the file with: ddhcp --check-config PATH
-Use it with: ddhcp -F PATH. Flags on the command line go before what the file says.
-Settings marked "reload" are applied by SIGHUP or ddhcpctl reload; the others need a restart.
-Times are seconds, or text such as "90s", "5m", "12h" or "1d"."""
+_HEAD = (
+    "ddhcp configuration. Every setting is listed, commented out; uncomment those you need. Two are enough for a "
+    "working node: server-interface and client-interfaces.\n\n"
+    "Validate the file with: ddhcp --check-config PATH\n"
+    "Use it with: ddhcp -F PATH. Command-line flags override the file.\n"
+    'Settings marked "reload" are applied by SIGHUP or ddhcpctl reload; the others need a restart.\n'
+    'Times are seconds, or text such as "90s", "5m", "12h" or "1d".'
+)
 
 
 def example() -> str:
@@ -86,7 +86,7 @@ def _example_entries(entries: Entries) -> str:
         given = f"\n#{setting.name} = {toml(value)}" if value is not None else ""
         rows.append(f"{_comment(about if given else f'{setting.name}: {about}')}{given}")
     if entries.profile:
-        rows.append(_comment(f"Also, for these alone, of [dhcp]: {_names(entries.profile)}."))
+        rows.append(_comment(f"These keys of [dhcp] can be overridden here: {_names(entries.profile)}."))
     return "\n".join(rows)
 
 

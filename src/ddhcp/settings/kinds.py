@@ -196,7 +196,7 @@ class Text:
         if not text and not self._empty:
             raise BadValue("is empty; leave it out instead")
         if len(text) > MAX_TEXT or "\0" in text:
-            raise BadValue(f"{shown(text)} is no usable text: longer than {MAX_TEXT} characters or with a zero byte")
+            raise BadValue(f"{shown(text)} is longer than {MAX_TEXT} characters or contains a zero byte")
         if self._check is not None:
             self._check(text)
         return text
@@ -216,14 +216,14 @@ class Choice:
     def read(self, value: object) -> str:
         """See :class:`Kind`."""
         if not isinstance(value, str):
-            raise BadValue(f"{shown(value)} is none of {', '.join(self.words)}")
+            raise BadValue(f"{shown(value)} is not one of {', '.join(self.words)}")
         return self.parse(value)
 
     def parse(self, text: str) -> str:
         """See :class:`Kind`."""
         word = text.strip().lower().replace("_", "-")
         if word not in self.words:
-            raise BadValue(f"{shown(text)} is none of {', '.join(self.words)}{near(text, self.words)}")
+            raise BadValue(f"{shown(text)} is not one of {', '.join(self.words)}{near(text, self.words)}")
         return word
 
     def describe(self) -> str:
@@ -285,7 +285,7 @@ class OneOrMore(ListOf[T]):
 
 def _check_interface(text: str) -> None:
     if not _INTERFACE.fullmatch(text) or "/" in text or text in (".", ".."):
-        raise BadValue(f"{shown(text)} is no name of an interface: 1 to 15 characters without spaces, / and commas")
+        raise BadValue(f"{shown(text)} is not an interface name: 1 to 15 characters without spaces, / and commas")
 
 
 class _PathText(Text):

@@ -68,7 +68,7 @@ class _Reader:
     def _has_enough(self) -> bool:
         """Whether there are so many mistakes that the rest is not read; that is told as one more."""
         if len(self.problems) == MAX_FOUND:
-            self.problems.append(Problem(f"it has more than {MAX_FOUND} mistakes; the rest was not looked at"))
+            self.problems.append(Problem(f"more than {MAX_FOUND} errors; the rest was not checked"))
         return len(self.problems) > MAX_FOUND
 
     def _setting(self, setting: Setting[object], value: object, at: Place) -> None:

@@ -31,7 +31,7 @@ class _SentOptions:
         return found
 
     def parse(self, text: str) -> Mapping[str, list[object]]:
-        raise BadValue(f"{shown(text)} can only stand in a file")
+        raise BadValue(f"{shown(text)} can only be set in a file")
 
     def describe(self) -> str:
         return "a table of option names and values; a value may be text* or *text*"

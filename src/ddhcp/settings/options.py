@@ -111,7 +111,7 @@ def _checked(code: int, data: bytes) -> bytes:
     if len(data) > MAX_OPTION_BYTES:
         raise BadValue(f"has {len(data)} bytes; at most {MAX_OPTION_BYTES} fit")
     if code == OPT_SERVER_ID and (len(data) != 4 or not any(data)):
-        raise BadValue("option 54 (server identifier) has 4 bytes that are not all 0")
+        raise BadValue("option 54 (server identifier) must be a nonzero value of 4 bytes")
     return data
 
 

@@ -114,7 +114,7 @@ def _given_twice(settings: Settings) -> list[Problem]:
                 other = seen.setdefault(key, entry)
                 if other is not entry:
                     text = value.hex(":") if isinstance(value, bytes) else str(value)
-                    reason = f"{text} stands at {entries.name}[{int(other.place[-1]) + 1}] already"
+                    reason = f"{text} is already used by {entries.name}[{int(other.place[-1]) + 1}]"
                     problems.append(Problem(reason, (*entry.place, setting.name)))
     return problems
 
@@ -129,7 +129,9 @@ def _unknown_classes(settings: Settings) -> list[Problem]:
             for name in entry.get(setting):
                 if name not in known:
                     hint = near(name, known) or f"; there are {', '.join(known)}"
-                    problems.append(Problem(f"no class {name} stands before this{hint}", (*entry.place, setting.name)))
+                    problems.append(
+                        Problem(f"no class {name} is defined before this{hint}", (*entry.place, setting.name))
+                    )
 
     for entry in settings.all_of(dhcp.CLASS):
         require(entry, dhcp.ANY_OF, dhcp.ALL_OF, dhcp.NONE_OF)

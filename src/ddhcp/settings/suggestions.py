@@ -61,7 +61,7 @@ def elsewhere(name: str) -> str:
     """What to say of a key that stands among the options and is a setting, "" if it is none."""
     spelled = name.strip().lower().replace("_", "-")
     places = _places_of(spelled)
-    return f"{spelled} is no option; it belongs {places}" if places else ""
+    return f"{spelled} is not a DHCP option; it belongs {places}" if places else ""
 
 
 def _keys_of(table: str) -> list[str]:

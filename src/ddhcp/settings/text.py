@@ -55,7 +55,7 @@ _CURES: tuple[tuple[str, str | Callable[[str], str]], ...] = (
     (r"\s*[\w.\-]+\s*:", "write KEY = VALUE"),
     (r"[^=]*=\s*(#.*)?$", "the value is missing"),
     (r"[^=]*=\s*(?i:true|yes|on|false|no|off)\b", "write true or false, in lower case"),
-    (r"[^=]*=\s*0[0-9]+\s*(#.*)?$", "a number has no zeros in front"),
+    (r"[^=]*=\s*0[0-9]+\s*(#.*)?$", "remove the leading zeros"),
     (r"[^=]*=.*[\]}\"'0-9]\s*[;,]\s*(#.*)?$", "nothing may follow the value"),
     (r"\s*[\w.\-]+\s*=\s*[^\s\[{].*", _quotes),
     (r"[^=]*$", "write KEY = VALUE"),
@@ -69,7 +69,7 @@ def cure(reason: str, line: str, repeatable: Collection[str]) -> str:
         name = line.strip(" []\t")
         if name in repeatable:
             return f"write [[{name}]] before each of them"
-        return "this stands in the file already; give it once"
+        return "this is already defined; remove the duplicate"
     if reason.startswith("Unclosed array"):
         return "a comma or ] is missing, here or in the line before"
     if reason.startswith("Unescaped"):

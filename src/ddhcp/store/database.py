@@ -107,7 +107,7 @@ class SqliteStore:
             except _CorruptError as error:
                 if not is_known:
                     raise StartError(
-                        f"store {path} is no database ({error}); name a new file with --store PATH"
+                        f"store {path} is not a database ({error}); name a new file with --store PATH"
                     ) from None
                 set_aside = self._move_aside()
                 self._open(pool)
@@ -205,7 +205,7 @@ class SqliteStore:
             self._connect()
             db = self._connection()
             if db.execute("pragma quick_check(1)").fetchone() != ("ok",):
-                raise _CorruptError("its pages contradict each other")
+                raise _CorruptError("integrity check failed")
             self._translate_clock(db, written_at)
             if pool is None:
                 self._pool = read_pool(db)

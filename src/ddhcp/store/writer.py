@@ -110,7 +110,7 @@ class Writer:
             except OSError as error:
                 raise WriterEnded(str(error)) from None
             if not data:
-                raise WriterEnded("it ended by itself")
+                raise WriterEnded("it exited unexpectedly")
             yield Result(*marshal.loads(data))
 
     def end(self, within_s: float) -> bool:

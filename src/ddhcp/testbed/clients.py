@@ -257,15 +257,15 @@ class Clients:
                 return inside.links()[layout.HOST_INTERFACE].running
 
             main.set_down(port.index)
-            wait_until(lambda: not carrier(), _CARRIER_DEADLINE_S, "the carrier's going")
+            wait_until(lambda: not carrier(), _CARRIER_DEADLINE_S, "carrier loss")
             wait_until(
                 lambda: self._carrier_losses(client) >= losses + self._followers(client),
                 _CARRIER_DEADLINE_S,
-                "the client's notice that its carrier is gone",
+                "the client to notice carrier loss",
             )
             main.set_master(port.index, bridge.index)
             main.set_up(port.index)
-            wait_until(carrier, _CARRIER_DEADLINE_S, "the carrier's coming back")
+            wait_until(carrier, _CARRIER_DEADLINE_S, "the carrier to return")
 
 
 def _enter_client(namespace: Path, state: Path, directory: Path, tied: bool) -> Callable[[], None]:

@@ -212,7 +212,7 @@ def _status(arguments: argparse.Namespace) -> int:
 
 def _lifecycle(arguments: argparse.Namespace) -> int:
     if not arguments.seconds > 0:
-        raise TestbedError(f"{arguments.seconds:g} seconds is no time to listen for; use more than 0")
+        raise TestbedError(f"{arguments.seconds:g} seconds is not a valid duration; use more than 0")
     console = Console(stderr=True)
     with console.status("listening") as status:
         found = lifecycle.measure(

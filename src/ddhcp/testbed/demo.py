@@ -54,12 +54,12 @@ def run(program: Program | None = None) -> int:
     try:
         story.tell()
     except (DemoFailed, TestbedError) as error:
-        console.print(f"\n[bold red]It did not happen:[/] {escape(str(error))}")
+        console.print(f"\n[bold red]The demo failed:[/] {escape(str(error))}")
         story.show_logs()
         return 1
     finally:
         story.clean_up()
-    console.print(f"\n[bold green]All of it happened[/], in {time.monotonic() - started_at:.0f} seconds.")
+    console.print(f"\n[bold green]The demo succeeded[/] in {time.monotonic() - started_at:.0f} seconds.")
     return 0
 
 
@@ -130,7 +130,7 @@ class Story:
     def _make_mesh(self) -> None:
         self._say(f"A mesh of {REALMS} realms, in network namespaces on this machine.")
         self._network.ensure(REALMS)
-        table = Table("realm", "its node lives in", "talks to other nodes on", "serves clients on")
+        table = Table("realm", "node namespace", "server interface", "client interface")
         for number in range(REALMS):
             realm = self._network.realm(number)
             if not realm.complete:
@@ -145,7 +145,7 @@ class Story:
         self._note(f"Every realm has the same gateway address, {layout.GATEWAY}, and no realm sees another's clients.")
 
     def _start_nodes(self) -> None:
-        self._say("A node in each realm. Nobody is in charge; they agree who owns which block of the pool.")
+        self._say("A node starts in each realm. The nodes divide the pool without a leader.")
         self._note(f"$ ddhcp {' '.join(NODE_ARGUMENTS)}")
         self._nodes += [Node(self._network, realm, NODE_ARGUMENTS) for realm in range(REALMS)]
         took_s = self._wait(
@@ -217,10 +217,10 @@ class Story:
             self._note(f"$ ddhcpctl {' '.join(command)}        (realm {realm})")
             ctl.main(["-C", str(self._nodes[realm].socket), *command])
         if not any(node.statistics().get("direct.send_leaseack", 0) for node in self._nodes):
-            raise DemoFailed(f"no node vouched for {address} to another, so nothing was renewed through its owner")
+            raise DemoFailed(f"no node confirmed {address} to a peer, so nothing was renewed through its owner")
 
     def _check_cleanup(self) -> None:
-        self._say("And all is put away.")
+        self._say("Cleaning up.")
         for node in self._nodes:
             status = node.stop()
             if status != 0:

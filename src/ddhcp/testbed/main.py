@@ -24,7 +24,8 @@ def build_parser() -> argparse.ArgumentParser:
     """Build the argument parser."""
     parser = argparse.ArgumentParser(
         prog="network-test",
-        description="A network of client realms in network namespaces on this machine,\nto try ddhcp in.",
+        description="Try ddhcp in a test network made of network namespaces. Each realm is "
+        "a\nclient network with one node.",
         epilog=_EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
@@ -33,21 +34,21 @@ def build_parser() -> argparse.ArgumentParser:
     def command(name: str, text: str) -> argparse.ArgumentParser:
         return commands.add_parser(name, help=text, description=text[0].upper() + text[1:] + ".")
 
-    sub = command("net-init", "have a network of N realms; those that exist stay as they are")
+    sub = command("net-init", "create N realms, keeping existing ones")
     sub.add_argument("count", metavar="N", type=int)
-    command("net-stop", "take the network away, with all nodes and clients in it")
+    command("net-stop", "remove the network with all its nodes and clients")
     sub = command("srv-start", "run COMMAND in the namespace of realm N's node")
     sub.add_argument("realm", metavar="N", type=int)
     sub.add_argument("words", metavar="COMMAND", nargs=argparse.REMAINDER)
-    sub = command("srv-stop", "end realm N's node in good order")
+    sub = command("srv-stop", "stop realm N's node gracefully")
     sub.add_argument("realm", metavar="N", type=int)
     sub = command("clt-start", "start COUNT (1) clients with their own hardware addresses on realm N")
     sub.add_argument("realm", metavar="N", type=int)
     sub.add_argument("count", metavar="COUNT", type=int, nargs="?", default=1)
     sub.add_argument("--client", choices=sorted(programs.PROGRAMS), help="the DHCP client program to run")
-    sub = command("clt-stop", "take away the clients that are on realm N")
+    sub = command("clt-stop", "remove the clients of realm N")
     sub.add_argument("realm", metavar="N", type=int)
-    sub = command("roam", "move a client to another realm by its cable")
+    sub = command("roam", "move a client to another realm")
     sub.add_argument("client", metavar="CLIENT", type=int)
     sub.add_argument("realm", metavar="REALM", type=int)
     command("status", "show realms, nodes and clients")
@@ -56,7 +57,7 @@ def build_parser() -> argparse.ArgumentParser:
     sub.add_argument("words", metavar="ARGUMENTS", nargs=argparse.REMAINDER)
     sub = command("exec", "run COMMAND where the interfaces srvX and cltX are (needed without root only)")
     sub.add_argument("words", metavar="COMMAND", nargs=argparse.REMAINDER)
-    sub = command("lifecycle", "count what the nodes send while nothing happens")
+    sub = command("lifecycle", "measure the nodes' idle traffic")
     sub.add_argument("--seconds", type=float, default=600.0, metavar="S", help="how long to listen (default: 600)")
     sub.add_argument("--json", action="store_true", help="print one JSON object")
     sub = command("demo", "watch a client keep its address while it moves through a mesh of three realms")

@@ -29,7 +29,7 @@ def number(arguments: Arguments, name: str, default: int | None, most: int, leas
     if value is None and default is not None:
         return default
     if isinstance(value, bool) or not isinstance(value, int) or not least <= value <= most:
-        raise RequestError(f'"{name}" has to be a whole number from {least} to {most}')
+        raise RequestError(f'"{name}" must be a whole number from {least} to {most}')
     return value
 
 
@@ -37,7 +37,7 @@ def text(arguments: Arguments, name: str, longest: int) -> str:
     """Text, "" if there is none."""
     value = arguments.get(name, "")
     if not isinstance(value, str) or len(value) > longest:
-        raise RequestError(f'"{name}" has to be text of at most {longest} characters')
+        raise RequestError(f'"{name}" must be text of at most {longest} characters')
     return value
 
 
@@ -46,7 +46,7 @@ def mac_in(arguments: Arguments, name: str) -> bytes:
     given = text(arguments, name, MAX_SEARCH)
     chaddr = parse_mac(given)
     if chaddr is None:
-        raise RequestError(f'"{name}" has to be a hardware address such as 02:00:00:00:00:01, not {given!r}')
+        raise RequestError(f'"{name}" must be a hardware address such as 02:00:00:00:00:01, not {given!r}')
     return chaddr[:ETHERNET_SIZE]
 
 
@@ -54,7 +54,7 @@ def switch(arguments: Arguments, name: str) -> bool:
     """True or false, which is what it is if it is left out."""
     value = arguments.get(name, False)
     if not isinstance(value, bool):
-        raise RequestError(f'"{name}" has to be true or false')
+        raise RequestError(f'"{name}" must be true or false')
     return value
 
 
@@ -63,4 +63,4 @@ def address_in(arguments: Arguments, name: str) -> int:
     try:
         return int(IPv4Address(text(arguments, name, MAX_SEARCH)))
     except AddressValueError:
-        raise RequestError(f'"{name}" has to be an IPv4 address such as 10.0.0.5') from None
+        raise RequestError(f'"{name}" must be an IPv4 address such as 10.0.0.5') from None

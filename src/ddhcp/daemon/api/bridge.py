@@ -57,7 +57,7 @@ class Bridge:
         """The same with what ``work`` returns, which is called in the loop's thread and has to be quick."""
         with self._lock:
             if self._closed or len(self._waiting) >= MAX_WAITING:
-                raise Busy("the daemon is busy; ask again in a moment")
+                raise Busy("the daemon is busy; try again in a moment")
             self._waiting.append((work, done))
             os.eventfd_write(self._event, 1)
 
@@ -104,5 +104,5 @@ class Bridge:
             self._closed = True
             waiting, self._waiting = self._waiting, deque()
         for _, done in waiting:
-            done(Busy("the daemon stops"))
+            done(Busy("the daemon is stopping"))
         os.close(self._event)

@@ -64,7 +64,7 @@ def check_option(code: int, value: bytes) -> None:
     if code in OWN_OPTIONS and code not in _OWN_NUMBERS:
         raise RequestError(f"option {code} is set by the server itself; leave it out")
     if code in _OWN_NUMBERS and (len(value) != 4 or not any(value)):
-        raise RequestError(f"option {code} ({_OWN_NUMBERS[code]}) has 4 bytes that are not all 0")
+        raise RequestError(f"option {code} ({_OWN_NUMBERS[code]}) must be a nonzero value of 4 bytes")
 
 
 class Host(Protocol):
@@ -320,7 +320,7 @@ class Api:
         limit = number(arguments, "limit", DEFAULT_PAGE, MAX_PAGE, least=1)
         if switch(arguments, "everywhere"):
             if any(arguments.get(name) for name in ("search", "state", "copies")):
-                raise RequestError('"everywhere" tells all leases; choose among them yourself')
+                raise RequestError('"everywhere" returns all leases and takes no filter')
             clients, now, is_count = self.clients, self._clock(), switch(arguments, "count")
             if first:
                 return clients.page(first, limit, now, is_count=is_count)
@@ -328,7 +328,7 @@ class Api:
         search = text(arguments, "search", MAX_SEARCH)
         state = text(arguments, "state", MAX_SEARCH)
         if state and state not in LEASE_STATES:
-            raise RequestError(f'"state" has to be one of {", ".join(LEASE_STATES)}')
+            raise RequestError(f'"state" must be one of {", ".join(LEASE_STATES)}')
         copies = switch(arguments, "copies")
         rows, following = self._leases_of_node.page(first, limit, search=search, state=state, copies=copies)
         return {"leases": rows, "next": dotted(following) if following is not None else None}
@@ -425,7 +425,7 @@ class Api:
         try:
             value = bytes.fromhex(text(arguments, "value", 2 * MAX_OPTION_LEN))
         except ValueError:
-            raise RequestError('"value" has to be an even number of hexadecimal digits, 510 at most') from None
+            raise RequestError('"value" must be an even number of hexadecimal digits, 510 at most') from None
         check_option(code, value)
         self._host.feed_event(e.SetOption(code, value))
         self._set_here.add(code)

@@ -22,48 +22,48 @@ _OUTCOMES = {
     "granted": "acknowledged",
     "refused": "refused (DHCPNAK)",
     "ignored": "left unanswered",
-    "waiting": "put aside until an address is free",
-    "asking": "passed on to the node that decides",
-    "checking": "put aside for a moment",
-    "ended": "taken: the lease has ended",
+    "waiting": "queued until an address is free",
+    "asking": "forwarded to the responsible node",
+    "checking": "deferred for conflict detection",
+    "ended": "accepted: the lease has ended",
 }
 _REASONS = {
-    "no-free-address": "no address of ours was free; it is offered one as soon as a block is claimed",
-    "who-uses-it": "another machine may have the address that belongs to such a client",
-    "other-node": "the address is of another node's block",
-    "other-server-chosen": "the client chose another server's offer, which is on its network too",
-    "owner-unknown": "nobody is known to own the address's block; if an owner exists, it may answer",
-    "unknown-client": "it asks for a lease that this node knows nothing of",
-    "outside-ranges": "the address is in none of the ranges from which addresses are leased now",
-    "not-promised": "the server link is down and what was promised for the block runs out",
-    "not-ours": "the address is not one of this server's",
+    "no-free-address": "this node had no free address; the client gets an offer as soon as there is one",
+    "who-uses-it": "another host may be using this client's address",
+    "other-node": "the address is in another node's block",
+    "other-server-chosen": "the client chose the offer of another server on its network",
+    "owner-unknown": "the owner of the address's block is unknown; if there is one, it may answer",
+    "unknown-client": "this node has no record of the requested lease",
+    "outside-ranges": "the address is outside the configured ranges",
+    "not-promised": "the server link is down and the claim on the block is expiring",
+    "not-ours": "this server does not manage the address",
     "reserved-for-another": "the address is reserved for another client",
     "another-reserved": "another address is reserved for this client",
-    "no-owner": "nobody owns the block of the address: it is from another network, or from long ago. The client starts "
-    "over",
-    "wrong-network": "the address does not belong to the network that the client is in",
-    "in-use": "somebody else holds the address",
+    "no-owner": "no node owns the address's block, so the address is foreign or outdated. The client starts over",
+    "wrong-network": "the address is not in the client's subnet",
+    "in-use": "another client holds the address",
     "not-available": "the address cannot be leased now, or the client holds another one",
     "owner-refused": "the node that owns the address refused",
-    "owner-silent": "its block's owner has fallen silent; this node takes the block over first",
+    "owner-silent": "the block's owner is unreachable; this node adopts the block first",
     "denied": "the configuration denies this hardware address (dhcp.deny)",
     "denied-host": "the configuration denies this host (deny of its [[reservation]])",
     "denied-class": "the configuration denies clients of its class (deny of a [[class]])",
-    "no-subnet": "no subnet is for it: its interface or relay is in none, or they are for other classes of clients",
-    "own-giaddr": "it carries this node's own address as its relay's",
-    "relay-elsewhere": "another interface leads to its relay: somebody pretends to be that, or a route is wrong",
-    "relay-not-allowed": "its relay is not among those that are allowed",
-    "discover-rate": "it asks more often than one client may",
-    "request-rate": "it asks for new addresses more often than one client may",
-    "inform-rate": "it asks for options more often than one client may, or too many do that have no lease",
-    "nak-rate": "it was refused so often that it gets no answer for now",
-    "too-many-identities": "its hardware address has as many addresses as one may, under other client identifiers; it "
-    "starts over, and the one that was unused for longest makes room",
-    "too-many-waiting": "too many clients wait for an address already",
+    "no-subnet": "no subnet matches the client's interface, relay and classes",
+    "own-giaddr": "its giaddr is this node's own address",
+    "relay-elsewhere": "the route to its relay uses another interface: giaddr is forged, or routing is asymmetric",
+    "relay-not-allowed": "its relay is not listed in the configuration",
+    "discover-rate": "the DISCOVER rate limit was exceeded",
+    "request-rate": "the rate limit on requests for new addresses was exceeded",
+    "inform-rate": "the INFORM rate limit was exceeded",
+    "nak-rate": "the NAK rate limit was exceeded",
+    "too-many-identities": "its MAC address has reached limits.identities-per-mac; the client "
+    "starts over and replaces the least "
+    "recently used client identifier",
+    "too-many-waiting": "the queue of clients waiting for an address is full",
     "request-without-address": "it names no address, and has no lease here",
-    "inform-from-elsewhere": "it came from an address that is not of the client's network",
+    "inform-from-elsewhere": "its source address is outside the client's subnet",
     "release-of-no-lease": "the client does not hold that address here",
-    "stale": "it lay unread for long, and the client may have got the address back elsewhere since",
+    "stale": "the message was queued for too long; the client may have renewed elsewhere since",
     "decline-of-no-lease": "the client does not hold that address here",
 }
 # With these it is not a matter of free addresses, however many there are.
@@ -96,7 +96,7 @@ def explain_address(node: Node, pool: Pool, address: int, now: float, row: Lease
     elif lease is not None:
         because += _about_lease_and_place(lease, inspect, now)
     elif block is not None and block.state == BlockState.OURS:
-        because.append("It was never leased by this node since it owns the block: it is free.")
+        because.append("The address has no lease: it is free.")
     decisions = _about_address(node, address, lease)
     return answer | {
         "block": block_row(block, pool) if block is not None else None,
@@ -128,7 +128,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
             if_nowhere += _why_no_new_lease(inspect.totals())
         if decision is None:
             if_nowhere.append(
-                "Nothing was heard from it lately: is it in another realm, or do its packets not arrive here?"
+                "No recent message from this client: it is on another network, or its packets do not arrive here."
             )
     return {
         "mac": mac_text(chaddr),
@@ -165,7 +165,7 @@ def _decision_row(chaddr: bytes, decision: Decision, now: float) -> dict[str, ob
 
 def _why(decision: Decision) -> str:
     if decision.outcome == "asking" and not decision.address:
-        return "other nodes may know the client, and are asked"
+        return "this node is looking the client up on its peers"
     return _REASONS.get(decision.reason, decision.reason.replace("-", " "))
 
 
@@ -181,30 +181,24 @@ def _about_block(pool: Pool, index: int, block: BlockView | None, totals: Totals
     first = pool.first_address(index)
     name = f"Block {index} ({dotted(first)} to {dotted(first + pool.block_size - 1)})"
     if block is None:
-        return [
-            f"{name} is free: nobody leases from it. A client that brings an address in it from elsewhere is refused."
-        ]
+        return [f"{name} is free: no node has claimed it. A client that requests an address in it is refused."]
     match BlockState(block.state):
         case BlockState.OURS:
             if block.timeout_s <= 0:
-                return [
-                    f"{name} is ours, but what we promised for it ran out: it serves nothing until it is refreshed."
-                ]
-            return [
-                f"{name} is ours, for another {duration(block.timeout_s)} without a refresh: this node decides here."
-            ]
+                return [f"{name} is ours, but the claim has expired and must be refreshed."]
+            return [f"{name} is ours: this node announces it, and the claim lasts another {duration(block.timeout_s)}."]
         case BlockState.CLAIMED:
             return [
                 f"{name} belongs to node {block.owner_name or block.owner.hex()} at "
-                f"{address_text(block.owner_address)} for another {duration(block.timeout_s)}: that node decides, "
-                "and this one asks it when a client comes by."
+                f"{address_text(block.owner_address)} for another {duration(block.timeout_s)}. That node and its "
+                "replicas manage the leases; other nodes forward requests to them."
             ]
         case BlockState.CLAIMING:
             return [
                 f"{name} is being claimed by this node: inquiry {block.claim_count} of 3 is out. Nothing is leased yet."
             ]
         case BlockState.TENTATIVE:
-            return [f"{name} is wanted by another node, which has not claimed it yet; nobody leases from it."]
+            return [f"{name} is being claimed by another node. Nothing is leased yet."]
         case _:
             return [f"{name} is never used: none of its addresses can be leased."]
 
@@ -228,17 +222,20 @@ def _about_lease(lease: StoredLease, now: float) -> str:
             return f"{address} is offered to {who}, who has not taken it yet ({left} left)."
         case "kept":
             return (
-                f"The lease of {address} to {who} has ended here; a peer may have prolonged it, so the address is kept "
-                f"for that client for another {left}."
+                f"The lease of {address} to {who} has ended here. A peer may have renewed it, so the address is kept "
+                f"for that client until the replicas agree, and for at least {left}."
             )
         case "released":
-            return f"{address} was given back by {who}; it is free, and kept for that client while others get others."
+            return f"{address} was released by {who}; it is free, and that client is preferred for it."
         case "expired":
-            return f"The lease of {address} to {who} ran out {duration(-left_s)} ago; it is free, kept for that client."
+            return (
+                f"The lease of {address} to {who} expired {duration(-left_s)} ago; it is free, and that client is "
+                "preferred for it."
+            )
         case "declined":
             if is_used_by(lease, lease.chaddr):
                 return f"{who} uses {address} without a lease; nobody else gets it for another {left}."
-            return f"{who} found {address} in use by somebody else; it is not handed out for another {left}."
+            return f"{who} declined {address} as in use; it is not offered for another {left}."
         case other:
             return f"{address} is {other} ({who})."
 
@@ -248,11 +245,11 @@ def _why_no_new_lease(totals: Totals) -> list[str]:
     if not totals.link_up:
         reasons.append("The server link is down, so no block can be claimed.")
     if totals.is_learning:
-        reasons.append("The node is still learning who owns what; it claims its first block after that.")
+        reasons.append("The node is still learning existing claims; it claims its first block after that.")
     if totals.is_stopping:
         reasons.append("The node is stopping and offers nothing new.")
     if totals.leases_free:
         reasons.append(f"It would be offered one of {totals.leases_free} free addresses as soon as it asks.")
     else:
-        reasons.append("No address of ours is free right now; a client that asks waits until a block is claimed.")
+        reasons.append("This node has no free address right now; new clients are queued until it has one.")
     return reasons

@@ -96,7 +96,7 @@ def problems(
 
 def _links(facts: Facts) -> Iterable[Problem]:
     if not facts.server_link_up:
-        why = facts.server_lack or "look at `ip link` and its IPv6 address"
+        why = facts.server_lack or "check `ip link` and its IPv6 address"
         yield Problem(
             "server-link-down", FAILING,
             f"The server interface {facts.server_interface} carries no packets: {why}. Meanwhile no block can be "
@@ -115,8 +115,8 @@ def _store(facts: Facts) -> Iterable[Problem]:
     if facts.store_error is not None:
         yield Problem(
             "store-failing", FAILING,
-            f"Leases cannot be written to the disk ({facts.store_error}), so clients get no answers. "
-            "Look for a full or failing disk; writing is tried again by itself.",
+            f"Leases cannot be written to the disk ({facts.store_error}), so clients get no answers from this node. "
+            "Check for a full or failing disk; writes are retried automatically.",
         )  # fmt: skip
 
 
@@ -146,7 +146,7 @@ def _registry(registry: RegistryView | None) -> Iterable[Problem]:
 
 def _waiting(totals: Totals) -> Iterable[Problem]:
     if totals.clients_waiting and not totals.is_learning and totals.blocks[BlockState.FREE] == 0:
-        yield Problem("clients-waiting", WARNING, f"{totals.clients_waiting} clients wait for an address.")
+        yield Problem("clients-waiting", WARNING, f"{totals.clients_waiting} clients are waiting for an address.")
 
 
 def _peers(
@@ -158,16 +158,17 @@ def _peers(
     if not heard and others:
         yield Problem(
             "other-swarm", WARNING,
-            f"The only nodes on {facts.server_interface} are of another swarm: they have {' and '.join(others[:3])}, "
-            f"this one has {Pool(node.prefix, node.prefix_len, node.block_size)} in blocks of {node.block_size}. If "
-            "they should share addresses, start all with the same network (-N) and block-bits (-b).",
+            f"The only nodes on {facts.server_interface} belong to another swarm: they have "
+            f"{' and '.join(others[:3])}, this one has {Pool(node.prefix, node.prefix_len, node.block_size)} in "
+            f"blocks of {node.block_size}. To share addresses, use the same block-bits (-b) and, with classic or "
+            "older nodes, the same network (-N).",
         )  # fmt: skip
     elif not heard and facts.server_link_up and facts.uptime_s > SILENT_AFTER * node.block_timeout_s:
         yield Problem(
             "no-peers", WARNING,
-            f"No other node was heard on {facts.server_interface} for {duration(SILENT_AFTER * node.block_timeout_s)}. "
-            "If this node should not be alone: do firewalls let UDP ports 1234 and 1235 in over IPv6, here and there? "
-            "Are interface, pool (-N) and block size (-b) the same everywhere?",
+            f"No other node was seen on {facts.server_interface} for "
+            f"{duration(SILENT_AFTER * node.block_timeout_s)}. If it should have peers, check that all firewalls "
+            "allow UDP ports 1234 and 1235 over IPv6, and that all nodes use the same link, key and block size (-b).",
         )  # fmt: skip
     called = {peer.address: peer.name for peer in heard}
     addresses: dict[bytes, set[bytes]] = {node.node_id: {address}} if address != UNKNOWN else {}
@@ -178,8 +179,8 @@ def _peers(
             names = ", ".join(called.get(owner) or str(address_text(owner)) for owner in sorted(owners)[:4])
             yield Problem(
                 "equal-node-ids", WARNING,
-                f"Nodes {names} all call themselves {node_id.hex()}. Some classic builds never set their id; two of "
-                "them may both believe that a block is theirs. Upgrade them.",
+                f"Nodes {names} have the same node ID, {node_id.hex()}. Some classic builds never set their ID, so "
+                "two of them may own the same block. Upgrade them.",
             )  # fmt: skip
 
 
@@ -188,8 +189,8 @@ def _disputes(recent: RecentEvents) -> Iterable[Problem]:
     if lost:
         yield Problem(
             "disputes", WARNING,
-            f"In the last {int(DISPUTED_WITHIN_S / 60)} minutes {lost} block(s) of ours went to a stronger node that "
-            "claimed them too. After two parts of a mesh have met again this is expected once.",
+            f"In the last {int(DISPUTED_WITHIN_S / 60)} minutes this node lost {lost} block(s) to a conflicting "
+            "claim. This is expected once after a partition heals.",
         )  # fmt: skip
 
 
@@ -199,8 +200,8 @@ def _hooks(facts: Facts) -> Iterable[Problem]:
     if facts.hooks_dropped:
         yield Problem(
             "hooks-dropped", WARNING,
-            f"{facts.hooks_dropped} calls of the hook command were given up since the start, some of them lately: it "
-            "takes longer than things happen. Have it return at once and do its work beside it.",
+            f"{facts.hooks_dropped} calls of the hook command were dropped since the start, some recently, because "
+            "it is too slow. Make it return at once and work in the background.",
         )  # fmt: skip
 
 

@@ -73,8 +73,8 @@ class ReservationList:
             return f"the address {what}, for another {duration(max(0.0, lease.expires_at - now))} at most"
         unavailable = self._recent.latest_of("reservation-unavailable", "mac", mac_text(chaddr))
         if unavailable is not None:
-            return f"when it last asked, the address could not be had ({unavailable['reason']})"
+            return f"the address was unavailable at its last request ({unavailable['reason']})"
         if present is not None and present.state == "leased":
-            return f"it has {dotted(present.address)}, and gets the other one soon after it renews that"
+            return f"it has {dotted(present.address)}, and moves to the reserved address soon after its next renewal"
         index = self._node.subnets.pool.index_of(address)
         return "it has not asked again since" if inspect.block(index, now) is None else ""

@@ -63,9 +63,7 @@ class ControlSocket:
     def _remove_stale(self) -> None:
         if not self.path.is_socket():
             if self.path.exists():
-                raise StartError(
-                    f"control socket {self.path}: there is a file of that name that is no socket; use -C PATH"
-                )
+                raise StartError(f"control socket {self.path}: the file exists and is not a socket; use -C PATH")
             return
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
             probe.settimeout(_CONNECT_TIMEOUT_S)

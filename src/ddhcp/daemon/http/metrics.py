@@ -125,19 +125,19 @@ def _node(status: Mapping[str, Any]) -> Iterable[Metric]:
         },
     )  # fmt: skip
     yield info
-    yield _gauge("ddhcp_start_time_seconds", "When the daemon was started, in Unix time", status["started_at"])
-    yield _gauge("ddhcp_pool_addresses", "Addresses of the pool", status["pool"]["addresses"])
+    yield _gauge("ddhcp_start_time_seconds", "Start time of the daemon, in Unix time", status["started_at"])
+    yield _gauge("ddhcp_pool_addresses", "Addresses in the pool", status["pool"]["addresses"])
     for name, key, text in (
         ("ddhcp_subnet_addresses", "size", "Dynamic addresses of a subnet"),
         ("ddhcp_subnet_used_addresses", "used", "Dynamic addresses in use in the whole swarm"),
         ("ddhcp_subnet_free_addresses", "free", "Dynamic addresses that are free in the whole swarm"),
     ):
         yield _gauges(name, text, "subnet", {row["network"]: row[key] for row in status.get("subnets", ())})
-    yield _gauge("ddhcp_pool_block_size", "Addresses of a block", status["pool"]["block_size"])
-    yield _gauges("ddhcp_pool_blocks", "Blocks of the pool, as this node sees them", "state", status["blocks"])
+    yield _gauge("ddhcp_pool_block_size", "Addresses per block", status["pool"]["block_size"])
+    yield _gauges("ddhcp_pool_blocks", "Blocks in the pool by state, as seen by this node", "state", status["blocks"])
     leases = {state: status["leases"][state] for state in ("leased", "offered", "free")}
-    yield _gauges("ddhcp_leases", "Addresses of this node's blocks", "state", leases)
-    yield _gauge("ddhcp_clients_waiting", "Clients that wait for an address", status["leases"]["waiting"])
+    yield _gauges("ddhcp_leases", "Addresses in this node's blocks by state", "state", leases)
+    yield _gauge("ddhcp_clients_waiting", "Clients waiting for a free address", status["leases"]["waiting"])
     peers = {kind: status["peers"][kind] for kind in ("ddhcp", "classic")}
     peers["unknown"] = status["peers"]["known"] - sum(peers.values())
     yield _gauges("ddhcp_peers", "Known peers", "kind", peers)
@@ -147,7 +147,9 @@ def _node(status: Mapping[str, Any]) -> Iterable[Metric]:
     yield _gauge("ddhcp_server_link_up", "Whether the server link is up", status["server_link"] == "up")
     yield _gauge("ddhcp_client_links_missing", "Unavailable client interfaces", len(status["clients_missing"]))
     yield _gauge("ddhcp_learning", "Whether the node is in its learning phase", status["learning"])
-    yield _gauge("ddhcp_store_failing", "Whether the latest commit failed", status["store_error"] is not None)
+    yield _gauge(
+        "ddhcp_store_failing", "1 while commits to the lease store fail or hang", status["store_error"] is not None
+    )
     margin_s = status["promise_margin_s"]
     if margin_s is not None:
         yield _gauge(
@@ -186,7 +188,7 @@ def _counters(found: Counters) -> Iterable[Metric]:
     yield _counter("ddhcp_swarm_messages", "Messages between nodes", ("direction", "message"), found.swarm_messages)
     yield _counter("ddhcp_swarm_drops", "Peer packets dropped", ("reason",), found.swarm_drops)
     yield _counter("ddhcp_swarm_events", "Other swarm protocol events", ("event",), found.swarm_events)
-    yield _counter("ddhcp_daemon_events", "Errors and losses of the daemon", ("event",), found.daemon_events)
+    yield _counter("ddhcp_daemon_events", "Internal errors and dropped work by event", ("event",), found.daemon_events)
 
 
 def exposition(status: Mapping[str, Any], histograms: Mapping[str, Histogram], requests: Labelled) -> bytes:

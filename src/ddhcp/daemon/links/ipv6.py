@@ -14,16 +14,19 @@ _NO_ADDRESS: Final = 1  # of addr_gen_mode
 def lack_of_address(name: str, mtu: int, settings: Path = _SETTINGS) -> str:
     """What keeps interface ``name`` from having a link-local address, and what to do about it."""
     if not settings.is_dir():
-        return "this kernel runs without IPv6, which the nodes need to talk; start it without ipv6.disable=1"
+        return "IPv6 is disabled in the kernel, but peer traffic needs it; boot without ipv6.disable=1"
     if mtu < _MIN_MTU:
-        return f"its MTU of {mtu} is too small for IPv6, which the nodes need to talk; set {_MIN_MTU} or more"
+        return f"its MTU of {mtu} is too small for IPv6, which peer traffic needs; set {_MIN_MTU} or more"
     if _read(settings / name / "disable_ipv6") == 1:
         return (
-            "IPv6 is switched off on it, which the nodes need to talk; switch it on with: "
-            f"sysctl -w net/ipv6/conf/{name}/disable_ipv6=0"
+            "IPv6 is disabled on it, but peer traffic needs it; enable it with: sysctl -w "
+            f"net/ipv6/conf/{name}/disable_ipv6=0"
         )
     if _read(settings / name / "addr_gen_mode") == _NO_ADDRESS:
-        return f"it is to have no IPv6 link-local address; change that with: ip link set {name} addrgenmode eui64"
+        return (
+            f"IPv6 link-local address generation is disabled on it; enable it with: ip link set {name} addrgenmode "
+            "eui64"
+        )
     return "it has no usable IPv6 link-local address (yet)"
 
 

@@ -482,7 +482,7 @@ class Links:
 def _fault(interface: Interface | None) -> str | None:
     """What keeps an interface from carrying packets, or None."""
     if interface is None:
-        return "there is no such interface; `ip link` lists those that are there"
+        return "there is no such interface; `ip link` lists the existing ones"
     return None if interface.is_up else "the interface is down or has no carrier"
 
 

@@ -13,19 +13,19 @@ from dataclasses import dataclass, field
 _D, _I, _W, _E = logging.DEBUG, logging.INFO, logging.WARNING, logging.ERROR
 
 ADDRESS = "the IPv4 address"
-MAC = "the client's hardware address, as it says it is"
+MAC = "the client's MAC address (chaddr)"
 LINK = "the client interface"
-NETWORK = "the network of its clients"
-LEFT_ALONE = "how long the address is left alone"
-BLOCK = "the block's number in the pool"
-LEASES = "how many"
-PEER = "the other node's link-local address"
-NAME = "what that node is called, if it says so"
-WHERE = "where in the program"
+NETWORK = "the client network"
+PROBATION = "probation period"
+BLOCK = "the block index"
+LEASES = "number of leases"
+PEER = "the peer's IP address"
+NAME = "the peer's name, if known"
+WHERE = "source location"
 _RELAYED = {
     "link": LINK,
-    "relay": "the relay agent that it came through, if it did",
-    "relay_info": "what the relay agent added (option 82): sub-options and their values in hexadecimal",
+    "relay": "the relay agent (giaddr), if any",
+    "relay_info": "sub-options of option 82, in hexadecimal",
 }
 _CLIENT = {"address": ADDRESS, "mac": MAC, **_RELAYED}
 
@@ -49,97 +49,103 @@ def _event(name: str, level: int | tuple[int, ...], meaning: str, action: str = 
 EVENTS: tuple[LogEvent, ...] = (
     # --- clients
     _event(
-        "lease-granted", _I, "A client got an address, or renewed it.", **_CLIENT, seconds="how long the lease runs"
+        "lease-granted", _I, "A lease was granted or renewed (DHCPACK).", **_CLIENT, seconds="lease time"
     ),
-    _event("lease-refused", _I, "A client may not have the address that it asked for (DHCPNAK).", **_CLIENT, reason=""),
+    _event("lease-refused", _I, "A request was rejected (DHCPNAK).", **_CLIENT, reason=""),
     _event(
-        "client-moved", _I, "A client with an address of ours renewed it at another node, or is back at this one.",
-        address=ADDRESS, mac=MAC, to="the other node's link-local address, or here", name=NAME,
-    ),
-    _event(
-        "foreign-dhcp-server", _W, "Another DHCP server answered clients.",
-        "Find it: two servers that know nothing of each other give one address to two clients.",
-        address="that server's", link=LINK,
-    ),
-    _event("lease-released", _I, "A client gave its address back.", address=ADDRESS, mac=MAC),
-    _event("lease-expired", _I, "A lease ended without being renewed.", address=ADDRESS, mac=MAC),
-    _event("client-ignored", _I, "A client's message got no answer.", **_CLIENT, message="what it sent", reason=""),
-    _event(
-        "client-waiting", _I, "No address is free for a client. It is offered one as soon as there is one.",
-        **_RELAYED, mac=MAC, network="the network that it is in",
+        "client-moved", _I, "A client with a lease in this node's blocks roamed to another node, or returned.",
+        address=ADDRESS, mac=MAC, to="the new node's address, or here", name=NAME,
     ),
     _event(
-        "datagram-dropped", _D, "What arrived on the DHCP port is no message of a client.",
-        reason="as in the counters dhcp.drop.*", source="the IPv4 address that it came from", link=LINK,
-        mac="what stands where a client's would", bytes="",
+        "foreign-dhcp-server", _W, "A DHCP server outside the swarm answered clients.",
+        "Disable it, or both servers may assign the same address.",
+        address="the server's IP address", link=LINK,
+    ),
+    _event("lease-released", _I, "A client released its lease (DHCPRELEASE).", address=ADDRESS, mac=MAC),
+    _event("lease-expired", _I, "A lease expired.", address=ADDRESS, mac=MAC),
+    _event(
+        "client-ignored", _I, "A client's message was not answered.", **_CLIENT, message="DHCP message type", reason="",
+    ),
+    _event(
+        "client-waiting", _I, "A client was queued until an address is free.",
+        **_RELAYED, mac=MAC, network="the client network",
+    ),
+    _event(
+        "datagram-dropped", _D, "A packet on the DHCP port is not a valid client message.",
+        reason="as in the counters dhcp.drop.*", source="source IP address", link=LINK,
+        mac="the bytes at the position of chaddr", bytes="",
     ),
     _event(
         "address-declined", _W, "A client found its address in use (DHCPDECLINE).",
-        "Look for a machine with that address set by hand.", address=ADDRESS, mac=MAC, link=LINK, seconds=LEFT_ALONE,
+        "Look for a host with that static address.", address=ADDRESS, mac=MAC, link=LINK, seconds=PROBATION,
     ),
     _event(
         "address-in-use", _W,
-        "Somebody uses an address without a lease, as ARP has shown. Logged once for each device.",
-        "Look for a machine with that address set by hand.",
-        address=ADDRESS, mac="of the client that was to have it, zeros if none was",
-        by="the hardware address that answered",
-        seconds=LEFT_ALONE,
+        "Conflict detection found a host that uses an address without a lease. Logged once per host.",
+        "Look for a host with that static address.",
+        address=ADDRESS, mac="the client that the address was meant for, or zeros",
+        by="the MAC address that answered the probe",
+        seconds=PROBATION,
     ),
     _event(
-        "proxy-arp", _W, "A device answers ARP for every address. It is not believed.",
-        "Switch proxy ARP off there: without it clients reach each other directly.", mac="the device's", link=LINK,
+        "proxy-arp", _W, "A device answers ARP for every address, so conflict detection ignores it.",
+        "Disable proxy ARP on that device.", mac="the device's MAC address", link=LINK,
     ),
     _event(
-        "client-id-shared", _W, "Two machines send one client identifier. The second one gets an address of its own.",
-        "Copies of one disk do this: have each make a new machine-id or DUID.",
-        mac=MAC, other="the first one's hardware address", address="the first one's",
+        "client-id-shared", _W, "Two hosts send the same client identifier. The second gets a separate lease.",
+        "If they are clones, regenerate their machine-id or DUID.",
+        mac=MAC, other="the first host's MAC address", address="the first host's IP address",
         client_id="option 61, in hexadecimal",
     ),
     _event(
-        "too-many-declines", _W, "A client declined more addresses than it may. It is not believed.",
+        "too-many-declines", _W, "A DHCPDECLINE was ignored because the decline limit was reached.",
         address=ADDRESS, mac=MAC,
     ),
     _event(
         "reservation-unavailable", _W,
-        "A client cannot have the address reserved for it, and gets another one or none.",
+        "A reserved address is unavailable, so its client gets another address or none.",
         mac=MAC, address=ADDRESS, reason="",
     ),
     _event(
         "lease-time-limited", _W, "Leases are shortened, because classic or older nodes share their range.",
-        configured="the configured lease time, in seconds", seconds="the longest that is given",
+        configured="the configured lease time, in seconds", seconds="the effective maximum",
     ),
     _event(
         "clients-lack-options", _W,
-        "Clients get no router or no name server: none is configured, and this machine has none.",
-        "Set them in [options], to an empty value if clients are to do without.",
+        "Clients get no router or DNS server: none is configured, and none can be derived from this host.",
+        "Set them in [options]; an empty value silences this warning.",
         link=LINK, network=NETWORK, options="routers, dns-servers or both",
     ),
     _event(
         "addresses-contested", _W,
-        "After a dispute about a block two clients hold one address. One of them is refused when it renews.",
+        "Merging leases with a peer revealed two clients with one address. One gets a NAK at its next renewal.",
         block=BLOCK, addresses="",
     ),
     _event(
-        "other-swarm", _W, "Nodes with another pool or block size were heard. They are another swarm.",
-        "If they should be one, start all with the same -N and -b. Without -N the classic daemon takes 10.0.0.0/24.",
+        "other-swarm", _W, "Nodes with an incompatible block size or prefix were seen, and are ignored.",
+        "To join them, use the same -b and, with classic or older nodes, the same -N (classic default: 10.0.0.0/24).",
         theirs="their pool and block size", ours="",
     ),
     # --- blocks
-    _event("learning", _I, "The node listens who owns what before it claims a block.", seconds="at most"),
     _event(
-        "learning-ended", _I, "The node claims blocks from now on.", known_blocks="how many blocks of others it knows"
+        "learning", _I, "The learning phase began: the node collects existing claims before it claims a block.",
+        seconds="maximum duration",
     ),
-    _event("blocks-claimed", _I, "Blocks are this node's from now on.", blocks=""),
-    _event("blocks-given-up", _I, "Blocks that nobody needed were given up.", blocks=""),
     _event(
-        "block-lost", (_I, _W), "Another node's claim of a block of this node's stands.",
-        "Seldom: after a partition healed. Often: two swarms with one pool, or a link that works in one direction.",
+        "learning-ended", _I, "The learning phase ended, and the node may claim blocks.",
+        known_blocks="blocks known to belong to peers"
+    ),
+    _event("blocks-claimed", _I, "This node claimed blocks.", blocks=""),
+    _event("blocks-given-up", _I, "This node released unused blocks.", blocks=""),
+    _event(
+        "block-lost", (_I, _W), "This node lost a block to a conflicting claim.",
+        "Expected after a partition heals. If it recurs, look for a one-way link or two swarms with the same pool.",
         block=BLOCK,
     ),
     _event(
         "registry-away", _W,
-        "The registry does not answer. The node leases from its blocks for as long as they stand there.",
-        "Look at etcd: it needs more than half of its members.", because="", seconds="how long that is",
+        "etcd is unavailable. The node can use its blocks until their claims expire.",
+        "Check that etcd is reachable and has a quorum.", because="", seconds="remaining claim lifetime",
     ),
     _event(
         "registry-degraded", _W, "etcd keeps this node's claims alive, but a write failed or an endpoint is unusable.",
@@ -149,37 +155,40 @@ EVENTS: tuple[LogEvent, ...] = (
         "dhcp-port-shared", _W, "Another DHCP server has UDP port 67 open on all interfaces.",
         "Make sure that it does not serve this one (dnsmasq: `no-dhcp-interface`).", interface="",
     ),
-    _event("registry-back", _W, "The registry answers again.", seconds="how long it had not"),
+    _event("registry-back", _W, "etcd is available again.", seconds="duration of the outage"),
     _event(
-        "leases-moved", (_I, _W), "A block went to another node. Its clients renew there.", block=BLOCK, leases=LEASES
+        "leases-moved", (_I, _W), "A block with active leases was lost to another node's claim.", block=BLOCK,
+        leases=LEASES
     ),
     _event(
         "promise-lapsed", _W,
-        "A block went unannounced for so long that others may have taken it. Nothing is leased from it before it was "
-        "inquired again.",
-        "Look at the server interface.", block=BLOCK,
+        "A claim expired before it could be refreshed. The block is suspended until it is claimed again.",
+        "Check the server interface.", block=BLOCK,
     ),
     _event(
         "clock-stood-still", _W,
-        "The machine was paused or saved, or its clock was set. What was promised for its blocks ends sooner.",
-        seconds="by how much",
+        "The host was suspended or its clock was stepped, so its claims are treated as expiring earlier.",
+        seconds="size of the time jump",
     ),
     _event(
-        "block-orphaned", _I, "A block's owner is silent. The block stays closed while its leases may run.",
-        block=BLOCK, seconds="how long",
+        "block-orphaned", _I, "A peer's claim expired. Its block is not reused while leases in it may be valid.",
+        block=BLOCK, seconds="hold time",
     ),
     _event(
-        "block-adopted", _W, "This node holds the block of an owner that is gone, so that its clients can renew.",
+        "block-adopted", _W, "This node adopted an unreachable owner's block so that its clients can renew.",
         block=BLOCK, leases=LEASES, held_seconds="",
     ),
     _event(
-        "block-taken-over", _I, "A node that stops handed a block to this one.",
-        block=BLOCK, leases=LEASES, promised_seconds="how long it was promised for",
+        "block-taken-over", _I, "This node, a replica, now announces a block in place of its previous owner.",
+        block=BLOCK, leases=LEASES, promised_seconds="claim lifetime",
     ),
-    _event("block-handed-over", _I, "This node stops and handed a block to another one.", block=BLOCK, leases=LEASES),
     _event(
-        "pool-full", _W, "Clients wait for an address, and no block is free.",
-        "Use a larger pool, shorter leases or smaller blocks.", pool="", waiting="how many clients", advice="",
+        "block-handed-over", _I, "This node is stopping, and a replica has stored all leases of the block.",
+        block=BLOCK, leases=LEASES,
+    ),
+    _event(
+        "pool-full", _W, "Clients are waiting for an address, and no block is free.",
+        "Use a larger pool, shorter leases or smaller blocks.", pool="", waiting="number of clients", advice="",
     ),
     _event(
         "peer-unreachable", _W, "A failover partner or replica no longer acknowledges messages.",
@@ -193,87 +202,91 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "addresses-taken-over", _I, "This node now allocates the free addresses of a peer that is down.",
-        block=BLOCK, addresses="how many",
+        block=BLOCK, addresses="count",
     ),
     _event(
         "store-outdated", _W, "The store was lost or rolled back. The node recovers its leases from its peers.",
-        "None; it allocates its former free addresses again after the lead time.",
+        "It allocates its former free addresses again after the lead time.",
     ),
     _event(
-        "peer-up", _I, "Another node was heard for the first time, or again after a long silence.",
+        "peer-up", _I, "A peer was discovered, or returned after a timeout.",
         address=PEER, node_id="", name=NAME,
     ),
     _event(
         "peer-down", _I,
-        "Another node was not heard for three block timeouts, or three of its refreshes. Its claims hold as promised.",
-        "Is it switched off, or cut off? A node that owns no block has nothing to say, and counts as gone.",
+        "A peer sent nothing for three block timeouts or refresh intervals. Its claims stay valid until they expire.",
+        "Check the peer and the server link. Unlike `peer-declared-down`, this starts no takeover.",
         address=PEER, node_id="", name=NAME,
     ),
     _event(
-        "peer-incompatible", _W, "Another node's messages are of a version that this one does not understand.",
-        "Upgrade the older one.", software="",
+        "peer-incompatible", _W, "A peer requires a newer protocol version, and is treated as a classic node.",
+        "Upgrade this node.", software="",
     ),
     _event(
         "peer-plan-differs", _W,
-        "Another node has other reservations or subnets: what one keeps for a host, the other gives "
-        "to anyone.",
-        "Configure the same ones on all nodes.", address=PEER, node_id="", name=NAME,
+        "A peer's reservations or subnets conflict with this node's.",
+        "Use the same ones on all nodes, for example with ddhcpctl config apply.", address=PEER, node_id="", name=NAME,
     ),
     _event(
-        "peer-options-differ", _W, "Another server on this link gives clients other options or another lease time.",
-        "ddhcpctl options shows those of each.", address="its IPv4 address", link=LINK,
+        "peer-options-differ", _W, "A peer on the same client link sends different options or a different lease time.",
+        "Compare ddhcpctl options on both.", address="its IPv4 address", link=LINK,
     ),
     # --- links
-    _event("server-link-up", _I, "The server interface carries packets.", interface=""),
-    _event("server-link-down", _W, "The server interface carries none.", interface="", because=""),
+    _event("server-link-up", _I, "The server interface is up.", interface=""),
+    _event("server-link-down", _W, "The server interface is down or unusable.", interface="", because=""),
     _event(
         "server-interface-missing", _W, "The server interface does not exist yet. The daemon waits for it.",
         interface="", advice="",
     ),
-    _event("client-link-up", _I, "Clients are served on an interface.", interface=""),
-    _event("client-link-down", _W, "Clients are not served on an interface.", interface="", because=""),
+    _event("client-link-up", _I, "A client interface is up and being served.", interface=""),
+    _event("client-link-down", _W, "A client interface is down or unusable.", interface="", because=""),
     _event(
         "config-warning", _W, "A setting is valid but probably not intended, such as a router outside its subnet.",
         "Correct it, unless it is intended.", warning="file, line and reason",
     ),
     _event(
         "pool-elsewhere", _W,
-        "The pool is not in the network of a client interface, so clients cannot use what they get.",
-        "Check network (-N) and the interface's address.", interface="", network=NETWORK, pool="",
+        "A client interface's network does not overlap the pool.",
+        "Add a [[subnet]] for it, or check network (-N) and the interface's address.", interface="", network=NETWORK,
+        pool="",
     ),
     _event(
         "network-too-small", _W,
-        "The network of a client interface is smaller than a block, so its clients get addresses of the whole pool.",
-        "Use smaller blocks (-b).", interface="", network=NETWORK, block_size="",
+        "A client interface's network is smaller than a block, so its clients get addresses from the whole pool.",
+        "Add a [[subnet]] for it.", interface="", network=NETWORK, block_size="",
     ),
     _event("send-failed", _W, "A datagram could not be sent.", error=""),
     # --- the store
-    _event("resumed", _I, "Blocks and leases of the run before are in force again.", blocks="how many", leases=LEASES),
+    _event("resumed", _I, "Blocks and leases were restored from the store at startup.", blocks="count", leases=LEASES),
     _event(
         "store-failed", _E,
-        "The database could not be written. Nobody is acknowledged what is not on disk. It is tried again.",
-        "Look at the disk.", error="", answers_withheld="how many answers are not sent", advice="",
+        "A write to the lease store failed and will be retried. ACKs that depend on it are withheld.",
+        "Check the disk.", error="", answers_withheld="number of replies not sent", advice="",
     ),
     _event(
         "store-process-ended", _E,
-        "The process that writes the database has ended, and so does the daemon (exit status 1).",
-        "Was it killed for lack of memory? Have a service manager restart the daemon.", because="",
+        "The store writer process died, so the daemon exits with status 1.",
+        "Check for an out-of-memory kill. Let a service manager restart the daemon.", because="",
     ),
-    _event("store-recovered", _W, "The database can be written again.", seconds="how long it could not"),
+    _event("store-recovered", _W, "The lease store is writable again.", seconds="duration of the outage"),
     _event(
-        "store-corrupt", _E, "The database was damaged. It was set aside, and a fresh one begun.", "Look at the disk.",
-        set_aside="where the damaged file is",
+        "store-corrupt", _E, "The lease store was corrupt. The file was renamed and a new one created.",
+        "Check the disk.",
+        set_aside="new name of the file",
     ),
-    _event("store-rows-skipped", _W, "Rows of the database made no sense and were left out.", rows="how many"),
+    _event("store-rows-skipped", _W, "Invalid rows in the lease store were skipped.", rows="count"),
     _event(
         "store-begun-anew", _E,
-        "The database was gone or damaged while the daemon ran. Everything known was written into a new one.",
-        "Who deletes files in the state directory?", leases=LEASES,
+        "The lease store was deleted or corrupted at run time, and was rebuilt from memory.",
+        "Check what modifies the state directory.", leases=LEASES,
     ),
     # --- running
-    _event("started", _I, "The daemon serves.", version="", pool="", block_size=""),
-    _event("stopping", _I, "The daemon hands its blocks over and ends.", signal="who wants it so"),
-    _event("stopped", _I, "The daemon has ended."),
+    _event("started", _I, "The daemon started.", version="", pool="", block_size=""),
+    _event(
+        "stopping", _I, "The daemon is flushing its leases to replicas and shutting down.",
+        signal="cause of the shutdown",
+    ),
+    _event("stopped", _I, "The daemon stopped."),
     _event(
         "config-changed", _I, "A change of the shared configuration took effect.",
         version="version of the latest change", by="node on which it was made", entries="number of shared entries",
@@ -288,30 +301,30 @@ EVENTS: tuple[LogEvent, ...] = (
         "Without peers, apply a backup with ddhcpctl config apply.", set_aside="new name of the file",
     ),
     _event(
-        "reloaded", _I, "The configuration was read anew.",
-        applied="keys whose change is in force", needs_restart="keys whose change is not",
+        "reloaded", _I, "The configuration was reloaded.",
+        applied="changed keys that took effect", needs_restart="changed keys that need a restart",
     ),
     _event(
-        "reload-failed", _E, "The configuration cannot be used. The former one stays in force.",
-        "ddhcp --check-config says all that is wrong with it.", because="the first problem",
-        problems="how many there are",
+        "reload-failed", _E, "A reload failed. The previous configuration stays active.",
+        "ddhcp --check-config lists all errors.", because="the first error",
+        problems="number of errors",
     ),
-    _event("log-level", _I, "The operator changed what is logged.", level="the least important that is"),
-    _event("log-reopened", _I, "The log file was opened anew."),
+    _event("log-level", _I, "The log level was changed.", level="the new level"),
+    _event("log-reopened", _I, "The log file was reopened."),
     _event(
-        "lines-suppressed", (_D, _I, _W, _E), "Too many lines of one event came in a short time.",
-        of="the event", lines="how many were left out",
+        "lines-suppressed", (_D, _I, _W, _E), "An event exceeded the log rate limit.",
+        of="the event", lines="number of suppressed lines",
     ),
     _event("hook-failed", _E, "The hook command could not be run.", command="", error=""),
-    _event("hook-killed", _W, "A hook ran for too long and was killed.", pid="", seconds="the limit"),
+    _event("hook-killed", _W, "A hook timed out and was killed.", pid="", seconds="the limit"),
     _event(
-        "hook-dropped", _W, "Hooks take longer than events come. A call was left out. Said again when their number has "
-        "doubled.",
-        dropped="how many so far",
+        "hook-dropped", _W,
+        "A hook call was dropped because the queue is full. Logged again each time the total doubles.",
+        dropped="total since startup",
     ),
     _event(
-        "hooks-unfinished", _W, "The daemon stopped before all hooks were through.",
-        waiting="calls that were never run", running="hooks that still ran",
+        "hooks-unfinished", _W, "The daemon stopped with hook calls outstanding.",
+        waiting="calls that were never run", running="hooks still running",
     ),
     _event(
         "names-failed", _E, "The hosts file cannot be written. Writing is retried.",
@@ -327,18 +340,18 @@ EVENTS: tuple[LogEvent, ...] = (
         "Rename the client, or delete the record if it is obsolete.", name="", address="", mac="",
     ),
     _event(
-        "http-serving", _I, "The HTTP interface serves.",
-        address="where", reading="who may read: open (everybody), token, or nobody",
-        changes="whether it may change anything",
+        "http-serving", _I, "The HTTP server is listening.",
+        address="listen address", reading="read access: open, token or nobody",
+        changes="whether write requests are enabled",
     ),
     _event(
-        "http-closed", _W, "Other machines reach the HTTP interface, and no token was given: nobody may read.",
+        "http-closed", _W, "HTTP listens on a non-loopback address without a token, so all requests are denied.",
         advice=""
     ),
-    _event("http-error", _E, "The HTTP interface failed.", error="", where=WHERE),
+    _event("http-error", _E, "An error occurred in the HTTP server.", error="", where=WHERE),
     _event(
-        "internal-error", _E, "A fault of the program: one event was not handled, everything else goes on.",
-        "Please report it with the lines that follow.", where=WHERE, error="",
+        "internal-error", _E, "An event handler raised an exception. The event is dropped and the daemon continues.",
+        "Please report this bug with the traceback.", where=WHERE, error="",
     ),
 )  # fmt: skip
 BY_NAME: Mapping[str, LogEvent] = {event.name: event for event in EVENTS}

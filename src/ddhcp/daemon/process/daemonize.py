@@ -60,7 +60,7 @@ def _await(reader: int) -> int:
         message += chunk
     if message == _READY:
         return 0
-    text = message.decode(errors="replace") or "the daemon ended before it was ready; see its log"
+    text = message.decode(errors="replace") or "the daemon exited before it was ready; see its log"
     sys.stderr.write(f"ddhcp: {text}\n")
     sys.stderr.flush()
     return 2

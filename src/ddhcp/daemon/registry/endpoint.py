@@ -17,7 +17,7 @@ try:
     from requests import PreparedRequest, Response, Session
     from requests.adapters import HTTPAdapter
 except ModuleNotFoundError as error:
-    raise StartError(f"for a registry {how_to_get(error)}") from None
+    raise StartError(f"to use etcd: {how_to_get(error)}") from None
 
 TIMEOUT_S: Final = 3.0
 _MAX_RESPONSE_BYTES: Final = 64 << 20  # enough for the addresses of hundreds of thousands of nodes

@@ -41,7 +41,7 @@ def _tls(settings: Settings) -> ssl.SSLContext | None:
     except OSError as error:  # ssl.SSLError is one
         files = ", ".join(file for file in (ca, certificate, key) if file is not None)
         raise StartError(
-            f"registry: {files}: {error.strerror or error}; ca-file, cert-file and key-file hold PEM"
+            f"registry: {files}: {error.strerror or error}; ca-file, cert-file and key-file must be PEM files"
         ) from None
     return context
 

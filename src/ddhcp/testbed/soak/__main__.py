@@ -118,10 +118,10 @@ def main(argv: Sequence[str] | None = None) -> int:
         prog="soak", description="Run real daemons and clients under random faults, and check every lease."
     )
     parser.add_argument("--pair", action="store_true", help="two servers on one LAN instead of a mesh of three")
-    parser.add_argument("--minutes", type=_positive, default=60.0, help="how long (60)")
+    parser.add_argument("--minutes", type=_positive, default=60.0, help="duration (default 60)")
     parser.add_argument("--clients", type=int, choices=range(1, 1001), metavar="N", default=40, help="simulated (40)")
-    parser.add_argument("--seed", type=int, default=1, help="of everything random (1)")
-    parser.add_argument("--logs", type=Path, metavar="DIRECTORY", help="keep the logs there")
+    parser.add_argument("--seed", type=int, default=1, help="random seed (default 1)")
+    parser.add_argument("--logs", type=Path, metavar="DIRECTORY", help="directory in which to keep the logs")
     given = parser.parse_args(argv)
     try:
         if given.pair:

@@ -69,8 +69,8 @@ class FaultInjector:
             Fault("deaf", promise_s / 4, lambda: one_way(others, here)),
             Fault(f"{LOST_PERCENT} % of multicasts lost", promise_s / 2, lambda: multicast_loss(LOST_PERCENT)),
             Fault("standing still", promise_s / 4, self._frozen),
-            Fault("standing still for longer than its promise", promise_s + 10.0, self._frozen),
-            Fault("another's clock set", 5.0, self._clock_set),
+            Fault("paused beyond its claim lifetime", promise_s + 10.0, self._frozen),
+            Fault("a peer's clock stepped", 5.0, self._clock_set),
         )
 
     def is_disturbed(self) -> bool:

@@ -10,7 +10,7 @@ ddhcp -d -L -t 2 -c eth0 -i eth0 --store memory
 is_heard
 ss -ulpn sport = :67 | grep ddhcp
 ddhcpctl status --json
-ddhcpctl explain 02:00:5e:10:00:01 | grep "Nothing was heard from it lately"
+ddhcpctl explain 02:00:5e:10:00:01 | grep "No recent message from this client"
 # What a start says that cannot be.
 says() {
     ! ddhcp -c eth0 -i eth0 --store memory -C /run/ddhcp/second.sock 2>/tmp/ddhcp-docs/said
