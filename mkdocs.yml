@@ -1,5 +1,5 @@
 site_name: ddhcp
-site_description: A DHCP server for networks in which nobody is in charge
+site_description: A highly available, distributed DHCPv4 server
 docs_dir: docs
 site_dir: site
 strict: true
@@ -33,7 +33,7 @@ markdown_extensions:
 nav:
   - index.md
   - tutorial.md
-  - Set it up:
+  - Setup:
       - how-to/install.md
       - how-to/two-servers.md
       - how-to/mesh.md
@@ -44,7 +44,7 @@ nav:
       - how-to/change-over.md
       - how-to/classic-swarm.md
       - how-to/sizing.md
-  - Run it:
+  - Operation:
       - how-to/shared-configuration.md
       - how-to/reservations.md
       - how-to/network-boot.md
@@ -53,7 +53,7 @@ nav:
       - how-to/troubleshooting.md
       - how-to/upgrade.md
       - security.md
-  - Look up:
+  - Reference:
       - configuration.md
       - options.md
       - ddhcpctl.md
@@ -61,12 +61,13 @@ nav:
       - events.md
       - api.md
       - support.md
-  - Understand it:
+      - glossary.md
+  - Design:
       - explanation/how-it-works.md
       - explanation/comparison.md
       - protocol.md
       - performance.md
-  - Work on it:
+  - Development:
       - development.md
       - simulator.md
       - fuzzing.md

@@ -298,11 +298,11 @@ def test_what_is_no_text_is_refused() -> None:
         (
             "[[reservation]]\nmac = '02:00:00:00:00:01'\n"
             "[[reservation]]\nmac = ['02:00:00:00:00:02', '02-00-00-00-00-01']",
-            "f.toml:4: reservation[2].mac: 02:00:00:00:00:01 stands at reservation[1] already",
+            "f.toml:4: reservation[2].mac: 02:00:00:00:00:01 is already used by reservation[1]",
         ),
         (
             "[[reservation]]\ncalled = 'A'\n[[reservation]]\ncalled = 'a'",
-            "f.toml:4: reservation[2].called: a stands at reservation[1] already",
+            "f.toml:4: reservation[2].called: a is already used by reservation[1]",
         ),
         ("[dhcp]\nlease-time = 100\nmin-lease-time = 200", "f.toml:1: dhcp: lease time 100 s is not between"),
         ("[[class]]\nname = 'a'", "f.toml:1: class[1]: class a: give a criterion"),

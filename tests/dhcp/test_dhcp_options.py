@@ -135,7 +135,7 @@ def test_the_text_of_an_option_gives_the_same_bytes(code: int, value: bytes) -> 
         ("domain-search", "ä.example", "is not ASCII"),
         ("domain-name", "", "it is empty"),
         ("domain-name", 5, "5 is not text"),
-        ("ip-forwarding", "maybe", "'maybe' is neither"),
+        ("ip-forwarding", "maybe", "'maybe' is not a boolean"),
         ("rapid-commit", False, "leave the option out"),
         ("vendor-specific", "6", "is not a number, = and up to 255 bytes"),
         ("224", "xyz", "is not hexadecimal"),
