@@ -20,7 +20,7 @@ MODES = {"no key": PLAIN, "mixed": MIXED, "strict": STRICT}
 
 def table() -> dict[str, list[str]]:
     """What the page says: by deed, yes or no for each mode."""
-    text = PAGE.read_text().split("| he |")[1].split("\n\n")[0]
+    text = PAGE.read_text().split("| the attacker |")[1].split("\n\n")[0]
     rows = [[re.sub(r"\*", "", cell).strip() for cell in line.split("|")[1:-1]] for line in text.splitlines()[2:]]
     return {row[0]: row[1:] for row in rows}
 
@@ -101,14 +101,14 @@ def reads(world: World) -> bool:
 
 DEEDS: dict[str, Callable[[World], bool]] = {
     "takes a block that another node owns": takes_a_block,
-    "keeps such a node from leasing new addresses out of its block": stops_leasing,
-    "ends the lease of a client there": ends_a_lease,
-    "leases addresses there for clients that do not exist": leases_for_nobody,
-    "gives a block up in its owner's name": gives_up,
-    "plays back, a dozen seconds later, a message that he kept from arriving": plays_back,
-    "prolongs the lease of a client": prolongs,
+    "stops a node from allocating in its block": stops_leasing,
+    "ends a client's lease": ends_a_lease,
+    "creates leases for fake clients in a node's block": leases_for_nobody,
+    "releases a block in its owner's name": gives_up,
+    "intercepts a message and replays it 12 s later": plays_back,
+    "renews a client's lease": prolongs,
     "takes a free block": takes_a_free_block,
-    "reads who has which address": reads,
+    "reads leases": reads,
 }
 
 

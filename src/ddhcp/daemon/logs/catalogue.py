@@ -179,7 +179,7 @@ EVENTS: tuple[LogEvent, ...] = (
         block=BLOCK, leases=LEASES, held_seconds="",
     ),
     _event(
-        "block-taken-over", _I, "This node, a replica, now announces a block in place of its previous owner.",
+        "block-taken-over", _I, "This node, a replica, now announces a block in place of an owner that stopped or that it precedes.",
         block=BLOCK, leases=LEASES, promised_seconds="claim lifetime",
     ),
     _event(
