@@ -60,7 +60,7 @@ class Announcement(Component):
         """Announce a block if that is this node's duty. Returns when to look again."""
         context, index = self._context, replicas.index
         block = self._table.get(index)
-        is_able = context.link_up and not context.stopping and context.has(Remedy.GUARDIAN)
+        is_able = context.link_up and context.can_commit and not context.stopping and context.has(Remedy.GUARDIAN)
         if not is_able or replicas.syncing_since is not None or index in self._table.ours:
             return math.inf
         is_leader = self._replica_sets.is_leader(replicas)

@@ -71,7 +71,7 @@ class OwnBlocks(Component):
         if block.index in self._holds:
             self._leases.suspend_block(block.index)
         self._orphans.on_owned(block, now, is_complete=is_complete)
-        if self._holds.is_adopted(block.index):
+        if self._holds.is_adopted(block.index) and former != self._context.address:
             block.former_owner = former
             until = now + self._context.promise_s
             self._persisted_claims.may_be_anothers(StoredClaim(block.index, former_id, former, until))
@@ -138,6 +138,8 @@ class OwnBlocks(Component):
             self._table.apply(block.index, BlockEvent.TIMED_OUT)
             self._leases.suspend_block(block.index)
             self._choice.let_go(block.index)
+            if (replicas := self._replica_sets.get(block.index)) is not None:
+                self._replica_sets.resynchronise(replicas, now)  # this node may have been declared down
             self._context.count("swarm.blocks_fenced")
             self._context.log(logging.WARNING, "promise-lapsed", block=block.index)
         self._inquirer.begin(blocks, now, SOON_GAP_S if self._context.has_partner else math.inf)

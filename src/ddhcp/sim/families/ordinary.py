@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ..setup import Setup
+from .family import chosen
 
 LARGEST = 100  # nodes
 SIZE_WEIGHTS = (900, 80, 17, 3)  # of swarms of 2 to 5, 6 to 10, 11 to 30, and more nodes
@@ -43,7 +44,7 @@ def draw_setup(seed: int, fixed: Mapping[str, object]) -> Setup:
         "spare_leases": rng.choice((0, 1, 2, 4)),
         "learning": rng.random() < 0.7,
         "staggered": rng.random() < 0.6,
-        "fault_rate": 3600 / lease_s * rng.choice((0.5, 1.0, 2.0)),
+        "fault_rate": 3600 / chosen(fixed, "lease_s", lease_s) * rng.choice((0.5, 1.0, 2.0)),
         "drift": rng.choice((0.0, 0.0, 0.001, 0.01)),
         "commit_s": rng.choice((0.0, 0.005, 0.05, 1.0)),
         "join_s": lease_s * rng.choice((0.1, 1.0, 3.0)),
