@@ -250,6 +250,7 @@ class Node:
 
     def _on_store_health(self, event: e.StoreHealth, now: float) -> None:
         self._context.can_commit = event.is_writable
+        self._components.supervisor.review_all()
         self._context.internal_events.append(AddressesFree())
 
     def _on_declare_peer_down(self, event: e.DeclarePeerDown, now: float) -> None:

@@ -12,7 +12,7 @@ from ..effects import ForgetBlock
 from ..membership.persisted_claims import PersistedClaims
 from ..records import StoredBlock, StoredClaim
 from ..remedies import Remedy
-from ..state.blocks import Block, BlockEvent
+from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockEvent
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
 from ..state.lease import SELF
@@ -71,7 +71,9 @@ class OwnBlocks(Component):
         if block.index in self._holds:
             self._leases.suspend_block(block.index)
         self._orphans.on_owned(block, now, is_complete=is_complete)
-        if self._holds.is_adopted(block.index) and former != self._context.address:
+        if self._holds.is_adopted(block.index):
+            if former == self._context.address:  # or a restart would take this node for a missing peer
+                former = UNKNOWN_ADDRESS
             block.former_owner = former
             until = now + self._context.promise_s
             self._persisted_claims.may_be_anothers(StoredClaim(block.index, former_id, former, until))
