@@ -1,4 +1,4 @@
-"""The block state table of the code as a Markdown table and as a drawing, for docs/protocol.md."""
+"""Render the block state machine as a table and a diagram for docs/protocol.md."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _WIDTH, _HEIGHT, _RADIUS_X, _RADIUS_Y, _BOX_X, _BOX_Y = 1000, 720, 400, 290, 62,
 
 
 def table() -> str:
-    """States and transitions as Markdown."""
+    """Render the states and transitions as Markdown."""
     lines = ["| no. | shown as | state | meaning |", "| --- | --- | --- | --- |"]
     lines += [f"| {int(s)} | {s.classic} | {s.name} | {_MEANINGS[s]} |" for s in BlockState]
     states = list(BlockState)
@@ -57,7 +57,7 @@ def _label(events: list[BlockEvent]) -> list[str]:
 
 
 def drawing() -> str:
-    """Every change of state as an arrow, in SVG."""
+    """Render the state diagram as SVG."""
     places = {
         state: (
             _WIDTH / 2 + _RADIUS_X * math.cos(math.radians(angle)),
@@ -89,7 +89,7 @@ def drawing() -> str:
 def _arrow(start: tuple[float, float], end: tuple[float, float], label: list[str]) -> list[str]:
     (x1, y1), (x2, y2) = start, end
     length = math.hypot(x2 - x1, y2 - y1)
-    across_x, across_y = (y1 - y2) / length, (x2 - x1) / length  # to the right of the way, so that two ways part
+    across_x, across_y = (y1 - y2) / length, (x2 - x1) / length  # offset, to separate opposite arrows
     bend_x, bend_y = (x1 + x2) / 2 + 60 * across_x, (y1 + y2) / 2 + 60 * across_y
     x1, y1 = _edge_of_box(x1, y1, bend_x, bend_y)
     x2, y2 = _edge_of_box(x2, y2, bend_x, bend_y)

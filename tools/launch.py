@@ -11,7 +11,7 @@ ROOT = Path(__file__).resolve().parent.parent
 
 
 def main() -> int:
-    """Run the command named by the first argument; its exit status."""
+    """Run the command named by the first argument, and return its exit status."""
     name = sys.argv[1]
     sys.path.insert(0, str(ROOT / "src"))
     from ddhcp.missing import how_to_get

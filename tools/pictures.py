@@ -1,4 +1,4 @@
-"""Makes the pictures of the dashboard and of ddhcpctl in docs/images, from a mesh at work in network namespaces.
+"""Take the screenshots in docs/images from a running testbed.
 
 Usage (as root): python tools/pictures.py. Needs Debian's chromium.
 """
@@ -73,7 +73,7 @@ ARGUMENTS = ("-L", "-t", "2", "-b", "3")
 
 
 def clients(realm: int) -> list[DhcpClient]:
-    """What is switched on in a realm."""
+    """Create a realm's example clients."""
     rng = random.Random(realm)
     number = 12 if realm == 0 else rng.randint(3, 9)
     return [
@@ -87,7 +87,7 @@ def clients(realm: int) -> list[DhcpClient]:
 
 
 def live(crowds: list[Crowd], seconds: float) -> None:
-    """Let every client live for a while."""
+    """Run all clients for ``seconds``."""
     until = time.monotonic() + seconds
     while time.monotonic() < until:
         for crowd in crowds:
@@ -110,7 +110,7 @@ def connect_client_links() -> None:
 
 @contextlib.contextmanager
 def mesh_at_work(directory: Path) -> Iterator[tuple[Mesh, str]]:
-    """A mesh with clients, of which one is denied and one has moved, and the address of the latter."""
+    """Yield a running mesh with a denied and a roamed client, and the latter's address."""
     key = directory / "key"
     key.touch(0o600)
     key.write_text(os.urandom(32).hex())
@@ -139,7 +139,7 @@ def mesh_at_work(directory: Path) -> Iterator[tuple[Mesh, str]]:
 
 
 def terminal(mesh: Mesh, name: str, *arguments: str) -> None:
-    """Run ddhcpctl at a terminal and keep what it shows as docs/images/NAME.svg."""
+    """Run ddhcpctl in a pseudo-terminal and save its output as docs/images/NAME.svg."""
     environment = os.environ | {
         "COLUMNS": str(COLUMNS), "LINES": str(ROWS), "TERM": "xterm-256color",
         RUNTIME_DIR_VARIABLE: str(mesh.network.runtime_directory(0)),
@@ -160,13 +160,13 @@ def terminal(mesh: Mesh, name: str, *arguments: str) -> None:
         console.print(Text.assemble(("$ ", "dim"), (f"ddhcpctl {' '.join(arguments)}", "bold")))
         console.print(text)
         picture = console.export_svg(title="ddhcpctl", unique_id=name)
-    # rich's pictures name a font to be fetched from elsewhere; the reader's own will do.
+    # Remove rich's reference to a remote font.
     picture = re.sub(r"@font-face \{.*?\}\s*", "", picture, flags=re.DOTALL).replace("Fira Code,", "")
     (IMAGES / f"{name}.svg").write_text("\n".join(line.rstrip() for line in picture.splitlines()) + "\n")
 
 
 def dashboard(url: str) -> None:
-    """The page in light and dark, and as a phone shows it."""
+    """Take light, dark and phone screenshots of the dashboard."""
     flags = ["--headless", "--no-sandbox", "--disable-gpu", "--no-first-run"]
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=flags)

@@ -1,5 +1,4 @@
-"""Writes src/ddhcp/control_protocol/vendors.txt, the makers of network cards, from the file oui.csv of Debian's package
-ieee-data.
+"""Generate src/ddhcp/control_protocol/vendors.txt from oui.csv in Debian's ieee-data package.
 
 Usage: python tools/vendors.py /usr/share/ieee-data/oui.csv
 """
@@ -12,8 +11,8 @@ import sys
 from pathlib import Path
 
 TARGET = Path(__file__).resolve().parent.parent / "src" / "ddhcp" / "control_protocol" / "vendors.txt"
-LONGEST = 24  # characters of a name: what a column has room for
-# What kind of company it is tells nobody which device it makes.
+LONGEST = 24  # characters per vendor name
+# Legal forms and generic words, which are stripped.
 _FORM = re.compile(
     r"[\s,.(]+(inc|incorporated|corp|corporation|company|co|ltd|limited|llc|l\.l\.c|gmbh|ag|kg|s\.?a|s\.?p\.?a|s\.?r\.?l"
     r"|s\.?a\.?s|b\.?v|n\.?v|a/?s|ab|oy|plc|pty|pte|technolog(y|ies)|electronics?|foundation|international|systems?|(co|pte|pty)\W*ltd)"
@@ -23,7 +22,7 @@ _FORM = re.compile(
 
 
 def short(name: str) -> str:
-    """A company's name as people say it."""
+    """Shorten a company name for display."""
     name = " ".join(name.encode("ascii", "ignore").decode().split())
     while (shorter := _FORM.sub("", name)) != name and len(shorter) > 1:
         name = shorter
@@ -31,7 +30,7 @@ def short(name: str) -> str:
 
 
 def main(source: str) -> None:
-    """Write the file."""
+    """Write the vendor table."""
     with open(source, newline="", encoding="utf-8") as file:
         makers = {row["Assignment"].upper(): short(row["Organization Name"]) for row in csv.DictReader(file)}
     lines = (f"{prefix}{name}" for prefix, name in sorted(makers.items()) if name and name != "Private")

@@ -1,10 +1,10 @@
-"""ddhcp: a distributed DHCP daemon for networks that nobody runs centrally."""
+"""ddhcp: a highly available, distributed DHCPv4 server."""
 
 __version__ = "0.3.0"
 
 
 def build() -> str:
-    """What packets pass here: "compiled" code, or "pure Python"."""
-    from .core import pool  # whichever of its files Python has chosen
+    """Return the build type of the packet path: "compiled" or "pure Python"."""
+    from .core import pool  # either the extension module or the source
 
     return "pure Python" if str(pool.__file__).endswith((".py", ".pyc")) else "compiled"

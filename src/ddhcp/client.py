@@ -1,7 +1,6 @@
-"""A DHCP client as RFC 2131 describes it (4.4): what it asks for, when it asks again, and what it makes of answers.
+"""The DHCP client state machine of RFC 2131 4.4.
 
-It has no sockets, no clock and no randomness of its own. The clients of the simulator and of the test network derive
-from it.
+It has no I/O, clock or randomness of its own. The simulator and the testbed subclass it.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ DECLINE_WAIT_S = 10.0  # RFC 2131 3.1.5
 
 
 class ClientState(enum.StrEnum):
-    """RFC 2131 figure 5. OFF: the machine says nothing, but it may hold a lease."""
+    """The client states of RFC 2131 figure 5, plus OFF: silent, but possibly holding a lease."""
 
     OFF = "OFF"
     SELECTING = "SELECTING"
@@ -35,16 +34,19 @@ class ClientState(enum.StrEnum):
 
 SERVED = frozenset((ClientState.BOUND, ClientState.RENEWING, ClientState.REBINDING))
 
-Source = TypeVar("Source")  # who answered, as far as the deriving class wants to know
+Source = TypeVar("Source")  # identifies a reply's sender to the subclass
 
 
 class LeaseClient(Generic[Source]):
-    """``chaddr``: 16 bytes. ``address``: leased, 0 if none. ``old_address``: of the last lease, which the client would
-    like to have again. ``lease_ends_at``, ``now``: instants of any monotonic clock, in seconds."""
+    """Base class of DHCP clients; subclasses provide transport and timers.
+
+    ``chaddr``: 16 bytes. ``address``: the leased address, or 0. ``old_address``: the previous one, which it requests
+    again. Times are monotonic seconds.
+    """
 
     restart_after_nak_s = 1.0
     counts_from_request = True  # the lease runs from the request, not from the answer (RFC 2131 4.4.1)
-    wants_broadcasts = False  # it cannot take unicasts before its interface has an address
+    wants_broadcasts = False  # set the broadcast flag
 
     def __init__(self, chaddr: bytes, rng: random.Random) -> None:
         self.chaddr = chaddr
@@ -62,78 +64,78 @@ class LeaseClient(Generic[Source]):
 
     @property
     def is_served(self) -> bool:
-        """Whether it has an address and nothing is wrong."""
+        """Whether the client has a lease and is being served normally."""
         return self.state in SERVED
 
     # --- what the deriving class does ---------------------------------------------------------------
 
     def send(self, message: Message, *, is_unicast: bool) -> None:
-        """Send to the server that gave the lease, or to all."""
+        """Unicast a message to the lease's server, or broadcast it."""
         raise NotImplementedError
 
     def wake_at(self, instant: float) -> None:
-        """Have :meth:`wake` called then, and no more at any earlier instant; infinity for never."""
+        """Schedule :meth:`wake`, replacing the previous timer; infinity cancels it."""
         raise NotImplementedError
 
     def waited_s(self, now: float) -> int:
-        """For how long the client has wanted an address, as it tells the server; below 65536."""
+        """Return the value of the 16-bit ``secs`` field."""
         return 0
 
     def wishes(self) -> dict[int, bytes]:
-        """Further options of a DISCOVER or REQUEST."""
+        """Return additional options for DISCOVER and REQUEST."""
         return {}
 
     def offered(self, source: Source) -> None:
-        """An address was offered, and the client is about to ask for it."""
+        """Called on an OFFER, before the client requests it."""
 
     def bound(self, was: ClientState, now: float, source: Source) -> None:
-        """The lease of ``address`` was granted or prolonged. ``was``: the state in which the client asked."""
+        """Called when a lease is granted or renewed. ``was``: the previous state."""
 
     def refused(self, now: float, source: Source) -> None:
-        """A server refused what the client asked for; the client still has its address, if it had one."""
+        """Called on a NAK, before the address is dropped."""
 
     def expired(self, now: float) -> None:
-        """The lease has ended; the client still has its address."""
+        """Called when the lease expires, before the address is dropped."""
 
     # --- what its user wants ------------------------------------------------------------------------
 
     def begin(self, state: ClientState, now: float) -> None:
-        """Enter a state in which something is asked, and ask."""
+        """Enter ``state`` and send its first message."""
         self.state = state
         self.attempts = 0
         self.xid = self.rng.getrandbits(32)
         self.ask(now)
 
     def discover(self, now: float) -> None:
-        """Ask for any address."""
+        """Start over with a DISCOVER."""
         self.begin(ClientState.SELECTING, now)
 
     def go_off(self) -> None:
-        """Say nothing from now on. A lease is kept to its end."""
+        """Stop sending, but keep the lease until it expires."""
         self.state = ClientState.OFF
         self.wake_at(math.inf)
 
     def release(self, now: float) -> None:
-        """Give the address back, and say nothing from now on."""
+        """Send a RELEASE and switch off."""
         if self.address and self.lease_ends_at > now and self.is_served:
             self.send(self.message(c.RELEASE, now, ciaddr=self.address, server_id=self.server_id), is_unicast=True)
             self.drop()
         self.go_off()
 
     def decline(self, now: float) -> None:
-        """Tell the server that somebody else uses the address, and ask for another one after a while."""
+        """Send a DECLINE, and start over after a delay."""
         self.send(self.message(c.DECLINE, now, requested=self.address, server_id=self.server_id), is_unicast=False)
         self.drop()
         self._start_over(now + DECLINE_WAIT_S)
 
     def drop(self) -> None:
-        """The address is the client's no more; it is remembered as the one that it would like."""
+        """Give up the address, remembering it as the preferred one."""
         if self.address:
             self.old_address, self.address = self.address, 0
             self.lease_ends_at = -math.inf
 
     def _start_over(self, at: float) -> None:
-        """Ask for any address at that instant."""
+        """Schedule a DISCOVER for time ``at``."""
         self.old_address = 0
         self._select(at)
 
@@ -145,14 +147,18 @@ class LeaseClient(Generic[Source]):
     # --- asking -------------------------------------------------------------------------------------
 
     def ask(self, now: float) -> None:
-        """Send what the state asks for, for the first time or again."""
+        """Send or retransmit the current state's message."""
         self.attempts += 1
         self._asked_at = now
         self.wake_at(now + self.retry_delay_s(now))
         self.send(self._request(now), is_unicast=self.state is ClientState.RENEWING)
 
     def retry_delay_s(self, now: float) -> float:
-        """RFC 2131 4.1: 4, 8, 16 ... 64 s, a second more or less; half of what is left when renewing (4.4.5)."""
+        """Return the retransmission delay.
+
+        It doubles from 4 to 64 s with 1 s of jitter (RFC 2131 4.1), or is half the remaining time when renewing
+        (4.4.5).
+        """
         if self.state is ClientState.RENEWING:
             return max(FIRST_RETRY_S, (self._t2_at - now) / 2)
         if self.state is ClientState.REBINDING:
@@ -161,7 +167,7 @@ class LeaseClient(Generic[Source]):
         return base_s + self.rng.uniform(-1.0, 1.0)
 
     def _request(self, now: float) -> Message:
-        """What is asked in each state (RFC 2131 table 4)."""
+        """Build the message for the current state (RFC 2131 table 4)."""
         state = self.state
         if state is ClientState.SELECTING:
             return self.message(c.DISCOVER, now, requested=self.wished_address())
@@ -172,13 +178,13 @@ class LeaseClient(Generic[Source]):
         return self.message(c.REQUEST, now, ciaddr=self.address)
 
     def wished_address(self) -> int:
-        """The address that a DISCOVER names, 0 for none."""
+        """Return the address to request in a DISCOVER, or 0."""
         return self.address or self.old_address
 
     def message(
         self, kind: int, now: float, *, xid: int | None = None, ciaddr: int = 0, requested: int = 0, server_id: int = 0
     ) -> Message:
-        """A message of this client."""
+        """Build a DHCP message of type ``kind`` from this client."""
         options = {c.OPT_MESSAGE_TYPE: bytes((kind,))}
         if requested:
             options[c.OPT_REQUESTED_ADDRESS] = requested.to_bytes(4, "big")
@@ -198,7 +204,7 @@ class LeaseClient(Generic[Source]):
         return xid == self.xid
 
     def receive(self, message: Message, now: float, source: Source) -> None:
-        """Take a server's answer to this client; what does not fit the state is ignored."""
+        """Handle a server's reply, ignoring it if the current state does not expect it."""
         kind, state = message.message_type, self.state
         if kind == c.OFFER:
             if state is ClientState.SELECTING and self.is_awaited(message.xid):
@@ -245,7 +251,7 @@ class LeaseClient(Generic[Source]):
     # --- time ---------------------------------------------------------------------------------------
 
     def wake(self, now: float) -> None:
-        """The instant that :meth:`wake_at` was told has come."""
+        """Handle the timer set by :meth:`wake_at`."""
         state = self.state
         if state is ClientState.OFF:
             return

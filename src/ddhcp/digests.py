@@ -1,6 +1,6 @@
-"""BLAKE2b (RFC 7693), and comparing what nobody is to guess.
+"""BLAKE2b (RFC 7693) and constant-time comparison.
 
-``hashlib`` and ``hmac`` have the same two functions, but load OpenSSL for their other ones: several megabytes.
+Importing them from ``hashlib`` and ``hmac`` would load OpenSSL, which costs several megabytes.
 """
 
 from __future__ import annotations
@@ -16,6 +16,6 @@ else:
     try:
         from _blake2 import blake2b
         from _operator import _compare_digest as compare_digest
-    except ImportError:  # a Python that keeps them elsewhere
+    except ImportError:  # this Python lacks the private modules
         from hashlib import blake2b
         from hmac import compare_digest

@@ -1,10 +1,10 @@
-"""Times as people write them: seconds, or text such as "5m", "1 hour" and "1h30m"; and as they read them."""
+"""Parse and format durations such as "5m", "1 hour" and "1h30m"."""
 
 from __future__ import annotations
 
 import re
 
-_MAX_DIGITS = 10  # as many as the largest number of 32 bits has
+_MAX_DIGITS = 10  # enough for 32 bits
 _MAX_TEXT = 40
 _UNITS_S = {
     name: seconds
@@ -21,20 +21,20 @@ _PART = re.compile(r"\s*([0-9]{1,10}(?:\.[0-9]{1,6})?)\s*([A-Za-z]{1,7})\s*(?:,|
 
 
 def whole_number(text: str) -> int | None:
-    """The number that ``text`` is, None if it is anything but plain digits. Zeros in front mean nothing."""
+    """Parse decimal digits, ignoring leading zeros; return None for anything else."""
     digits = text.strip().lstrip("0") or text.strip()[-1:]
     return int(digits) if digits.isascii() and digits.isdigit() and len(digits) <= _MAX_DIGITS else None
 
 
 def read_seconds(text: str) -> int | None:
-    """The whole seconds that ``text`` is, with units or without; None if it is anything else."""
+    """Parse a duration with optional units into seconds; return None if it is invalid."""
     seconds = whole_number(text)
     if seconds is not None or len(text) > _MAX_TEXT:
         return seconds
     total, position = 0.0, 0
     while position < len(text.rstrip()):
         found = _PART.match(text, position)
-        # "M" are months to some programs and minutes to others.
+        # "M" is ambiguous: months or minutes.
         if found is None or found[2] == "M" or found[2].lower() not in _UNITS_S:
             return None
         total += float(found[1]) * _UNITS_S[found[2].lower()]
@@ -43,7 +43,7 @@ def read_seconds(text: str) -> int | None:
 
 
 def duration(seconds: float | None) -> str:
-    """A span of time in two units at most: ``4m 20s``."""
+    """Format a duration with at most two units: ``4m 20s``."""
     if seconds is None:
         return "-"
     left = round(abs(seconds))

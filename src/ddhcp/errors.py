@@ -1,14 +1,14 @@
-"""What stops a start."""
+"""Errors that prevent startup."""
 
 from collections.abc import Sequence
 
 
 class StartError(Exception):
-    """The daemon cannot start as asked; the text is one line that says what is wrong and what to do. Exit status 2."""
+    """The daemon cannot start (exit status 2). The message is one line with cause and remedy."""
 
 
 class SettingsError(StartError):
-    """The settings cannot be used. ``lines``: one for each thing that is wrong."""
+    """The configuration is invalid. ``lines`` has one message per error."""
 
     def __init__(self, lines: Sequence[str]) -> None:
         super().__init__("\n".join(lines))

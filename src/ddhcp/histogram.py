@@ -1,4 +1,4 @@
-"""How long things take, counted into classes."""
+"""A latency histogram for metrics."""
 
 from __future__ import annotations
 
@@ -9,8 +9,10 @@ COMMIT_BOUNDS_S = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.5, 2.
 
 
 class Histogram:
-    """Durations in seconds by class; ``bounds``: the upper bounds, ascending, above which there is one class more.
-    Written by one thread; another may read, and then sees a count that is at most one too low."""
+    """Counts durations in buckets with ascending upper ``bounds`` (seconds), plus an overflow bucket.
+
+    One thread writes. A concurrent reader may miss the latest observation.
+    """
 
     __slots__ = ("_shortest", "bounds", "counts", "sum_s")
 
@@ -21,12 +23,12 @@ class Histogram:
         self.sum_s = 0.0
 
     def observe(self, seconds: float) -> None:
-        """Count one."""
+        """Record one duration."""
         self.counts[0 if seconds <= self._shortest else bisect_left(self.bounds, seconds)] += 1
         self.sum_s += seconds
 
     def cumulative(self) -> list[tuple[float, int]]:
-        """(upper bound, how many were no longer than that), the last bound being infinity."""
+        """Return (upper bound, cumulative count) per bucket; the last bound is infinity."""
         total, rows = 0, []
         for bound, number in zip((*self.bounds, float("inf")), self.counts, strict=True):
             total += number

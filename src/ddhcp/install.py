@@ -1,5 +1,4 @@
-"""The command ``ddhcp-install``: makes a service of a ddhcp that pip, pipx or uv installed. The wheel brings the unit,
-the man pages and the completions below ``share``. Here they go where systemd, man and the shells look for them."""
+"""``ddhcp-install``: copy the wheel's systemd unit, man pages and completions to the system directories."""
 
 from __future__ import annotations
 
@@ -19,7 +18,7 @@ _SERVICE = {
     "ddhcp.tmpfiles": Path("/etc/tmpfiles.d/ddhcp.conf"),
 }
 _AFTERWARDS = (["systemd-sysusers"], ["systemd-tmpfiles", "--create"], ["systemctl", "daemon-reload"])
-_PACKAGED_PROGRAMS = "/usr/bin/"  # where the unit of the Debian package has them
+_PACKAGED_PROGRAMS = "/usr/bin/"  # the path in the Debian package's unit
 _OTHERS_READ = 0o005
 _HIDDEN = (Path("/home"), Path("/root"), Path("/tmp"))  # from the service, by ProtectHome= and PrivateTmp=
 _EPILOG = """\
@@ -45,7 +44,7 @@ def build_parser() -> argparse.ArgumentParser:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command; its exit status."""
+    """Run the command and return its exit status."""
     given = build_parser().parse_args(arguments)
     try:
         programs = Path(sys.executable).parent
@@ -74,7 +73,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _files() -> Iterator[tuple[Path, Path]]:
-    """What the wheel brought, and where it belongs."""
+    """Yield (source, destination) for each file to install."""
     for file in distribution("ddhcp").files or ():
         if "share" in file.parts:
             source = Path(file.locate()).resolve()
@@ -83,8 +82,7 @@ def _files() -> Iterator[tuple[Path, Path]]:
 
 
 def _require_readable(programs: Path) -> None:
-    """The service runs as a user of its own. Raises :class:`ValueError` if that one cannot reach the programs, or the
-    Python that runs them."""
+    """Raise :class:`ValueError` if the service user cannot access the programs or their interpreter."""
     for path, cure in (
         (programs, "install ddhcp elsewhere, as the manual says (PIPX_HOME, UV_TOOL_DIR)"),
         (Path(sys.executable).resolve().parent, "install ddhcp with the system's Python (pipx --python, uv --python)"),

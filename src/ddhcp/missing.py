@@ -1,10 +1,10 @@
-"""What a command says if a Python package that it needs is not there."""
+"""Error messages for missing optional dependencies."""
 
 from __future__ import annotations
 
 
 def how_to_get(error: ModuleNotFoundError) -> str:
-    """One line that names the package and the cure. Raises the error itself if it is no package of others."""
+    """Return installation advice for a missing third-party package; re-raise other import errors."""
     package = (error.name or "").partition(".")[0]
     if package in ("", "ddhcp"):
         raise error

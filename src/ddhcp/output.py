@@ -1,4 +1,4 @@
-"""What programs tell their users while they work, and what they do when their output cannot be written any more."""
+"""Progress display and broken-pipe handling for command-line tools."""
 
 from __future__ import annotations
 
@@ -7,28 +7,27 @@ import select
 import sys
 import time
 
-EXIT_UNREAD = 128 + 13  # what a shell reports for a program whose reader left, as ``head`` does (SIGPIPE)
-PROGRESS_S = 2.0  # between two lines of progress on a terminal
-LOGGED_PROGRESS_S = 30.0  # and elsewhere, where they stay
+EXIT_UNREAD = 128 + 13  # the shell's exit status for SIGPIPE
+PROGRESS_S = 2.0  # update interval on a terminal
+LOGGED_PROGRESS_S = 30.0  # update interval in a pipe or file
 _STDOUT = 1
 
 
 def require_reader() -> None:
-    """Raise BrokenPipeError if nobody reads on, for a program that has nothing to write now."""
+    """Raise BrokenPipeError if the reader of standard output has gone, without writing."""
     poll = select.poll()
-    poll.register(_STDOUT, 0)  # errors are always told
+    poll.register(_STDOUT, 0)  # errors are reported regardless of the mask
     if any(event & select.POLLERR for _, event in poll.poll(0)):
         raise BrokenPipeError
 
 
 def discard() -> None:
-    """Give what is still buffered somewhere to go: Python flushes once more at exit."""
+    """Discard buffered output, so that the flush at exit does not fail again."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 class Progress:
-    """Shows on standard error how far the work has come: on a terminal in one line that is written anew, elsewhere in a
-    line now and then."""
+    """Shows progress on standard error: in place on a terminal, otherwise as occasional lines."""
 
     def __init__(self, *, is_quiet: bool) -> None:
         self._is_quiet = is_quiet
@@ -37,7 +36,7 @@ class Progress:
         self._width = 0
 
     def tell(self, text: str) -> None:
-        """Show this, unless something was shown just before."""
+        """Show ``text`` if the update interval has passed."""
         now = time.monotonic()
         if self._is_quiet or now - self._told_at < (PROGRESS_S if self._is_terminal else LOGGED_PROGRESS_S):
             return
@@ -49,7 +48,7 @@ class Progress:
             print(text, file=sys.stderr, flush=True)
 
     def clear(self) -> None:
-        """Make room for a line that stays."""
+        """Erase the progress line."""
         if self._width:
             print("\r" + " " * self._width + "\r", end="", file=sys.stderr, flush=True)
             self._width = 0

@@ -1,4 +1,4 @@
-"""A node whose API is asked over a bridge, as HTTP and the names file do, from other threads than the loop's."""
+"""A test node whose API is called from other threads through a Bridge."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from support.shared_config import config_manager
 
 
 class BridgedNode:
-    """``node``, and a thread that stands for the loop: it answers what comes over ``bridge``. ``now``: its clock."""
+    """Serves ``bridge`` requests for ``node`` in a thread that replaces the event loop. ``now``: its clock."""
 
     def __init__(self, node: Node, now: float) -> None:
         self.log = EventLog(logging.NullHandler(), logging.INFO)
@@ -55,7 +55,7 @@ class BridgedNode:
         raise ValueError("there is no configuration file")
 
     def close(self) -> None:
-        """Answer no more."""
+        """Stop the thread."""
         os.eventfd_write(self._ending, 1)
         self._thread.join()
         self.bridge.close()

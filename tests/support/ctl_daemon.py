@@ -1,4 +1,4 @@
-"""A control socket that answers as a test wants it to, in the way daemons do: one request, one answer, the end."""
+"""A fake control socket with scripted responses."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from ddhcp.control_protocol.protocol import Request, parse_request, request_is_c
 
 
 class Daemon:
-    """One listener in a thread. ``answer(request)`` gives the bytes of an answer; ``requests``: the bytes that came."""
+    """Listens in a thread, responds with ``answer(request)``, and records ``requests``."""
 
     def __init__(self, path: Path, answer: Callable[[Request], bytes] = lambda request: b"") -> None:
         self.path = path
@@ -39,7 +39,7 @@ class Daemon:
                     continue
 
     def close(self) -> None:
-        """Answer no more."""
+        """Stop listening."""
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
             connection.connect(str(self.path))
         self._thread.join()

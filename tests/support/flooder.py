@@ -1,11 +1,9 @@
-"""One machine on a client network that sends messages of every kind as fast as it can: under ever new client
-identifiers, with ever new hardware addresses, and in the names of others.
+"""Flood a test network with DHCP messages from new and spoofed identities until terminated.
 
-    python flooder.py INTERFACE SERVER FIRST COUNT MAC...
+Usage: python flooder.py INTERFACE SERVER FIRST COUNT MAC...
 
-``MAC``: the hardware addresses of the others, in hexadecimal.
-``SERVER``: its address. ``FIRST``, ``COUNT``: the addresses that the messages are about.
-It ends when it is told to.
+``SERVER``: the server's address. ``FIRST``, ``COUNT``: the address range to use. ``MAC``: addresses to spoof, in
+hexadecimal.
 """
 
 from __future__ import annotations
@@ -50,7 +48,7 @@ KINDS: tuple[Callable[[random.Random, int, int], Message], ...] = (
 
 
 def main() -> None:
-    os.nice(5)  # as another machine it would not take processor time from the server
+    os.nice(5)  # a real flooder would not compete with the server for CPU
     interface, server, first, count = sys.argv[1], *map(int, sys.argv[2:5])
     rng = random.Random(1)
     frames = []

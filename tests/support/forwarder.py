@@ -1,4 +1,4 @@
-"""A node's HTTP, which is served in another network namespace, at a port of the test's own."""
+"""Expose a node's HTTP server from another network namespace on a local port."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 
 class Forwarder:
-    """A TCP port in the test's namespace behind which a node's UNIX socket lies, whichever process serves it."""
+    """Forwards a local TCP port to a node's UNIX socket."""
 
     def __init__(self, path: Path) -> None:
         self._path = path

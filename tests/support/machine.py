@@ -1,4 +1,4 @@
-"""A root directory over this machine's own in which nothing that is done lasts, and which systemd can boot.
+"""A disposable overlay of the host's root file system that systemd can boot.
 
 Usage: python machine.py DIRECTORY PROGRAMS SCRIPT boots one, with copies of what is in the directory PROGRAMS, and runs
 the shell script there. The exit status is the script's, or 125 if systemd cannot run as init here.
@@ -68,26 +68,25 @@ class Machine:
         self._mounts.append(place)
 
     def show(self, directory: Path) -> None:
-        """Let a directory of this machine be seen there, under its own name, until it is booted."""
+        """Expose a host directory at the same path in the overlay, until it is booted."""
         self._mount("--rbind", str(directory), str(directory).lstrip("/"))
 
     def command(self, *command: str) -> list[str]:
-        """The command line that runs a command in there."""
+        """Wrap a command so that it runs in the overlay."""
         if self._nspawn is None:
             return ["chroot", str(self.root), *command]
         return ["nsenter", f"--target={self._init()}", "--mount", "--pid", "--ipc", "--uts", *command]
 
     def run(self, *command: str) -> str:
-        """Run a command in there; its output."""
+        """Run a command in the overlay and return its output."""
         return run(*self.command(*command))
 
     def path(self, name: str) -> Path:
-        """Where a file of the machine is."""
+        """Return the host path of a file in the overlay."""
         return self.root / name.lstrip("/")
 
     def boot(self) -> None:
-        """systemd becomes init, with no more than what is basic to a machine, in this process's own network. Raises
-        :class:`NoInit` if that cannot be."""
+        """Boot a minimal systemd in this process's network namespace. Raises :class:`NoInit`."""
         if self._nspawn is None:
             while self._mounts:
                 run("umount", "--recursive", "--lazy", str(self._mounts.pop()))
@@ -121,18 +120,18 @@ class Machine:
 
     @property
     def is_booted(self) -> bool:
-        """Whether systemd runs in there."""
+        """Whether systemd is running in the overlay."""
         return self._nspawn is not None
 
     def reboot(self) -> None:
-        """As ``systemctl reboot`` and the firmware would."""
+        """Shut down through systemd and boot again."""
         assert self._nspawn is not None
         self.run("systemctl", "reboot")
         self._nspawn.wait(BOOT_PATIENCE_S)
         self.boot()
 
     def shut_down(self) -> None:
-        """The power goes off."""
+        """Stop the machine abruptly, as in a power cut."""
         if self._nspawn is not None:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self._init(), signal.SIGKILL)
@@ -142,12 +141,12 @@ class Machine:
             _remove_cgroup(directory)
 
     def close(self) -> None:
-        """The machine is gone."""
+        """Stop the machine and remove the overlay."""
         self.shut_down()
         run("umount", "--recursive", "--lazy", str(self.root))
 
     def _init(self) -> int:
-        """The process that is init in there. Raises :class:`ProcessLookupError` if there is none (yet)."""
+        """Return the PID of the overlay's init. Raises :class:`ProcessLookupError` if there is none."""
         assert self._nspawn is not None
         children = Path(f"/proc/{self._nspawn.pid}/task/{self._nspawn.pid}/children")
         try:
@@ -156,22 +155,21 @@ class Machine:
             raise ProcessLookupError from None
 
     def _services(self) -> list[str]:
-        """What this machine's own /etc would start, which is nothing to the one that is made of it."""
+        """List the services enabled on the host, which must not start in the overlay."""
         wanted = {path.name for path in self.path("/etc/systemd/system").glob("*.wants/*")}
         scripts = {f"{path.name}.service" for path in self.path("/etc/init.d").glob("*")}
         return sorted(name for name in wanted | scripts if not name.startswith("ddhcp@"))
 
 
 def run(*command: str) -> str:
-    """Run a command that must succeed; its output."""
+    """Run a command that must succeed, and return its output."""
     result = subprocess.run(command, capture_output=True, text=True, stdin=subprocess.DEVNULL, check=False)
     assert result.returncode == 0, f"{shlex.join(command)}: {result.stdout}\n{result.stderr}"
     return result.stdout
 
 
 def _own_cgroups(name: str) -> list[Path]:
-    """New control groups below this process's own in the hierarchies that systemd looks after, so that two booted
-    machines do not share theirs."""
+    """Create child cgroups for one machine, so that two systemd instances do not share any."""
     made = []
     paths = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
     for line in Path("/proc/self/mountinfo").read_text().splitlines():
@@ -192,7 +190,7 @@ def _own_cgroups(name: str) -> list[Path]:
 
 
 def _remove_cgroup(directory: Path) -> None:
-    """Remove a control group with those below it, as soon as the kernel has noticed that nobody is in there."""
+    """Remove a cgroup tree once it is empty."""
 
     def is_removed() -> bool:
         for each in [*sorted(directory.rglob("*/"), reverse=True), directory]:
@@ -205,7 +203,7 @@ def _remove_cgroup(directory: Path) -> None:
 
 
 def _in_cgroups(arguments: list[str]) -> None:
-    """Become a command in the control groups that stand before ``--``."""
+    """Join the cgroups listed before ``--`` and exec the command after it."""
     split = arguments.index("--")
     for directory in arguments[:split]:
         Path(directory, "cgroup.procs").write_text(str(os.getpid()))

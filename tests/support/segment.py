@@ -1,4 +1,4 @@
-"""A node and the clients on its segment, for tests of what it answers: messages in, replies out, in virtual time."""
+"""Test one node's DHCP replies in virtual time."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def address(text: str) -> int:
 
 
 def keep(effect: f.Effect, blocks: dict[int, StoredBlock], leases: dict[int, StoredLease]) -> None:
-    """What a disk with these rows does with an effect."""
+    """Apply a store effect to in-memory tables."""
     if isinstance(effect, f.SaveBlock):
         blocks[effect.block.index] = effect.block
     elif isinstance(effect, f.ForgetBlock):
@@ -43,7 +43,7 @@ def keep(effect: f.Effect, blocks: dict[int, StoredBlock], leases: dict[int, Sto
 
 @dataclass
 class Reply:
-    """What the node sent to a client: the message, and the effect that says where it goes."""
+    """A decoded DHCP reply and the effect that addressed it."""
 
     message: Message
     effect: f.SendDhcp
@@ -58,7 +58,7 @@ class Reply:
 
 
 class InVirtualTime:
-    """A node that is woken when it wants to be, while time passes as the test says."""
+    """Runs a node's timers on a clock that the test advances."""
 
     node: Node
     now: float
@@ -75,7 +75,7 @@ class InVirtualTime:
 
 
 class Segment(InVirtualTime):
-    """One node that owns a block, or as many as it needs, and whoever talks to it."""
+    """A single node with claimed blocks, and helpers to act as its clients."""
 
     def __init__(self, policy: Policy | None = None, *, pool: Pool = POOL, link: e.ClientLink | None = None, **config):  # type: ignore[no-untyped-def]
         self.config = NodeConfig(pool, tentative_timeout_s=3, learning_phase=False, policy=policy or Policy(), **config)
@@ -102,7 +102,7 @@ class Segment(InVirtualTime):
     def send(
         self, message: Message | bytes, *, source: int = 0, to: int = EVERYBODY, wait_s: float = 0.25, link: str = ""
     ) -> list[Reply]:
-        """What the node answers, within the time that a probe takes. ``link``: another than the first."""
+        """Send a message and return the replies, allowing time for a probe. ``link`` defaults to the first."""
         before = len(self.replies)
         data = message if isinstance(message, bytes) else message.encode(min_size=300)
         self.feed(e.DhcpReceived(link or self.link.name, data, source, to))
@@ -111,12 +111,12 @@ class Segment(InVirtualTime):
         return self.replies[before:]
 
     def ask(self, message: Message | bytes, **arguments: int | str) -> Reply:
-        """The one answer there is."""
+        """Send a message and return its only reply."""
         (reply,) = self.send(message, **arguments)
         return reply
 
     def lease(self, client: int | bytes = 1, **options: bytes | int) -> int:
-        """DISCOVER, OFFER, REQUEST, ACK; the address."""
+        """Complete a DISCOVER, OFFER, REQUEST, ACK exchange and return the address."""
         offer = self.ask(discover(client, **options))
         assert offer.kind == c.OFFER
         ack = self.ask(request(client, o50=offer.address, o54=self.link.address, **options))
@@ -141,12 +141,12 @@ def chaddr_of(client: int | bytes) -> bytes:
 
 
 def option(code: int, value: bytes) -> bytes:
-    """An option, or a sub-option, as it is sent."""
+    """Encode an option or sub-option."""
     return bytes((code, len(value))) + value
 
 
 def say(kind: int, client: int | bytes = 1, **fields: object) -> Message:
-    """A client's message. Keywords ``o50`` and so on are options, integers 4 bytes long; others are fields."""
+    """Build a client message. Keywords such as ``o50`` are options (integers take 4 bytes); others are fields."""
     options = {c.OPT_MESSAGE_TYPE: bytes((kind,))}
     message = Message(xid=7, chaddr=chaddr_of(client))
     for name, value in fields.items():

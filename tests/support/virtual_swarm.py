@@ -1,4 +1,4 @@
-"""Several nodes on one model link, each with a realm of its own, in virtual time. Same seed, same run."""
+"""A deterministic swarm in virtual time, with one client network per node."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _LINK_DELAY_S = 0.001
 
 @dataclass(slots=True, frozen=True)
 class Answer:
-    """A DHCP reply that left a node: when, from which node, and what it says."""
+    """A DHCP reply with its time and sending node."""
 
     at: float
     node: int
@@ -28,13 +28,13 @@ class Answer:
 
 
 class VirtualSwarm:
-    """``count`` nodes with one configuration. ``loss``: the share of datagrams between nodes that is lost, each
-    receiver of a multicast on its own; ``jitter_s``: the most by which one is late, which also reorders them.
+    """Runs ``count`` identically configured nodes on a simulated server link.
 
-    ``answers``: every DHCP reply so far. ``hooks``: every hook call so far, with its node. ``duplicates``: addresses
-    that were acknowledged to one client while another's acknowledged lease of it ran (invariant I1), as (instant,
-    address). ``cut(sender, receiver)``: whether nothing gets from one to the other. ``loses_multicasts``: whether only
-    unicasts arrive. ``on_memo(node, effect)``: a daemon is told something by another one.
+    Faults: ``loss`` is the drop probability per receiver, ``jitter_s`` the maximum delay, ``cut(sender, receiver)`` a
+    partition, and ``loses_multicasts`` drops all multicasts.
+
+    Records: ``answers`` has all DHCP replies, ``hooks`` all hook calls, and ``duplicates`` the (time, address) of each
+    double allocation. ``on_memo(node, effect)`` receives management messages.
     """
 
     def __init__(
@@ -85,7 +85,7 @@ class VirtualSwarm:
         return [number for number, row in enumerate(rows) if row is not None and row.state == "leased"]
 
     def feed(self, number: int, event: e.Event) -> list[f.Effect]:
-        """Give one node an event now; its effects are carried out and returned."""
+        """Pass an event to one node, then execute and return its effects."""
         effects = self.nodes[number].handle(event, self.now)
         for effect in effects:
             self._perform(number, effect)
@@ -105,7 +105,7 @@ class VirtualSwarm:
             message = Message.decode(effect.payload)
             self.answers.append(Answer(self.now, number, message))
             self._note_ack(message)
-        elif isinstance(effect, f.ProbeAddress):  # nobody in these realms uses an address without a lease
+        elif isinstance(effect, f.ProbeAddress):  # no host answers probes here
             self.feed(number, e.AddressProbed(effect.link, effect.address, False))
         elif isinstance(effect, f.RunHook):
             self.hooks.append((number, effect.arguments))
@@ -144,11 +144,11 @@ class VirtualSwarm:
         return self._last_xid.get(message.chaddr) == message.xid
 
     def release(self, address: int) -> None:
-        """A client gave ``address`` up: nobody holds it."""
+        """Record that the client of ``address`` released it."""
         self._holders.pop(address, None)
 
     def run_until(self, instant: float) -> None:
-        """Let time pass, up to ``instant``."""
+        """Advance virtual time to ``instant``."""
         while True:
             due = [
                 (at, 0, number)
@@ -170,14 +170,16 @@ class VirtualSwarm:
         self.now = instant
 
     def run_for(self, seconds: float) -> None:
-        """Let ``seconds`` pass."""
+        """Advance virtual time by ``seconds``."""
         self.run_until(self.now + seconds)
 
     def client_sends(
         self, number: int, message: Message, *, source: int = 0, destination: int = 0xFFFFFFFF
     ) -> list[Message]:
-        """A client in the realm of node ``number`` sends ``message``; returns what the node answers at once, or to a
-        DISCOVER as soon as those that it asks about the client have answered."""
+        """Deliver a client message to node ``number`` and return its replies.
+
+        For a DISCOVER, wait for the node to look the client up on its peers.
+        """
         before = len(self.answers)
         self._last_xid[message.chaddr] = message.xid
         self.feed(number, e.DhcpReceived("client0", message.encode(), source, destination))

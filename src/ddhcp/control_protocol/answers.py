@@ -1,8 +1,7 @@
-"""The daemon's answer texts as plain data, for ``--json``.
+"""Parse classic control responses into data for ``--json``.
 
-Classic builds differ in details (spaces for tabs, more or fewer columns at the end, additional lines), so the
-readers take the lines that they recognise and pass over the rest. Only an answer without any such line is
-refused.
+Classic builds differ in whitespace, trailing columns and extra lines, so unrecognised lines are skipped. A response is
+rejected only if no line is recognised.
 """
 
 from __future__ import annotations
@@ -38,9 +37,10 @@ _STATISTIC = re.compile(rf"([A-Za-z][\w.\-]*):?\s+{_NUMBER}\s*$", re.ASCII)
 
 
 def parse_blocks(text: str) -> dict[str, object]:
-    """Read the answer to ``-b``: the node's parameters and ``"blocks"``, a list of rows. Lease counts that
-    the daemon does not know are null. Raises :class:`ValueError` if nothing in it belongs to a block
-    table."""
+    """Parse the ``-b`` response into node parameters and ``"blocks"``.
+
+    Unknown lease counts are null. Raises :class:`ValueError` if it is not a block table.
+    """
     found: dict[str, object] = {}
     rows: list[dict[str, object]] = []
     for line in text.splitlines():
@@ -64,8 +64,7 @@ def parse_blocks(text: str) -> dict[str, object]:
 
 
 def parse_options(text: str) -> dict[str, object]:
-    """Read the answer to ``-d``: lease time, whether DHCP is off, and ``"options"``, a list of codes with
-    their bytes. Raises :class:`ValueError` if nothing in it belongs to an option table."""
+    """Parse the ``-d`` response into lease time, disabled flag and ``"options"``. Raises :class:`ValueError`."""
     found: dict[str, object] = {}
     rows: list[dict[str, object]] = []
     for line in text.splitlines():
@@ -84,8 +83,7 @@ def parse_options(text: str) -> dict[str, object]:
 
 
 def parse_statistics(text: str) -> dict[str, object]:
-    """Read the answer to ``-s`` and ``-S``: counter names and values in the daemon's order. Raises
-    :class:`ValueError` if there is no counter in it."""
+    """Parse the ``-s`` or ``-S`` response into ordered counters. Raises :class:`ValueError` if there are none."""
     found: dict[str, object] = {}
     for line in text.splitlines():
         if match := _STATISTIC.match(line):

@@ -1,6 +1,6 @@
-"""Clients of the whole swarm as people look for them: the makers of their devices, what matches a text, and an order.
+"""Search and sort client rows, and add vendor names.
 
-``ddhcpctl`` and the dashboard do this for themselves, so that a daemon with many clients only has to tell them.
+This runs in ``ddhcpctl`` and for the dashboard, to keep the work out of the daemon's event loop.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from .vendors import maker_of
 
 Row = dict[str, Any]
 
-MAX_NAMESAKES = 5  # whose addresses are told
+MAX_NAMESAKES = 5  # addresses listed for an ambiguous name
 
 _SEARCHED = ("address", "hostname", "mac", "maker", "node", "at", "lessor")
 
@@ -25,7 +25,7 @@ def _text(name: str) -> Callable[[Row], object]:
     return lambda row: None if row[name] is None else str(row[name]).lower()
 
 
-# By the name of the column. Rows without a value come last, whichever way the others are ordered.
+# Sort keys by column. Rows without a value come last in both directions.
 COLUMNS: dict[str, Callable[[Row], object]] = {
     "address": lambda row: int(IPv4Address(row["address"])),
     "name": _text("hostname"),
@@ -40,21 +40,23 @@ COLUMNS: dict[str, Callable[[Row], object]] = {
 
 
 def is_in_order(column: str, *, is_descending: bool) -> bool:
-    """Whether a daemon tells its clients in that order: then the first can be shown before the others are looked at."""
+    """Return whether the daemon already sorts clients by ``column``, so that rows can be streamed."""
     return column == "address" and not is_descending
 
 
 def with_maker(row: Row) -> Row:
-    """A client with the maker of its device. An earlier daemon does not tell where it is."""
+    """Add the vendor to a client row, and defaults for the location fields that older daemons omit."""
     return {"node": None, "there_s": None, "heard_ago_s": None} | row | {"maker": maker_of(row["mac"])}
 
 
 def matcher(text: str) -> Callable[[Row], bool]:
-    """Whether a client has the text in its address, name, hardware address or maker, or in the name or address of its
-    node. Hardware addresses may be written with or without separators."""
+    """Build a client filter that searches IP address, name, MAC address, vendor and node.
+
+    Separators in MAC addresses are optional.
+    """
     wanted = text.strip().lower()
     digits = re.sub(r"[:.-]", "", wanted)
-    # Without separators a few such digits may as well be a word: "face", "cafe".
+    # Without separators, a few hex digits could be a word: "face", "cafe".
     is_hardware = len(digits) >= (6 if digits == wanted else 4) and not digits.strip("0123456789abcdef")
 
     def matches(row: Row) -> bool:
@@ -66,7 +68,7 @@ def matcher(text: str) -> Callable[[Row], bool]:
 
 
 class Ranking:
-    """The first ``count`` of however many rows, in the order of a column; no more than these are kept."""
+    """Keeps the top ``count`` rows by one column, in bounded memory."""
 
     def __init__(self, column: str, count: int | None, *, is_descending: bool = False) -> None:
         self._key, self._count = COLUMNS[column], count
@@ -77,7 +79,7 @@ class Ranking:
         self.total = 0
 
     def add(self, rows: Iterable[Row]) -> None:
-        """Take some more."""
+        """Merge more rows into the ranking."""
         for row in rows:
             self.total += 1
             (self._others if self._key(row) is None else self._valued).append(row)
@@ -91,19 +93,19 @@ class Ranking:
         return choose(count, self._valued, key=lambda row: (self._key(row), self._address(row)))
 
     def rows(self) -> list[Row]:
-        """The first of all that were added."""
+        """Return the top rows in order."""
         rows = [*self._first(len(self._valued)), *self._others]
         return rows if self._count is None else rows[: self._count]
 
 
 def about(explained: Row) -> Callable[[Row], bool]:
-    """Whether a client is the one, or has the address, that an explanation is about."""
+    """Build a filter for the clients that an ``explain`` result concerns."""
     address, mac = explained.get("address"), explained.get("mac")
     return lambda row: row["mac"] == mac if mac is not None else row["address"] == address
 
 
 def only_address(explained: Row) -> str | None:
-    """The one address that an explanation is about; None if the client may have others elsewhere."""
+    """Return the single address that an ``explain`` result concerns, or None if there may be others."""
     if explained.get("mac") is None:
         address: str | None = explained.get("address")
         return address
@@ -112,13 +114,13 @@ def only_address(explained: Row) -> str | None:
 
 
 def is_called(name: str) -> Callable[[Row], bool]:
-    """Whether a client that has an address has that name."""
+    """Build a filter for clients with an active lease and this host name."""
     wanted = name.strip().lower()
     return lambda row: row["state"] == "leased" and (row["hostname"] or "").lower() == wanted
 
 
 def address_of(name: str, called: Sequence[Row]) -> str | None:
-    """The address of the client that is called so, None if there is none. Raises ValueError if there are several."""
+    """Return the address of the client named ``name``, or None. Raises ValueError if the name is ambiguous."""
     if len(called) > 1:
         addresses = ", ".join(row["address"] for row in called[:MAX_NAMESAKES])
         more = f" and {len(called) - MAX_NAMESAKES} more" if len(called) > MAX_NAMESAKES else ""
@@ -127,7 +129,7 @@ def address_of(name: str, called: Sequence[Row]) -> str | None:
 
 
 def with_whereabouts(explained: Row, clients: Iterable[Row]) -> Row:
-    """An explanation with what all nodes know of where the client is."""
+    """Add the client's location in the swarm to an ``explain`` result."""
     found = [row for row in clients if row["node"] is not None or row.get("lessor")]
     told = []
     for row in found:

@@ -1,4 +1,4 @@
-"""Options as people give them, in a file and on a command line: by name or code, or in the classic way."""
+"""Parse DHCP options given by name, by code or in classic syntax."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from .protocol import LEASE_TIME_OPTION, parse_option_spec
 
 
 def encode_given(code: int, given: object) -> bytes:
-    """The bytes of an option's value; none for an empty one, which leaves the option out. Raises ValueError."""
+    """Encode an option value. An empty value gives b"", which suppresses the option. Raises ValueError."""
     is_switch = code in OPTIONS and OPTIONS[code].kind is Kind.BOOL
     if given in ("", []) or (given is False and not is_switch):
         return b""
@@ -18,7 +18,7 @@ def encode_given(code: int, given: object) -> bytes:
 
 
 def parse_option(text: str) -> tuple[int, bytes]:
-    """Code and value of ``NAME=VALUE`` (lists with commas), or the classic ``CODE:LEN:B1.B2…``. Raises ValueError."""
+    """Parse ``NAME=VALUE`` or the classic ``CODE:LEN:B1.B2…`` into code and value. Raises ValueError."""
     name, equals, value = text.partition("=")
     if equals and ":" not in name:
         code = option_code(name)

@@ -1,8 +1,8 @@
-"""Requests on the control socket, both sides.
+"""Encode and parse control socket requests.
 
-A UNIX stream socket: the client writes one request, the daemon answers with text and closes. The first byte
-is the command. Requests 1-7 are those of classic tools; 64 is ours and carries a JSON object up to the
-client's half-close. A classic daemon closes on a command that it does not know; ours answers "error: REASON".
+A UNIX stream socket: the client writes one request, the daemon answers with text and closes. The first byte is the
+command. Requests 1-7 are those of classic tools; 64 is ours and carries a JSON object up to the client's half-close. A
+classic daemon closes on a command that it does not know; ours answers "error: REASON".
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ LEASE_TIME_OPTION = 51  # RFC 2132 9.2
 MAX_LEASE_TIME_S = 0xFFFFFFFF
 SOCKET_NAME = "ddhcp.sock"
 RUNTIME_DIR_VARIABLE = "DDHCP_RUNTIME_DIR"  # environment variable that names the socket's directory
-ERROR_PREFIX = b"error: "  # how our daemon begins the one line that refuses a request
+ERROR_PREFIX = b"error: "  # starts the response to a rejected request
 
 
 class Command(enum.IntEnum):
@@ -41,11 +41,10 @@ class Command(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """One request. Which fields count depends on ``command``.
+    """A control socket request. ``command`` determines which fields apply.
 
-    ``code``: option code (1-254) to set or remove. ``payload``: the option's value, at most 255 bytes.
-    ``level``: log level (0-255). ``arguments``: the object of a JSON request, whose key ``"command"`` holds a
-    string.
+    ``code``: option code (1-254) to set or remove. ``payload``: the option's value, at most 255 bytes. ``level``: log
+    level (0-255). ``arguments``: the object of a JSON request, whose key ``"command"`` holds a string.
     """
 
     command: Command
@@ -55,7 +54,7 @@ class Request:
     arguments: dict[str, object] = field(default_factory=dict)
 
     def encode(self) -> bytes:
-        """The bytes on the socket; :func:`parse_request` is the inverse."""
+        """Encode the request; :func:`parse_request` is the inverse."""
         head = bytes([self.command])
         match self.command:
             case Command.SET_OPTION:
@@ -71,7 +70,7 @@ class Request:
 
 
 def parse_request(data: bytes) -> Request:
-    """Read one whole request. Anything else raises :class:`ValueError` with a one-line reason.
+    """Parse a complete control request. Raises :class:`ValueError` with a one-line reason.
 
     Bytes after a complete classic request are ignored: a classic tool may send its whole buffer.
     """
@@ -97,9 +96,10 @@ def parse_request(data: bytes) -> Request:
 
 
 def request_is_complete(data: bytes | bytearray) -> bool:
-    """Whether ``data``, the beginning of a request, needs no more bytes. Classic tools do not half-close, so
-    the daemon must answer as soon as a classic request is whole; a JSON request ends with the half-close.
-    Garbage is complete: nothing that follows makes it better."""
+    """Return whether ``data`` needs no more bytes to be parsed or rejected.
+
+    Classic tools do not half-close, so their requests end by length. A JSON request ends with the half-close.
+    """
     if not data:
         return False
     if len(data) > MAX_REQUEST:
@@ -143,7 +143,7 @@ def lease_time_request(seconds: int) -> Request:
 
 
 def default_socket_path() -> Path:
-    """Where daemon and tool meet unless told otherwise: in a directory that only its owner can write to.
+    """Return the default control socket path, in a directory writable only by its owner.
 
     ``$DDHCP_RUNTIME_DIR`` if set; else ``/run/ddhcp`` for root, and for others ``$XDG_RUNTIME_DIR/ddhcp`` or
     ``~/.cache/ddhcp``.
@@ -170,7 +170,7 @@ def _option_code(code: int) -> int:
 
 
 def _decimal(text: str, what: str, largest: int) -> int:
-    """A plain decimal number: ``int`` would also accept signs, spaces, underscores and foreign digits."""
+    """Parse ASCII digits strictly; ``int`` would also accept signs, spaces, underscores and Unicode digits."""
     if not (text.isascii() and text.isdigit()) or len(text.lstrip("0")) > 3 or int(text) > largest:
         shown = text if len(text) <= 20 else text[:20] + "..."
         raise ValueError(f"{what} {shown!r} is not a number from 0 to {largest}")
@@ -193,8 +193,8 @@ def _refuse_constant(name: str) -> NoReturn:
 def _parse_json(text: bytes) -> dict[str, object]:
     try:
         value = json.loads(text, parse_constant=_refuse_constant)
-        json.dumps(value, ensure_ascii=False).encode()  # an escaped half of a surrogate pair cannot be written again
-    except (ValueError, RecursionError):  # not JSON, not Unicode, an absurd number, or nested beyond reason
+        json.dumps(value, ensure_ascii=False).encode()  # rejects lone surrogates
+    except (ValueError, RecursionError):  # invalid JSON or Unicode, a huge number, or excessive nesting
         raise ValueError("request is not a JSON object") from None
     if not isinstance(value, dict) or not isinstance(value.get("command"), str):
         raise ValueError('request is not a JSON object with a "command"')

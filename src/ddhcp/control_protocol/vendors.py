@@ -6,8 +6,8 @@ import mmap
 from functools import cache, lru_cache
 from pathlib import Path
 
-_PREFIX_CHARACTERS = 6  # half of a hardware address names its maker
-_CHOSEN_BY_ITSELF = 2  # in the first byte: the device made the address up, as phones do for each network
+_PREFIX_CHARACTERS = 6  # hex digits of the OUI
+_CHOSEN_BY_ITSELF = 2  # bit in the first byte; set in randomized addresses
 
 
 @cache
@@ -17,7 +17,7 @@ def _listing() -> mmap.mmap:
 
 
 def maker_of(mac: str) -> str | None:
-    """The maker of the device with a hardware address such as 02:00:5E:10:00:01, None if it is not known."""
+    """Return the vendor of a MAC address such as 02:00:5E:10:00:01, or None."""
     digits = mac.replace(":", "")[:_PREFIX_CHARACTERS].upper()
     return None if int(digits[:2] or "0", 16) & _CHOSEN_BY_ITSELF else _look_up(digits)
 

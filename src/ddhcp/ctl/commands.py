@@ -33,7 +33,7 @@ Object = dict[str, Any]
 Handler = Callable[[Daemon, argparse.Namespace], Object | None]
 
 FOLLOW_EVERY_S = 0.5  # polling interval
-DEFAULT_ROWS = 1000  # shown of a list unless --limit says otherwise
+DEFAULT_ROWS = 1000  # default of --limit
 MAP_CELLS = 1024
 EXIT_FAILURE = 2
 

@@ -30,7 +30,7 @@ def ask(path: Path, request: Request, timeout_s: float = TIMEOUT_S) -> Iterator[
             connection.connect(str(path))
             connection.sendall(request.encode())
             if request.command is Command.JSON:
-                # A classic request is whole by its length; only what has no length needs the half-close.
+                # Classic requests end by length; only JSON needs the half-close.
                 connection.shutdown(socket.SHUT_WR)
             beginning = b""
             while len(beginning) < len(ERROR_PREFIX) and (chunk := connection.recv(CHUNK)):
@@ -70,7 +70,7 @@ def find_socket(given: str | None = None) -> Path:
                 print(f"ddhcpctl: no control socket at {path}, asking the classic daemon", file=sys.stderr)
                 return CLASSIC_SOCKET_PATH
     except OSError:
-        pass  # nothing classic there, or a directory that may not be searched: connecting says what is wrong
+        pass  # no accessible classic socket; connect() will report the error
     return path
 
 

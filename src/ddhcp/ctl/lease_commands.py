@@ -18,7 +18,7 @@ Object = dict[str, Any]
 def show(options: argparse.Namespace, render: Callable[[], Any]) -> None:
     """Print a view unless ``--json`` is given."""
     if not options.json:
-        from .text import console  # rich is loaded only where something is drawn
+        from .text import console  # lazy: rich is slow to import
 
         console().print(render())
 

@@ -152,7 +152,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except BrokenPipeError:  # the reader closed the pipe
         output.discard()
         return output.EXIT_UNREAD
-    except OSError as error:  # those of the socket are CtlErrors by now
+    except OSError as error:  # socket errors were already converted to CtlError
         output.discard()
         print(f"ddhcpctl: cannot write the answer: {error.strerror or error}", file=sys.stderr)
         return EXIT_FAILURE

@@ -8,11 +8,11 @@ from textwrap import wrap
 from typing import Any
 
 RenderableType = object
-_MIN_WIDTH = 10  # of a column that has to give way
+_MIN_WIDTH = 10  # columns shrink no further
 
 
 class Text:
-    """A line or more of text."""
+    """A plain replacement for rich's Text."""
 
     def __init__(self, text: str = "", style: str = "", *, no_wrap: bool = False) -> None:
         self.plain = text
@@ -46,7 +46,7 @@ class Group:
 
 
 class Table:
-    """Cells in columns."""
+    """A plain replacement for rich's Table."""
 
     def __init__(self, *, padding: tuple[int, int, int, int], **_: object) -> None:
         self.show_header = True
@@ -91,7 +91,7 @@ class Table:
 
 
 class Console:
-    """Standard output."""
+    """A plain replacement for rich's Console."""
 
     def __init__(self, *, width: int | None = None, **_: object) -> None:
         self.width = width or shutil.get_terminal_size().columns

@@ -9,7 +9,7 @@ from .text import Text, safe
 
 COLUMNS = 64  # cells in a row; with the row's first address beside it, 80 columns
 ROWS = 16
-LETTERS = "abcdefghijklmnopqrstuvwxyz"  # of the owners with the most blocks; the rest share one
+LETTERS = "abcdefghijklmnopqrstuvwxyz"  # for the largest owners; the rest share one symbol
 OTHERS = "*"
 OURS, FREE, TENTATIVE, CLAIMING, BLOCKED = "#", "·", "?", "+", "x"
 COLOURS = ("cyan", "yellow", "magenta", "blue", "red", "bright_cyan", "bright_yellow", "bright_magenta", "bright_blue")
@@ -64,7 +64,7 @@ class PoolMap:
         return self.signs.get(slot, (OTHERS, "default"))
 
     def legend(self) -> list[Text]:
-        """A line for each owner, the one with the most blocks first."""
+        """Return one legend line per owner, largest first."""
         lines = []
         for slot, (sign, style) in sorted(self.signs.items(), key=lambda item: -self.blocks[item[0]])[: len(LETTERS)]:
             owner = self._found["owners"][slot]

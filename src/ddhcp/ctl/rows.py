@@ -59,5 +59,5 @@ def _is_flat(row: object) -> bool:
 
 
 def _lines_of(rows: Iterable[Object]) -> Iterator[str]:
-    encode = json.JSONEncoder(separators=(",\n      ", ": ")).encode  # in C, unlike what indents
+    encode = json.JSONEncoder(separators=(",\n      ", ": ")).encode  # indent= would disable the C encoder
     return (f"    {{\n      {encode(row)[1:-1]}\n    }}" for row in rows)

@@ -27,7 +27,7 @@ from .text import console, count, duration, safe, table, text
 
 Object = dict[str, Any]
 MAP_CELLS = 256  # four rows of the map
-EVENTS = 100  # asked for; as many are shown as there is room for
+EVENTS = 100  # fetched; the screen may show fewer
 PEERS = 6
 BAR = 24  # characters
 _RATES = (

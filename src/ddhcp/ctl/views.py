@@ -34,7 +34,7 @@ LEVEL_STYLES = {"warning": "yellow", "error": "red", "critical": "red"}
 
 
 def pairs(rows: Iterable[tuple[str, RenderableType]]) -> RenderableType:
-    """Names and values in two columns."""
+    """Render names and values in two columns."""
     made = table("", "")
     made.show_header = False
     for name, value in rows:
@@ -139,13 +139,13 @@ def classic_status(found: Object) -> RenderableType:
 
 
 def pool_map(found: Object, network: str, block_size: int) -> RenderableType:
-    """The pool as a picture, with its legend."""
+    """Render the block map with its legend."""
     drawn = PoolMap(found, IPv4Network(network, strict=False), block_size)
     return Group(*drawn.rows(), Text(""), *drawn.legend())
 
 
 def blocks(rows: Sequence[Object]) -> RenderableType:
-    """Blocks as a table."""
+    """Render blocks as a table."""
     if not rows:
         return Text("No block of the pool is in use.", "dim")
     made = table("block", "first address", "state", "owner", "leases", "left", right=("block", "leases", "left"))
@@ -159,7 +159,7 @@ BLOCK_COLUMNS = (("block", 7), ("first address", 15), ("state", 9), ("owner", 24
 
 
 def block_cells(row: Object) -> tuple[str, ...]:
-    """A block as text, column by column."""
+    """Format the table cells of one block."""
     owner = row.get("owner_name") or row["owner_address"] or _owner(row["owner"])
     owner = "this node" if row["state_name"] == "ours" else owner
     cells = (row["index"], row["first"], row["state_name"], owner, row["leased"], duration(row["timeout_s"]))
@@ -171,7 +171,7 @@ def _owner(node_id: str) -> str:
 
 
 def leases(rows: Sequence[Object], is_search: bool) -> RenderableType:
-    """Leases as a table."""
+    """Render leases as a table."""
     if not rows:
         return Text("No lease matches." if is_search else "This node has no leases.", "dim")
     made = table("address", "hardware address", "state", "left", "where", "name", right=("left",))
@@ -182,7 +182,7 @@ def leases(rows: Sequence[Object], is_search: bool) -> RenderableType:
     return made
 
 
-_NAMED = 8  # nodes, blocks and the like in one line
+_NAMED = 8  # items listed per line
 HERE = "here"
 LEASE_COLUMNS = (("address", 15), ("hardware address", 17), ("state", 8), ("left", 7), ("where", 24), ("name", 0))
 
@@ -198,12 +198,12 @@ CLIENT_COLUMNS = (
     ("address", 15), ("name", 16), ("vendor", 13), ("node", 12), ("there for", 9), ("heard", 7),
     ("hardware address", 0),
 )  # fmt: skip
-VENDOR_CHARACTERS = 12  # enough to know the device by
-_WIDE = 100  # columns of a screen on which hardware addresses have room beside the rest
+VENDOR_CHARACTERS = 12  # width of the vendor column
+_WIDE = 100  # terminal width from which MAC addresses are shown
 
 
 def clients(rows: Sequence[Object], is_search: bool) -> RenderableType:
-    """Clients of all nodes as a table."""
+    """Render the swarm's clients as a table."""
     if not rows:
         return Text("No client matches." if is_search else "No node has a lease.", "dim")
     names = [name for name, _ in CLIENT_COLUMNS]
@@ -264,7 +264,7 @@ def _pool(found: Object) -> str:
 
 
 def peers(rows: Sequence[Object]) -> RenderableType:
-    """Peers as a table."""
+    """Render peers as a table."""
     if not rows:
         return Text("No peers.", "dim")
     made = table("name", "address", "kind", "heard", "refresh", "loss", right=("refresh", "loss"))
@@ -288,7 +288,7 @@ def _heard(row: Object) -> Text:
 
 
 def classic_peers(found: Object) -> RenderableType:
-    """The owners in a classic block table."""
+    """Render the owners found in a classic block table."""
     owned: dict[str, int] = {}
     for row in found["blocks"]:
         if row["state_name"] == "claimed":
@@ -301,7 +301,7 @@ def classic_peers(found: Object) -> RenderableType:
 
 
 def statistics(found: dict[str, int]) -> RenderableType:
-    """Counters as a table; those that are 0 are left out."""
+    """Render the nonzero counters as a table."""
     made = table("counter", "value", right=("value",))
     for name, value in found.items():
         if value:
@@ -377,7 +377,7 @@ def history(rows: Sequence[Object]) -> RenderableType:
 
 
 def event(found: Object) -> Text:
-    """One event as a line."""
+    """Render a log event as one line."""
     line = Text.assemble((f"{clock(found['time'])} ", "dim"))
     line.append(f"{safe(found['level']):7} ", LEVEL_STYLES.get(found["level"], "dim"))
     line.append(f"{safe(found['event'])}", "bold")
@@ -396,7 +396,7 @@ def _few(values: Sequence[object]) -> str:
 def explanation(found: Object) -> RenderableType:
     """Render the explanation of an address or client."""
     subject = found.get("address") or found.get("mac")
-    because = Table.grid(padding=(0, 1, 0, 0))  # so that long sentences stand beside their sign
+    because = Table.grid(padding=(0, 1, 0, 0))  # gives bullets a hanging indent
     for reason in found["because"]:
         because.add_row("-", text(reason))
     if not found.get("decisions"):

@@ -1,1 +1,1 @@
-"""The daemon: the core over real sockets, timers and a store."""
+"""The daemon, which runs the core on real sockets, timers and a store."""

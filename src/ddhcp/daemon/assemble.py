@@ -1,4 +1,4 @@
-"""From settings to what the core is told."""
+"""Build the core's configuration from the settings."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ from .hooks import parse_command
 from .links.interfaces import Interface
 from .process.swarm_keys import KeySource, load_keys
 
-UNNUMBERED = 31  # a prefix of this length or longer is an address without a network of clients
+UNNUMBERED = 31  # prefixes of this length or longer have no room for clients
 
 
 def make_pool(network: ipaddress.IPv4Network, block_bits: int) -> Pool:
-    """The pool that ``network`` makes with blocks of 2^``block_bits`` addresses. Raises :class:`StartError`."""
+    """Create the pool for ``network`` with blocks of 2^``block_bits`` addresses. Raises :class:`StartError`."""
     try:
         return Pool(int(network.network_address), network.prefixlen, 1 << block_bits)
     except PoolError as error:
@@ -36,7 +36,7 @@ def make_pool(network: ipaddress.IPv4Network, block_bits: int) -> Pool:
 
 
 def key_source(settings: Settings) -> KeySource | None:
-    """What reads the swarm's keys, None if there are to be none. It raises :class:`StartError`."""
+    """Return a loader for the swarm keys, or None without a key file. The loader raises :class:`StartError`."""
     path = settings[schema.KEY_FILE]
     if path is None:
         return None
@@ -51,7 +51,7 @@ def hook_command(settings: Settings) -> list[str] | None:
 
 
 def node_name(settings: Settings) -> str:
-    """What the node is called: as configured, else as its machine is, with what no name may have replaced."""
+    """Return the configured node name, or the sanitised host name."""
     return settings[schema.NODE_NAME] or re.sub(r"[^A-Za-z0-9._-]", "-", socket.gethostname())[:MAX_NAME_BYTES]
 
 
@@ -125,7 +125,7 @@ def network_warnings(settings: Settings, config: NodeConfig, clients: Sequence[I
 def _client_networks(
     settings: Settings, pool: ipaddress.IPv4Network, clients: Sequence[Interface]
 ) -> list[ipaddress.IPv4Network]:
-    """All networks that clients are in: those of the interfaces, the subnets, and the pool if relays serve it whole."""
+    """Return all client networks: interface networks, subnets, and the pool if relays serve all of it."""
     found = _link_networks(clients)
     found += [network for entry in settings.all_of(dhcp.SUBNET) if (network := entry.get(dhcp.SUBNET_NETWORK))]
     is_numbered = all(network.prefixlen < UNNUMBERED for network in found)
@@ -179,7 +179,7 @@ def node_config(
 
 @dataclass(frozen=True, slots=True)
 class Misfit:
-    """A client interface whose network does not fit the pool: what the log says of it, and what a person is told."""
+    """A mismatch between a client interface's network and the pool, as a log event and a message."""
 
     event: str
     fields: dict[str, object]

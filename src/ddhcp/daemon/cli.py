@@ -1,4 +1,4 @@
-"""The command line: what can be asked of the daemon, and the checks that need no interface."""
+"""Parse and validate the daemon's command line."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ _EXAMPLES = (
     "Exit status: 0 normal shutdown, 2 startup failed."
 )
 
-# The flags by group, in the order of the help: (title, the settings that have a flag there).
+# Flag groups in --help order: (title, settings).
 _GROUPS: tuple[tuple[str, tuple[Setting[object], ...]], ...] = (
     ("interfaces", (schema.CLIENT_INTERFACES, schema.SERVER_INTERFACE)),
     ("addresses, the same on every node", (dhcp.RANGES, schema.NETWORK_SETTING, schema.BLOCK_BITS)),
@@ -79,10 +79,10 @@ _GROUPS: tuple[tuple[str, tuple[Setting[object], ...]], ...] = (
 
 @dataclass(frozen=True, slots=True)
 class Invocation:
-    """What a command line asks for.
+    """A parsed command line.
 
-    ``action``: "run", "check-config" or "print-config". ``flags``: the settings that it gives. ``config``: the file
-    that gives the others. ``verbosity``: how many steps to log more.
+    ``action``: "run", "check-config" or "print-config". ``flags``: the settings given as flags. ``config``: path of the
+    configuration file. ``verbosity``: the number of ``-v`` flags.
     """
 
     action: str
@@ -91,7 +91,7 @@ class Invocation:
     verbosity: int
 
     def settings(self) -> Settings:
-        """File and flags together; reads the file. Raises :class:`StartError`."""
+        """Read the configuration file and apply the flags. Raises :class:`StartError`."""
         settings = combine(load(self.config) if self.config is not None else Settings(), self.flags)
         if self.verbosity:
             level = _LEVELS.index(settings[schema.LOG_LEVEL]) + self.verbosity
@@ -100,14 +100,14 @@ class Invocation:
 
 
 class _Parser(argparse.ArgumentParser):
-    """Says what is wrong in one line."""
+    """An argument parser with one-line error messages."""
 
     def error(self, message: str) -> NoReturn:
         raise StartError(f"{message}; ddhcp -h shows the usage")
 
 
 def _reads(kind: Kind[object]) -> Callable[[str], object]:
-    """The type of an argument, as argparse wants it."""
+    """Adapt a value type to an argparse ``type`` callable."""
     item = kind.item if isinstance(kind, ListOf) else kind
 
     def read(text: str) -> object:
@@ -135,7 +135,7 @@ def _default_text(setting: Setting[object]) -> str:
 
 
 def _add_flag(group: argparse._ArgumentGroup, setting: Setting[object]) -> None:
-    """The flag of a setting. It is absent from the result unless it is given."""
+    """Add a setting's flag, with its default suppressed in the parsed result."""
     text = setting.flag_help
     if setting.flag_value is not None:
         group.add_argument(
@@ -220,7 +220,7 @@ def parse(arguments: Sequence[str] | None) -> Invocation:
 
 
 def _take_others(given: dict[str, Any], flags: Settings) -> None:
-    """The flags that are no setting of their own."""
+    """Apply the flags that do not map directly to one setting."""
     if given["no_clients"]:
         flags.put(schema.CLIENT_INTERFACES, (), "-S")
     if given["foreground"]:

@@ -1,5 +1,4 @@
-"""What ``--check-config`` finds beyond the file itself: what the start would refuse on this machine, and what would be
-other than it is written. It looks, and makes nothing."""
+"""Check the configuration against this host, without side effects (``--check-config``)."""
 
 from __future__ import annotations
 
@@ -31,8 +30,10 @@ from .process.privileges import find_identity
 
 
 def check(settings: Settings) -> list[str]:
-    """A line for each thing that would be other than it is written. Raises :class:`~.errors.SettingsError` with all
-    that the start would refuse."""
+    """Return configuration warnings.
+
+    Raises :class:`~.errors.SettingsError` with all errors that would prevent startup.
+    """
     clients, remarks = _look_at_interfaces(settings)
     wrong: list[str] = []
     for make in _parts(settings, clients):
@@ -47,7 +48,7 @@ def check(settings: Settings) -> list[str]:
 
 
 def client_networks(settings: Settings) -> list[NetworkView]:
-    """The networks of the client interfaces that are here, with what everybody there gets."""
+    """Return the networks of the existing client interfaces, with their default options."""
     found = [found for name in settings[schema.CLIENT_INTERFACES] if (found := _look(name)) is not None and found.ipv4]
     if not found:
         return []
@@ -59,7 +60,7 @@ def client_networks(settings: Settings) -> list[NetworkView]:
 
 
 def _parts(settings: Settings, clients: list[Interface]) -> Iterable[Callable[[], object]]:
-    """What a start makes of the settings, each in a call that raises StartError if it cannot be had."""
+    """Yield the startup steps to try; each raises StartError on failure."""
     yield lambda: hook_command(settings)
     yield lambda: names_config(settings)
     if (keys := key_source(settings)) is not None:
@@ -80,13 +81,13 @@ def _parts(settings: Settings, clients: list[Interface]) -> Iterable[Callable[[]
 
 
 def _etcd(settings: Settings) -> object:
-    from .registry.factory import etcd  # it needs a library that few have
+    from .registry.factory import etcd  # optional dependency
 
     return etcd(settings)
 
 
 def _require_directory(path: Path) -> None:
-    """Raise StartError unless a file can be at ``path``, as far as others than its user can tell."""
+    """Raise StartError if ``path`` is a directory or its parent is missing."""
     if path.is_dir():
         raise StartError(f"{path} is a directory; name a file in it")
     if not path.parent.is_dir():
@@ -97,7 +98,7 @@ def _require_directory(path: Path) -> None:
 
 
 def _places(settings: Settings) -> Iterable[Problem]:
-    """Files that cannot be written by who asks; the daemon may be somebody else."""
+    """Warn about paths that the current user cannot write; the daemon may run as another user."""
     for setting in (schema.LOG_FILE, names.FILE, schema.PID_FILE, schema.STORE_PATH, schema.CONTROL_SOCKET):
         name = settings[setting]
         if name is None or name == "memory":
@@ -127,7 +128,7 @@ def _look_at_interfaces(settings: Settings) -> tuple[list[Interface], list[Probl
 
 
 def _misfits(settings: Settings, clients: Sequence[Interface]) -> Iterable[Problem]:
-    """Client interfaces whose clients get no address of their network."""
+    """Warn about client interfaces whose network does not fit the pool."""
     config = node_config(settings, pool_network(settings, clients), clients)
     yield from network_warnings(settings, config, clients)
     for misfit in misfits(config, clients, len(settings[schema.CLIENT_INTERFACES])):
@@ -135,7 +136,7 @@ def _misfits(settings: Settings, clients: Sequence[Interface]) -> Iterable[Probl
 
 
 def _lacking(settings: Settings) -> Iterable[Problem]:
-    """Networks whose clients get no router or no name server, although nobody said that they are to do without."""
+    """Warn about networks without a router or DNS option, unless it is explicitly empty."""
     for view in client_networks(settings) if settings.file else ():
         lacking = [option_name(code) for code in EXPECTED if code not in view.options]
         if lacking:
@@ -144,7 +145,7 @@ def _lacking(settings: Settings) -> Iterable[Problem]:
 
 
 def _unread(settings: Settings) -> Iterable[Problem]:
-    """An HTTP interface that others than this machine's users reach, and that answers nobody."""
+    """Warn if HTTP listens on a public address but would deny every request."""
     listen = settings[schema.HTTP_LISTEN]
     readers = (schema.HTTP_OPEN, schema.HTTP_TOKEN_FILE, schema.HTTP_READ_TOKEN_FILE)
     if listen is not None and not any(settings[each] for each in readers) and not is_private(parse_listen(listen)):
@@ -154,5 +155,5 @@ def _unread(settings: Settings) -> Iterable[Problem]:
 def _look(name: str) -> Interface | None:
     try:
         return look(name)
-    except OSError:  # where netlink is not to be had nothing is known of interfaces
+    except OSError:  # netlink is unavailable
         return None

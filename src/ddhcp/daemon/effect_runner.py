@@ -19,7 +19,7 @@ from .logs.event_log import EventLog
 
 TELL_AGAIN_S = 60.0  # between log lines about the same disk error
 _STALLED: Final = "the disk does not respond"
-_perf_counter: Final = perf_counter  # a name that compiled code need not look up
+_perf_counter: Final = perf_counter  # Final avoids a global lookup in compiled code
 
 
 class Driven(Protocol):

@@ -1,4 +1,4 @@
-"""What hosts are called: as the configuration names them, else as they call themselves. Pure."""
+"""Look up a client's host name, preferring its reservation to the name it sent."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ..dhcp import constants as c
 
 
 class HostNames:
-    """Names by lease. A host is recognised as the server recognises it."""
+    """Maps leases to host names, matching reservations as the server does."""
 
     def __init__(self, reservations: Sequence[Reservation]) -> None:
         self._reservations = reservations
@@ -26,7 +26,7 @@ class HostNames:
         return self._hosts is not None
 
     def configured(self, lease: StoredLease) -> bytes:
-        """The name that the configuration gives to a lease's holder, b"" if it gives none."""
+        """Return the host name reserved for a lease's client, or b""."""
         if self._hosts is None:
             return b""
         host = self._by_address.get(lease.address)

@@ -1,4 +1,4 @@
-"""The event loop: what is ready gets its turn, and the turn's effects leave together. Nothing is decided here."""
+"""The event loop: dispatch ready descriptors and timers, then flush the resulting effects in one batch."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ from .runtime.exception_guard import Callback, ExceptionGuard
 from .runtime.timer import BootTimer
 from .shared_config.manager import ConfigManager, Runtime
 
-if TYPE_CHECKING:  # what most daemons do without is imported when it is opened
+if TYPE_CHECKING:  # optional components are imported on first use
     from ..settings.listen_address import ListenAddress
     from .http.access import Access
     from .http.service import HttpServer
@@ -53,11 +53,11 @@ if TYPE_CHECKING:  # what most daemons do without is imported when it is opened
     from .names.service import NameService
     from .registry import RegistryClient
 
-STOP_WITHIN_S = 5.0  # for handing blocks over and writing what is left
-CLOCK_SET_WITHIN_S = 600.0  # of its boot a machine without a clock of its own, as many routers are, learns the time
-STOOD_STILL_S = 2.0  # a wall clock that runs ahead by more shows that the machine stood still, or that it was set
-HOOKS_WITHIN_S = 8.0  # for the hooks that wait then; the service manager gives 15 s to all of it
-AFTER_EXCEPTION_S = 1.0  # a deadline whose handling failed is not tried again sooner
+STOP_WITHIN_S = 5.0  # for flushing leases to replicas and to the store
+CLOCK_SET_WITHIN_S = 600.0  # routers without an RTC set their clock within this time after boot
+STOOD_STILL_S = 2.0  # a larger forward jump of the wall clock means a VM pause or a clock step
+HOOKS_WITHIN_S = 8.0  # for queued hooks at shutdown; the service manager allows 15 s in total
+AFTER_EXCEPTION_S = 1.0  # back-off after a timer handler raised
 
 _COUNTERS = tuple(
     f"daemon.{name}"
@@ -75,11 +75,11 @@ _COUNTERS = tuple(
 
 
 def _leave_to_the_loop(number: int, frame: FrameType | None) -> None:
-    """A signal's handler: its number is written to the loop's descriptor as well."""
+    """Do nothing: the signal reaches the loop through the wakeup descriptor."""
 
 
 class Loop:
-    """Runs one node until it is told to stop."""
+    """The event loop that runs one node."""
 
     def __init__(
         self,
@@ -197,7 +197,7 @@ class Loop:
         return self._bridge
 
     def tell_sources(self, settings: Settings) -> None:
-        """Say where the options come from that clients get."""
+        """Pass the source (flag or file line) of each DHCP option to the API."""
         self._operator.api.options_read(settings.option_source)
 
     def warn_about_networks(self, settings: Settings) -> None:
@@ -208,7 +208,7 @@ class Loop:
         self._warned = set(map(str, problems))
 
     def _on_network(self, interface: Interface) -> None:
-        """A client interface has other addresses than before."""
+        """Handle an address change on a client interface."""
         for misfit in misfits(self._node.config, [interface], len(self._links.client_names)):
             self._log.write(logging.WARNING, misfit.event, misfit.fields)
 
@@ -217,14 +217,16 @@ class Loop:
         self._links.adopt_client(sockets)
 
     def take_signals(self) -> None:
-        """From now on SIGTERM, SIGINT and SIGHUP are events of the loop."""
+        """Route SIGTERM, SIGINT and SIGHUP through the event loop."""
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             signal.signal(number, _leave_to_the_loop)
         signal.set_wakeup_fd(self._signal_writer.fileno(), warn_on_full_buffer=False)
 
     def run(self, on_ready: Callable[[], None] = lambda: None) -> bool:
-        """Serve until SIGTERM or SIGINT, then stop in good order. ``on_ready()`` is called when the blocks and leases
-        of the run before are in force. False if it ended because nothing can be made durable any more."""
+        """Serve until SIGTERM or SIGINT, then shut down gracefully.
+
+        Calls ``on_ready()`` once the stored state is restored. Returns False if the store writer died.
+        """
         is_sound = False
         try:
             self._guard.run(self._start, boot_time())
@@ -239,7 +241,7 @@ class Loop:
         return is_sound
 
     def _serve(self) -> bool:
-        """Turn after turn until the node has stopped. False if nothing can be made durable any more."""
+        """Iterate until the node has stopped. Returns False if the store writer died."""
         while not (self._effect_runner.has_stopped and self._committer.is_idle):
             self._turn()
             if self._committer.failure:
@@ -259,7 +261,7 @@ class Loop:
         return self._node.statistics() | self._counters | dropped | names
 
     def close(self) -> None:
-        """Write what is left and give everything back."""
+        """Flush pending writes and release all resources."""
         signal.set_wakeup_fd(-1)
         if self._control is not None:
             self._control.close()
@@ -278,7 +280,7 @@ class Loop:
     # --- one turn -------------------------------------------------------------------------------
 
     def _start(self, now: float) -> None:
-        remembered, self._remembered = self._remembered, StoreContents()  # it may be much
+        remembered, self._remembered = self._remembered, StoreContents()  # free the memory afterwards
         if remembered.set_aside is not None:
             self._log.write(logging.ERROR, "store-corrupt", {"set_aside": remembered.set_aside})
         if remembered.skipped:
@@ -304,7 +306,7 @@ class Loop:
             self._bridge.is_alone = len(ready) == 1
         self._guard.run(self._look_at_clocks, boot_time())
         for key, _ in ready:
-            # An earlier callback of this turn may have closed the descriptor, and another may have its number by now.
+            # An earlier callback may have closed the descriptor, and its number may have been reused.
             if watched.get(key.fd) == key:
                 self._guard.run(key.data, boot_time())
         if is_behind:
@@ -316,8 +318,7 @@ class Loop:
         self._service.alive(boot_time())
 
     def _look_at_clocks(self, now: float) -> None:
-        """Tell the node if the wall clock ran ahead: then the machine may have stood still, with the monotonic clock.
-        ``now``: seconds since the machine booted."""
+        """Report a forward jump of the wall clock to the node, since a VM pause also stops the boot clock."""
         before, self._wall_minus_boot = self._wall_minus_boot, wall_minus_boot()
         ahead_s = self._wall_minus_boot - before
         if ahead_s > STOOD_STILL_S and now > CLOCK_SET_WITHIN_S:
@@ -366,7 +367,7 @@ class Loop:
         deadline = self._node.deadline()
         if deadline is None or max(deadline, self._held_until) > now:
             return
-        self._held_until = now + AFTER_EXCEPTION_S  # stands if handling raises: else the loop would spin
+        self._held_until = now + AFTER_EXCEPTION_S  # keeps the loop from spinning if the handler raises
         self._effect_runner.feed(e.Wake(), now)
         self._held_until = 0.0
 
@@ -377,15 +378,15 @@ class Loop:
             if number == signal.SIGHUP:
                 self._log.reopen()
                 self._log.write(logging.INFO, "log-reopened")
-                with contextlib.suppress(ValueError):  # there is nothing to read
+                with contextlib.suppress(ValueError):  # no configuration file
                     self._reloads.start()
             elif self._stop_by is None:
                 self._stop(signal.Signals(number).name, now)
             else:
-                self._stop_by = now  # asked twice: do not wait
+                self._stop_by = now  # a second signal stops immediately
 
     def _stop(self, reason: str, now: float) -> None:
-        """Stop in good order; ``reason`` is told in the log."""
+        """Begin a graceful shutdown and log ``reason``."""
         if self._stop_by is None:
             self._log.write(logging.INFO, "stopping", {"signal": reason})
             self._service.stopping()
@@ -402,7 +403,7 @@ class Loop:
         self.warn_about_networks(settings)
 
     def _take(self, change: Change, now: float) -> None:
-        """Put a new configuration into force."""
+        """Apply a reloaded configuration."""
         if schema.HISTORY.key in change.applied:
             self._history.keep(change.settings[schema.HISTORY], now)
         self._config.finish_reload()
@@ -418,7 +419,7 @@ class Loop:
         if schema.CLIENT_INTERFACES.key in change.applied:
             self._links.serve(change.settings[schema.CLIENT_INTERFACES], now)
         else:
-            self._links.look(now)  # around, for what clients may use of this machine
+            self._links.look(now)  # detect default routers and DNS servers again
 
     def _start_hooks(self, now: float) -> None:
         assert self._hooks is not None

@@ -1,4 +1,4 @@
-"""The command ``ddhcp``: from arguments to a running loop."""
+"""Entry point of ``ddhcp``: parse the settings, open resources and run the event loop."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ from .shared_config.storage import ConfigFile
 if TYPE_CHECKING:
     from .registry import RegistryClient
 
-GC_THRESHOLDS = (50_000, 20, 50)  # new objects until a young collection, and collections until an older generation's
+GC_THRESHOLDS = (50_000, 20, 50)  # see gc.set_threshold
 _DEFAULT_PID_FILE = "ddhcp.pid"
 
 
@@ -78,8 +78,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _show(invocation: Invocation, settings: Settings) -> int:
-    """What is asked for instead of running."""
-    from .config_check import check, client_networks  # only now: a start is the faster for it
+    """Execute ``--check-config`` or ``--print-config``."""
+    from .config_check import check, client_networks  # lazy, for faster startup
 
     for remark in check(settings):
         print(f"ddhcp: warning: {remark}", file=sys.stderr)
@@ -102,18 +102,18 @@ def _run(
     invocation: Invocation,
     identity: Identity | None,
 ) -> int:
-    gc.disable()  # until all leases of the run before are there: none of them is garbage
+    gc.disable()  # loading the stored leases creates no garbage
     log = EventLog(_log_handler(settings), level_number(settings))
     service = ServiceManager()
     open_names = _names(settings)
     open_http = _http(settings)
-    # By default they are where whoever starts the daemon has such files, also if it becomes another user.
+    # Default paths follow the invoking user, even with --user.
     control, store = _control_path(settings), _store_path(settings, config.pool)
     shared = ConfigManager(settings, ConfigFile(store), _builder(settings, config))
     config = replace(shared.effective.config, keys=config.keys)
     registry = _registry(settings, config.pool, store)
     with contextlib.ExitStack() as stack:
-        if identity is not None:  # before the pid file makes one of them, which would be root's
+        if identity is not None:  # before the PID file creates one of these directories as root
             give_directories([path.parent for path in (control, store) if path is not None], identity)
         if settings[schema.DAEMONIZE] or settings[schema.PID_FILE] is not None:
             stack.callback(PidFile(_pid_path(settings)).remove)
@@ -135,7 +135,7 @@ def _run(
         elif registry is None:
             name, advice = settings[schema.SERVER_INTERFACE], f"waiting for it to appear; {_interfaces_here()}"
             log.write(logging.WARNING, "server-interface-missing", {"interface": name, "advice": advice})
-            if background is not None:  # whoever mistyped the name does not look into the log
+            if background is not None:  # also warn on the terminal, in case the name is a typo
                 print(f"ddhcp: warning: there is no server interface {name!r} yet; {advice}", file=sys.stderr)
         for name in _unready(settings, clients) if background is not None else ():
             print(f"ddhcp: warning: client interface {name!r} is not ready yet; {_interfaces_here()}", file=sys.stderr)
@@ -152,8 +152,7 @@ def _run(
 
 
 def _import_rest(settings: Settings) -> None:
-    """Import what these settings call for and the daemon would import when it needs it: another user may not read
-    Python's files, if they are in root's home."""
+    """Preload lazily imported modules, which may be unreadable after dropping privileges."""
     if settings[schema.HOOK] is not None:
         import subprocess  # noqa: F401
     if settings[schema.KEY_FILE] is not None:  # for config-apply
@@ -174,21 +173,22 @@ def _on_ready(background: Background | None, service: ServiceManager) -> None:
 
 
 def _collect_rarely() -> None:
-    """Have the garbage collector look less often: handling a packet leaves no cycles behind, but makes the objects by
-    whose number it decides to look through all the others. What there is now it never looks at: next to nothing of it
-    is garbage, and to find that out takes longer the more leases there are."""
+    """Freeze existing objects and raise the garbage collector's thresholds.
+
+    Packet handling creates no cycles, but its allocations trigger collections that would scan every lease.
+    """
     gc.freeze()
     gc.set_threshold(*GC_THRESHOLDS)
     gc.enable()
 
 
 def _http(settings: Settings) -> Callable[[Loop], None]:
-    """What opens the HTTP interface, with the tokens read already: their files may be readable for root alone."""
+    """Read the HTTP tokens before dropping privileges, and return a function that starts the server."""
     listen = settings[schema.HTTP_LISTEN]
     if listen is None:
         return lambda loop: None
     from ..settings.listen_address import parse_listen
-    from .http.access import Access, is_private, read_token  # only now: a start is the faster for it
+    from .http.access import Access, is_private, read_token  # lazy, for faster startup
 
     address, names = parse_listen(listen), settings[schema.HTTP_NAMES]
     files = (settings[schema.HTTP_TOKEN_FILE], settings[schema.HTTP_READ_TOKEN_FILE])
@@ -244,7 +244,7 @@ def _builder(settings: Settings, config: NodeConfig) -> Build:
 
 def _reloader(invocation: Invocation, settings: Settings, shared: ConfigManager) -> Reloader | None:
     if invocation.config is None and settings[schema.KEY_FILE] is None:
-        return None  # there is nothing to read again
+        return None  # nothing to reload
     return Reloader(
         settings, invocation.settings, make_config=lambda new: _with_keys(new, shared.prepare_reload(new)),
         make_hook=hook_command, make_handler=_log_handler,
@@ -277,15 +277,15 @@ def _make_loop(
         shares_clients=settings[schema.SHARE_CLIENTS],
         config=shared,
         history_s=settings[schema.HISTORY],
-        look_around=look_around if settings.file else None,  # flags mean what they mean to the classic daemon
+        look_around=look_around if settings.file else None,  # flags alone keep classic behaviour
     )
 
 
 def _registry(settings: Settings, pool: Pool, store: Path | None) -> RegistryClient | None:
-    """What claims blocks in a registry, if there is one. Its keys may be readable for root alone."""
+    """Create the etcd client, if configured. Call before dropping privileges, to read its credentials."""
     if not settings[schema.REGISTRY_ENDPOINTS]:
         return None
-    from .registry.factory import open_registry  # only now: a start is the faster for it
+    from .registry.factory import open_registry  # lazy, for faster startup
 
     return open_registry(settings, pool, store)
 

@@ -20,8 +20,11 @@ _LOG_KEYS = tuple(setting.key for setting in schema.SETTINGS if setting.table ==
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What a reload brings. ``settings``: in force from now on. ``hook``: the command, parsed. ``handler``: where to
-    log, None if that stays as it is. ``applied``, ``needs_restart``: keys and tables that changed."""
+    """A validated configuration change, ready to apply.
+
+    ``hook``: the parsed command. ``handler``: the new log handler, or None if unchanged. ``applied``,
+    ``needs_restart``: the changed keys and tables.
+    """
 
     settings: Settings
     config: NodeConfig
@@ -37,15 +40,14 @@ class Change:
 
 
 def level_number(settings: Settings) -> int:
-    """The lowest :mod:`logging` level that ``settings`` have logged."""
+    """Return the configured :mod:`logging` level."""
     return logging.getLevelNamesMapping()[settings[schema.LOG_LEVEL].upper()]
 
 
 class Reloader:
-    """Compares the settings in force with what file and flags say now.
+    """Computes the change between the active settings and those that ``read()`` returns.
 
-    ``read()``: the settings now. ``make_config``, ``make_hook``, ``make_handler``: what follows from settings; each
-    raises StartError if it cannot be had.
+    ``make_config``, ``make_hook`` and ``make_handler`` build components from settings, or raise StartError.
     """
 
     def __init__(
@@ -64,7 +66,7 @@ class Reloader:
         self._make_handler = make_handler
 
     def prepare(self) -> Change:
-        """What to change. Nothing is changed yet, and nothing at all if this raises StartError."""
+        """Read and validate the configuration without applying it. Raises StartError."""
         old, new = self._settings, self._read()
         changed = [setting for setting in schema.SETTINGS if old[setting] != new[setting]]
         tables = [entries for entries in schema.ENTRIES if _values(old, entries) != _values(new, entries)]
@@ -86,16 +88,14 @@ class Reloader:
         )
 
     def accept(self, change: Change) -> None:
-        """The change is in force."""
+        """Record that ``change`` has been applied."""
         self._settings = change.settings
 
 
 class Reloads:
-    """Reads the configuration beside the loop, which would keep clients waiting with a large file, and has the loop put
-    it into force.
+    """Reloads the configuration in a thread, so that a large file does not delay clients.
 
-    ``watch(descriptor, callback)``, ``unwatch(descriptor)``: have the loop call when a descriptor is readable.
-    ``apply(change, now)``: put a change into force.
+    ``watch`` and ``unwatch`` register descriptors with the loop, which then calls ``apply(change, now)``.
     """
 
     def __init__(
@@ -116,11 +116,14 @@ class Reloads:
         self._apply = apply
         self._task: BackgroundTask[Change] | None = None
         self._present: Deferred[dict[str, object]] = Deferred()
-        self._next: Deferred[dict[str, object]] | None = None  # asked for while the file was being read already
+        self._next: Deferred[dict[str, object]] | None = None  # requested during a running reload
 
     def start(self) -> Deferred[dict[str, object]]:
-        """Reload the configuration; the result lists the applied settings. It ends in a
-        ValueError, and changes nothing, if the configuration cannot be used. Raises ValueError if there is none."""
+        """Start a reload, whose result lists the applied settings.
+
+        An invalid configuration changes nothing and fails with ValueError. Raises ValueError without a configuration
+        file.
+        """
         if self._reloader is None:
             raise ValueError("this daemon was started without a configuration file; restart it to change its options")
         if self._task is not None:

@@ -1,4 +1,4 @@
-"""How large a pool, its blocks and its times should be: the arithmetic behind ``ddhcp-plan``. Pure."""
+"""Capacity planning for ``ddhcp-plan``: pool size, block size and timeouts."""
 
 from .sizing import Demand, Plan, PlanError, make_plan
 

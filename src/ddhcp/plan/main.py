@@ -1,4 +1,4 @@
-"""The command ``ddhcp-plan``: how large a pool, its blocks and its times should be."""
+"""The command line of ``ddhcp-plan``."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 
 
 def duration_s(text: str) -> int:
-    """Seconds of ``90``, ``90s``, ``15m``, ``4h`` or ``2d``. Raises argparse.ArgumentTypeError for anything else."""
+    """Parse a duration such as ``90``, ``15m`` or ``2d`` into seconds. Raises argparse.ArgumentTypeError."""
     number, unit = (text[:-1], text[-1]) if text[-1:] in _UNITS_S else (text, "s")
     if not (number.isascii() and number.isdigit() and len(number) < 10):
         raise argparse.ArgumentTypeError(f"{text!r} is not a time; write it as 300, 90s, 15m, 4h or 2d")
@@ -61,7 +61,7 @@ def build_parser() -> argparse.ArgumentParser:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command; its exit status."""
+    """Run the command and return its exit status."""
     given = build_parser().parse_args(arguments)
     try:
         plan = make_plan(Demand(given.nodes, given.clients, given.busiest, given.stay, given.lease, given.spares))

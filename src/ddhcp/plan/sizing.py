@@ -1,6 +1,6 @@
-"""From what a mesh has to serve to the numbers its nodes are given.
+"""Derive node settings from a mesh's expected load.
 
-Every estimate is an average with its assumption beside it; none of them is a limit that the daemon enforces.
+The results are estimates based on averages, not limits that the daemon enforces.
 """
 
 from __future__ import annotations
@@ -16,23 +16,25 @@ from ..core.state.context import PROMISE_SLACK_S
 from ..swarm import MAX_CLAIMS_PER_PACKET
 
 HEADROOM = 1.25  # addresses beyond the expected peak, so that a busy day does not fill the pool
-LOST_NODES_SHARE = 0.1  # nodes whose blocks may be closed to others at a time, because they are gone without goodbye
-WASTE_SHARE = 0.25  # of the addresses held, how much may lie unused in blocks that are only partly needed
+LOST_NODES_SHARE = 0.1  # fraction of nodes assumed to have failed with their blocks still claimed
+WASTE_SHARE = 0.25  # acceptable unused addresses in partly filled blocks, relative to those leased
 MIN_BLOCK_BITS, MAX_BLOCK_BITS = 2, 7
-BUSIEST_FACTOR = 4  # how many times the average the busiest node has, unless told otherwise
+BUSIEST_FACTOR = 4  # default load of the busiest node, relative to the average
 CLAIM_BYTES, HEADER_BYTES, OVERHEAD_BYTES = 7, 16, 62  # a claim; our header; Ethernet, IPv6 and UDP
 DEFAULT_PRIVATE = ipaddress.IPv4Network("10.0.0.0/8")
 
 
 class PlanError(ValueError):
-    """What is asked for cannot be had; the text is one line that says why and what to change."""
+    """The input is invalid or infeasible. The message is one line with cause and remedy."""
 
 
 @dataclass(frozen=True, slots=True)
 class Demand:
-    """What the mesh has to serve. ``nodes``: how many there are. ``clients``: at the busiest time, over all nodes.
-    ``busiest``: clients at the fullest node then (None: four times the average). ``stay_s``: how long a client stays
-    before it is gone for good, on average. ``lease_s``: the lease time. ``spares``: free leases each node keeps."""
+    """The expected load of a mesh.
+
+    ``clients``: the peak total. ``busiest``: the peak on the busiest node (None: four times the average). ``stay_s``: a
+    client's average stay. ``spares``: free addresses per node.
+    """
 
     nodes: int
     clients: int
@@ -58,8 +60,7 @@ class Demand:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The numbers. Seconds, addresses, packets a second and bytes a second as the names say; ``notes``: what to know
-    about them, one line each."""
+    """Recommended settings and traffic estimates. ``notes``: one-line remarks for the user."""
 
     demand: Demand
     held_addresses: int
@@ -77,9 +78,9 @@ class Plan:
 
 
 def make_plan(demand: Demand) -> Plan:
-    """The plan for a demand. Raises :class:`PlanError` when no private network is large enough."""
+    """Compute the plan for ``demand``. Raises :class:`PlanError` if no private network is large enough."""
     busiest = demand.busiest or min(demand.clients, math.ceil(BUSIEST_FACTOR * demand.clients / demand.nodes))
-    # A lease outlives its client's stay by half to all of it: the client renewed at half of the time, at the latest.
+    # Clients renew at half time, so a departed client's lease has 75% of its time left on average.
     outlived = 1 + 0.75 * demand.lease_s / demand.stay_s
     held = math.ceil(demand.clients * outlived)
     bits = _block_bits(demand, held, math.ceil(busiest * outlived))
@@ -119,8 +120,10 @@ def make_plan(demand: Demand) -> Plan:
 
 
 def _block_bits(demand: Demand, held: int, busiest_held: int) -> int:
-    """The largest block of which half a one for each node wastes little, but large enough that the busiest node
-    announces all of its blocks in one packet."""
+    """Choose the largest block size with acceptable waste, assuming half a block unused per node.
+
+    The busiest node's claims must also fit into one packet.
+    """
     smallest = max(MIN_BLOCK_BITS, math.ceil(math.log2(max(1, busiest_held) / MAX_CLAIMS_PER_PACKET)))
     bits = MAX_BLOCK_BITS
     while bits > smallest and demand.nodes * (1 << bits) / 2 > WASTE_SHARE * held:

@@ -1,5 +1,4 @@
-"""What the daemon can be told: the settings with their types, defaults and texts, the file they stand in, and the
-documents that are made from them."""
+"""Configuration: schema, TOML loading, validation and generated documentation."""
 
 from .loader import DEFAULT_PATH, blaming, combine, load, parse, refuse, tell
 from .setting import Entries, Entry, Setting, Settings

@@ -1,4 +1,4 @@
-"""Addresses, networks, ranges and bytes as people write them, with what other programs print."""
+"""Value types for IP and MAC addresses, networks, ranges and byte strings, in all common notations."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from dataclasses import dataclass
 from ..durations import whole_number
 from .kinds import MAX_SHOWN, BadValue, shown
 
-MAX_OCTETS = 255  # as one option has
+MAX_OCTETS = 255  # the maximum option length
 _MAC_SIZE = 6
 _SEPARATORS = re.compile(r"[:. -]")
 _IPV4 = re.compile(r"\s*([0-9]{1,3})\.([0-9]{1,3})\.([0-9]{1,3})\.([0-9]{1,3})\s*", re.ASCII)
 _NETMASK = re.compile(r"\s*/\s*|\s+netmask\s+|\s+", re.ASCII)  # between an address and its length or mask
 _RANGE = re.compile(r"\s*([0-9.]{7,15})\s*(?:-|–|—|,|\.\.|\bto\b|\s)\s*([0-9.]{1,15})\s*", re.ASCII)
-# Bytes in hexadecimal: one by one, in groups of two as Cisco prints them, or without anything between.
+# Hexadecimal bytes: separated singly, in Cisco-style pairs, or not at all.
 _HEX = re.compile(
     r"[0-9a-f]{1,2}(?:[: -][0-9a-f]{1,2})+|[0-9a-f]{4}(?:\.[0-9a-f]{4})*(?:\.[0-9a-f]{2})?|(?:[0-9a-f]{2})+",
     re.ASCII | re.IGNORECASE,
@@ -24,14 +24,14 @@ _WILDCARDS = re.compile(r"(?:[:-]\*)+$")
 
 
 def read_ipv4(text: str) -> ipaddress.IPv4Address | None:
-    """The address that ``text`` is, None if it is none. Zeros in front of a number mean nothing."""
+    """Parse an IPv4 address, ignoring leading zeros; return None if it is invalid."""
     found = _IPV4.fullmatch(text)
     numbers = [int(number) for number in found.groups()] if found else []
     return ipaddress.IPv4Address(bytes(numbers)) if found and max(numbers) <= 255 else None
 
 
 def read_mac(text: str) -> bytes | None:
-    """The six bytes of a hardware address in any of its usual forms, None if ``text`` is none."""
+    """Parse a MAC address in any common notation; return None if it is invalid."""
     groups = _SEPARATORS.split(text.strip())
     digits = "".join(group.zfill(2) for group in groups) if len(groups) == _MAC_SIZE else "".join(groups)
     is_mac = len(digits) == 2 * _MAC_SIZE and re.fullmatch("[0-9a-fA-F]+", digits)
@@ -86,7 +86,7 @@ class _Network:
 
 
 def _length(text: str) -> int | None:
-    """The prefix length that a length or a netmask says, None if it says none."""
+    """Parse a prefix length or netmask; return None if it is invalid."""
     mask = read_ipv4(text)
     if mask is None:
         length = whole_number(text)
@@ -96,7 +96,7 @@ def _length(text: str) -> int | None:
 
 
 def _guess(address: ipaddress.IPv4Address) -> ipaddress.IPv4Network:
-    """The network that somebody may mean who left out its length: the shortest that ends at a dot."""
+    """Suggest the shortest octet-aligned prefix for an address given without a length."""
     length = next((length for length in (8, 16) if not int(address) & 0xFFFFFFFF >> length), 24)
     return ipaddress.IPv4Network((int(address), length), strict=False)
 
@@ -156,7 +156,7 @@ class _Octets:
 
 
 class _MacPrefix(_Octets):
-    """What hardware addresses begin with; others write stars for the rest."""
+    """A MAC address prefix, optionally with trailing wildcards."""
 
     def parse(self, text: str) -> bytes:
         data = super().parse(_WILDCARDS.sub("", text.strip()))

@@ -1,4 +1,4 @@
-"""Settings that are valid and do not mean what they say."""
+"""Warn about settings that are valid but probably unintended."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from collections.abc import Iterator, Mapping
 from . import dhcp, names
 from .setting import Problem, Setting, Settings
 
-MIN_V6ONLY_WAIT_S = 300  # RFC 8925 3.4: clients wait for that long at least
+MIN_V6ONLY_WAIT_S = 300  # RFC 8925 3.4
 
 OPT_IEN116_NAME_SERVERS = 5
 _NO_DNS = "name-servers (5) is the obsolete IEN 116 service; for DNS use dns-servers (6)"
 
 
 def advice(settings: Settings) -> list[Problem]:
-    """What will be other than it is written, each at its key."""
+    """Return warnings for settings that will not have their apparent effect."""
     found = [Problem(_NO_DNS, place) for place, options in _options(settings) if OPT_IEN116_NAME_SERVERS in options]
     found += names.warnings(settings)
     found += _empty_ranges(settings)
@@ -50,7 +50,7 @@ def _capped(name: str, value: int) -> str | None:
 
 
 def _options(settings: Settings) -> Iterator[tuple[tuple[str | int, ...], Mapping[int, bytes]]]:
-    """The options of everybody and of each group, with where they stand."""
+    """Yield the global and per-entry option tables with their key paths."""
     yield dhcp.OPTIONS_OF_ALL.place, settings[dhcp.OPTIONS_OF_ALL]
     for entries in dhcp.ENTRIES:
         for entry in settings.all_of(entries):
@@ -58,7 +58,7 @@ def _options(settings: Settings) -> Iterator[tuple[tuple[str | int, ...], Mappin
 
 
 def _numbers(settings: Settings) -> Iterator[tuple[Setting[object], tuple[str | int, ...], int]]:
-    """The numbers that a profile has, with where they stand."""
+    """Yield the numeric profile settings with their key paths."""
     for setting in dhcp.SETTINGS:
         value = settings[setting]
         if setting.table == "dhcp" and type(value) is int and settings.is_given(setting):

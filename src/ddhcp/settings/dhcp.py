@@ -1,4 +1,4 @@
-"""The settings of DHCP policy: what clients get, and what they may do."""
+"""The settings of DHCP policy: lease times, options, limits, reservations, classes and subnets."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ MAX_CLASSES = 1024  # each is compared with every request
 MAX_SUBNETS = 16384
 MAX_PORTS = 64  # circuit ids, or remote ids, of one host; every combination is indexed
 MAX_ROUTERS = 64
-MAX_NAMES = 4096  # hardware addresses, client identifiers and so on of one host, or values of one criterion
+MAX_NAMES = 4096  # identifiers per host, or values per criterion
 MAX_LIST = 1024  # entries of one list
 _Names = tuple[bytes, ...]
 
 _conflicts, _limits, _policy = policy.Conflicts(), policy.Limits(), policy.Policy()
 
 # --- a profile: what a group of clients gets ------------------------------------------------------------
-# Each of these stands in [dhcp] for everyone, and in reservations, classes and subnets for those.
+# These are global in [dhcp], and can be overridden in reservations, classes and subnets.
 
 LEASE_TIME = Setting(
     "lease-time", LeaseTime(), core.DEFAULT_LEASE_TIME_S,

@@ -1,4 +1,4 @@
-"""The documents that follow from the settings' definitions: the commented example, the reference, what is in force."""
+"""Generate the example file, the settings reference and ``--print-config`` output from the schema."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from .schema import ENTRIES, NEVER_GIVEN_BY_DEFAULT, SETTINGS, TABLES
 from .setting import Entries, Setting, Settings
 
 _WIDTH = 100
-_NONE = "none"  # the default in words, which a table leaves out
+_NONE = "none"  # this default is left blank in tables
 _HEAD = (
     "ddhcp configuration. Every setting is listed, commented out; uncomment those you need. Two are enough for a "
     "working node: server-interface and client-interfaces.\n\n"
@@ -28,7 +28,7 @@ _HEAD = (
 
 
 def example() -> str:
-    """The commented example of a configuration file. Uncommented it is a valid file with every setting in it."""
+    """Generate the example configuration, which is valid when fully uncommented."""
     parts = [_comment(_HEAD)]
     for table in TABLES:
         own = [setting for setting in SETTINGS if setting.table == table]
@@ -48,20 +48,20 @@ def _comment(text: str) -> str:
 
 
 def _about(setting: Setting[object]) -> str:
-    """A setting's text: what it is, what may be written, the default, whether it is reloaded."""
+    """Describe a setting: purpose, type, default and whether it can be reloaded."""
     text = f"{setting.help}. Value: {setting.kind.describe()}. Default: {default_of(setting)}."
     return f"{text} (reload)" if setting.reloadable else text
 
 
 def default_of(setting: Setting[object]) -> str:
-    """The default in words."""
+    """Describe a setting's default."""
     if setting.default_text:
         return setting.default_text
     return _NONE if setting.default in (None, (), {}) else toml(setting.default)
 
 
 def example_value(setting: Setting[object]) -> object:
-    """What the example shows for a setting, as TOML reads it."""
+    """Return a setting's value for the example file."""
     return setting.example if setting.example is not None else setting.default
 
 
@@ -70,7 +70,7 @@ def _example_of(setting: Setting[object]) -> str:
 
 
 def _example_table(setting: Setting[object]) -> str:
-    """A setting that is a table of its own."""
+    """Generate the example for a setting whose value is a TOML table."""
     value = example_value(setting)
     assert isinstance(value, Mapping)
     rows = "\n".join(f"#{toml_key(name)} = {toml(item)}" for name, item in value.items())
@@ -98,7 +98,7 @@ def _names(settings: Iterable[Setting[object]]) -> str:
 
 
 def reference() -> str:
-    """The tables of settings for docs/configuration.md."""
+    """Generate the settings tables for docs/configuration.md."""
     parts: list[str] = []
     for table, about in TABLES.items():
         own = [setting for setting in SETTINGS if setting.table == table and setting.key not in TABLES]
@@ -113,7 +113,7 @@ def reference() -> str:
 
 
 def option_table() -> str:
-    """All names that options have, for docs/options.md."""
+    """Generate the table of option names for docs/options.md."""
     rows = ["| code | names | value |", "| --- | --- | --- |"]
     for code, info in OPTIONS.items():
         if code not in OWN_OPTIONS:
@@ -133,7 +133,7 @@ def _reference_table(settings: Iterable[Setting[object]]) -> str:
     return "\n".join(rows)
 
 
-# How a kind of value is told in a table, after the page has said how values are written.
+# Abbreviations of type descriptions for the tables; the page explains the syntax once.
 _SHORTER = (
     (r"^[0-9]+ to [0-9]+ seconds.*", "time"),
     (r"^a list of numbers from ", "list: "),
@@ -156,8 +156,10 @@ def _short(text: str) -> str:
 
 
 def effective(settings: Settings, networks: Iterable[NetworkView] = ()) -> str:
-    """The settings in force as a configuration file, each with a comment that says where it comes from. ``networks``:
-    of this machine's clients; what they get by default is told as well."""
+    """Render the effective settings as TOML, with each value's source in a comment.
+
+    The derived options of the client ``networks`` are included.
+    """
     return "\n".join(_effective_lines(settings, networks)) + "\n"
 
 
@@ -187,7 +189,7 @@ def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Ite
 
 
 def _defaults(networks: Iterable[NetworkView]) -> Iterator[str]:
-    """What clients get although nobody configured it, network by network."""
+    """Yield comment lines for each network's derived default options."""
     for each in networks:
         for code, option in each.options.items():
             if option.because.startswith(DEFAULT):
@@ -197,12 +199,12 @@ def _defaults(networks: Iterable[NetworkView]) -> Iterator[str]:
 
 
 def _one_line(source: str) -> str:
-    """Where a value comes from, as a comment has it whatever a file is called."""
+    """Make a source name safe for a single-line comment."""
     return "".join(char if char.isprintable() else "?" for char in source)
 
 
 def plain(value: object) -> object:
-    """A value as TOML can write it."""
+    """Convert a value to TOML-compatible types."""
     match value:
         case bool() | int() | str() | float():
             return value

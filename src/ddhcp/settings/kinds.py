@@ -1,4 +1,4 @@
-"""What a setting's value may be: how it is read from the file and from a flag, described, and written again."""
+"""Value types of settings: parsing from TOML and flags, descriptions, and TOML output."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ..durations import whole_number
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
-MAX_TEXT = 4096  # characters; longer than any path, and nothing else comes near
+MAX_TEXT = 4096  # characters; enough for any path
 MAX_SHOWN = 40  # characters of a bad value that a message repeats
 _INTERFACE = re.compile(r"[!-+\--~]{1,15}", re.ASCII)  # the kernel's IFNAMSIZ, less its final zero
 _NUMBER = re.compile(r"[0-9]{1,10}(?:\.[0-9]{1,10})?", re.ASCII)
@@ -21,10 +21,9 @@ _SWITCHES = {"true": True, "yes": True, "on": True, "false": False, "no": False,
 
 
 class BadValue(ValueError):
-    """A value that cannot be used. The text says why, in one line, without naming the setting.
+    """An invalid value. The one-line message does not name the setting.
 
-    ``path``: where in the value it is wrong (keys and positions), () for the value as a whole. ``others``: more that is
-    wrong in the same value.
+    ``path``: keys and indices of the error within the value. ``others``: further errors in the same value.
     """
 
     def __init__(self, reason: str, path: tuple[str | int, ...] = (), others: Sequence[BadValue] = ()) -> None:
@@ -39,32 +38,32 @@ class Kind(Protocol[T_co]):
     metavar: str
 
     def read(self, value: object) -> T_co:
-        """The value as the program uses it, from what TOML gave. Raises :class:`BadValue`."""
+        """Validate and convert a TOML value. Raises :class:`BadValue`."""
 
     def parse(self, text: str) -> T_co:
-        """The same from the text of a flag. Raises :class:`BadValue`."""
+        """Parse a command-line argument. Raises :class:`BadValue`."""
 
     def describe(self) -> str:
-        """What may be written, for people."""
+        """Describe the accepted values for the documentation."""
 
 
 def shown(value: object) -> str:
-    """A value that somebody wrote, short and without control characters, for a message."""
+    """Truncate and escape a user's value for an error message."""
     text = toml(value) if isinstance(value, str | int | float | bool | list | dict) else str(value)
     text = "".join(char if char.isprintable() else "?" for char in text)
     return text if len(text) <= MAX_SHOWN else text[: MAX_SHOWN - 3] + "..."
 
 
 def near(name: str, known: Sequence[str]) -> str:
-    """A hint for a name that is not known, "" if nothing comes near."""
-    from difflib import get_close_matches  # only now: most people make no mistake
+    """Return a "did you mean" hint for an unknown name, or ""."""
+    from difflib import get_close_matches  # lazy: only needed for errors
 
     close = get_close_matches(name.replace("_", "-").lower()[:MAX_TEXT], known, n=1, cutoff=0.6)
     return f"; did you mean {close[0]}?" if close else ""
 
 
 def toml(value: object) -> str:
-    """A value as TOML writes it: text, numbers, booleans, lists and inline tables of these."""
+    """Serialise a string, number, boolean, list or inline table as TOML."""
     match value:
         case bool():
             return "true" if value else "false"
@@ -81,7 +80,7 @@ def toml(value: object) -> str:
 
 
 def toml_key(key: object) -> str:
-    """A key as TOML writes it."""
+    """Serialise a TOML key, quoting it if necessary."""
     text = str(key)
     return text if re.fullmatch(r"[A-Za-z0-9_-]+", text) else toml(text)
 
@@ -92,7 +91,7 @@ class _Switch:
     def read(self, value: object) -> bool:
         if isinstance(value, str):
             return self.parse(value)
-        if value not in (True, False):  # as are 1 and 0
+        if value not in (True, False):  # also accepts 1 and 0
             raise BadValue(f"{shown(value)} is neither true nor false")
         return bool(value)
 
@@ -147,7 +146,7 @@ def _plain(number: float) -> str:
 
 
 class Number:
-    """A number, with a fraction if need be, from ``low`` to ``high``."""
+    """A real number from ``low`` to ``high``."""
 
     metavar = "NUMBER"
 
@@ -160,7 +159,7 @@ class Number:
             return self.parse(value)
         if isinstance(value, bool) or not isinstance(value, int | float):
             raise BadValue(f"{shown(value)} is not a number; give {_plain(self.low)} to {_plain(self.high)}")
-        if not self.low <= value <= self.high:  # neither is NaN
+        if not self.low <= value <= self.high:  # also rejects NaN
             raise BadValue(f"{shown(value)} is out of range; give {_plain(self.low)} to {_plain(self.high)}")
         return float(value)
 
@@ -176,7 +175,7 @@ class Number:
 
 
 class Text:
-    """Any text that ``check`` (raises :class:`BadValue`) has nothing against."""
+    """A string, validated by ``check``, which raises :class:`BadValue`."""
 
     def __init__(
         self, what: str = "text", metavar: str = "TEXT", check: Callable[[str], None] | None = None, empty: bool = False
@@ -207,7 +206,7 @@ class Text:
 
 
 class Choice:
-    """One of a few words."""
+    """One of a fixed set of keywords."""
 
     def __init__(self, *words: str) -> None:
         self.words = words
@@ -232,8 +231,7 @@ class Choice:
 
 
 class ListOf(Generic[T]):
-    """A list of values of one kind, in order, each once. One value needs no brackets; several may stand in one text,
-    with commas or spaces between them."""
+    """An ordered list without duplicates. A single value or a comma- or space-separated string is also accepted."""
 
     def __init__(self, item: Kind[T], most: int) -> None:
         self.item, self.most = item, most
@@ -257,7 +255,7 @@ class ListOf(Generic[T]):
         return tuple(found)
 
     def _read_text(self, text: str) -> tuple[T, ...]:
-        """One value, or several in one text; what a single value may look like is never taken apart."""
+        """Parse ``text`` as a single value if possible, otherwise as a separated list."""
         try:
             return (self.item.read(text),)
         except BadValue:
@@ -267,7 +265,7 @@ class ListOf(Generic[T]):
         return tuple(dict.fromkeys(self.item.read(part) for part in parts))
 
     def parse(self, text: str) -> tuple[T, ...]:
-        """One entry: a flag is given once for each."""
+        """Parse one occurrence of a repeatable flag."""
         return (self.item.parse(text),)
 
     def describe(self) -> str:
@@ -276,7 +274,7 @@ class ListOf(Generic[T]):
 
 
 class OneOrMore(ListOf[T]):
-    """The same, where one value is what is usual."""
+    """A list that is documented as usually having a single value."""
 
     def describe(self) -> str:
         """See :class:`Kind`."""
@@ -289,7 +287,7 @@ def _check_interface(text: str) -> None:
 
 
 class _PathText(Text):
-    """A path that stays right when the daemon changes its directory."""
+    """A path, made absolute because the daemon changes its working directory."""
 
     def __init__(self, words: tuple[str, ...] = ()) -> None:
         super().__init__("a path" + "".join(f', or "{word}"' for word in words), "PATH")

@@ -1,4 +1,4 @@
-"""On which line of a TOML file each key stands: the parser of the standard library does not say."""
+"""Find the line numbers of TOML keys, which tomllib does not report."""
 
 from __future__ import annotations
 
@@ -22,15 +22,15 @@ TOKEN = re.compile(
 
 
 class _Scanner:
-    """Walks over a file that is known to be TOML, and notes where keys and tables begin."""
+    """Scans valid TOML and records the line of each key and table."""
 
     def __init__(self) -> None:
         self.lines: dict[Place, int] = {}
-        self._counts: dict[Place, int] = {}  # of each [[table]], how many so far
+        self._counts: dict[Place, int] = {}  # entries seen per [[table]]
         self._table: Place = ()
-        self._keys: list[str] = []  # of the line that is being read
+        self._keys: list[str] = []  # on the current line
         self._brackets = 0  # [ before a table's name
-        self._depth = 0  # of brackets within a value
+        self._depth = 0  # bracket nesting within a value
         self._in_value = False
 
     def take(self, kind: str, text: str, line: int) -> None:
@@ -62,7 +62,7 @@ class _Scanner:
         self._note(self._table, line)
 
     def _place(self, base: Place, keys: list[str]) -> Place:
-        """The path of keys, with the position in each array of tables that it leads through."""
+        """Resolve ``keys`` to a path that includes the current index of each array of tables."""
         place = base
         for key in keys:
             place = (*place, key)
@@ -71,7 +71,7 @@ class _Scanner:
         return place
 
     def _note(self, place: Place, line: int) -> None:
-        while place and place not in self.lines:  # what is around a dotted key, or an array of tables, begins here too
+        while place and place not in self.lines:  # implicit parent tables start on this line too
             self.lines[place] = line
             place = place[:-1]
 
@@ -88,8 +88,10 @@ def _key(text: str) -> str:
 
 
 def lines_of_keys(text: str) -> dict[Place, int]:
-    """The line (from 1) of each key and table of ``text``, which must be valid TOML, by its path. Within a list or an
-    inline table nothing is noted: the line of the key before counts for all of it."""
+    """Map each key path in valid TOML to its line number, counted from 1.
+
+    Keys inside arrays and inline tables are not recorded.
+    """
     scanner = _Scanner()
     line = 1
     for found in TOKEN.finditer(text + "\n"):
@@ -99,7 +101,7 @@ def lines_of_keys(text: str) -> dict[Place, int]:
 
 
 def line_of(lines: Mapping[Place, int], place: Place) -> int | None:
-    """The line of ``place``, or of the nearest thing around it that has one."""
+    """Return the line of ``place`` or of its nearest recorded parent."""
     while place:
         if place in lines:
             return lines[place]

@@ -1,4 +1,4 @@
-"""Where HTTP is to be served, as people write it."""
+"""Parse the HTTP listen address."""
 
 from __future__ import annotations
 

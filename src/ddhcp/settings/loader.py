@@ -1,4 +1,4 @@
-"""The configuration file: from text to settings, with everything that is wrong in it told at once, by line and key."""
+"""Load the configuration file, reporting all errors at once with line and key."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from .suggestions import elsewhere, unknown
 from .text import cure, decode
 
 DEFAULT_PATH = Path("/etc/ddhcp/ddhcp.toml")
-MAX_FILE_BYTES = 16 << 20  # 100,000 reservations fit; a device or a wrong file does not fill the memory
-MAX_LINE = 200  # characters of a line that are looked at to say what is wrong in it
-MAX_PROBLEMS = 50  # told of one file: whoever has more repairs these first
-MAX_FOUND = 1000  # mistakes after which the rest of a file is not read: to say what somebody may mean takes a while
+MAX_FILE_BYTES = 16 << 20  # enough for 100,000 reservations
+MAX_LINE = 200  # characters examined to diagnose a syntax error
+MAX_PROBLEMS = 50  # errors reported per file
+MAX_FOUND = 1000  # stop after this many errors, because suggestions are slow to compute
 _BY_KEY = {setting.key: setting for setting in SETTINGS}
 _ENTRIES_BY_NAME = {entries.name: entries for entries in ENTRIES}
 _AT_END = " (at end of document)"
@@ -39,7 +39,7 @@ class InvalidSettings(SettingsError):
 
 
 class _Reader:
-    """Reads the tables of one file. What is wrong gathers in ``problems``."""
+    """Validates the tables of one file, collecting errors in ``problems``."""
 
     def __init__(self, source: str, lines: Mapping[Place, int]) -> None:
         self._source = source
@@ -48,7 +48,7 @@ class _Reader:
         self.problems: list[Problem] = []
 
     def table(self, table: Mapping[str, object], place: tuple[str, ...] = ()) -> None:
-        """Read a table and those within it."""
+        """Read a table and its subtables."""
         for name, value in table.items():
             if self._has_enough():
                 return
@@ -66,7 +66,7 @@ class _Reader:
                 self.problems.append(Problem(f"{shown(value)} is not a table; write [{key}]", at))
 
     def _has_enough(self) -> bool:
-        """Whether there are so many mistakes that the rest is not read; that is told as one more."""
+        """Return whether the error limit is reached, and report that as a final error."""
         if len(self.problems) == MAX_FOUND:
             self.problems.append(Problem(f"more than {MAX_FOUND} errors; the rest was not checked"))
         return len(self.problems) > MAX_FOUND
@@ -80,7 +80,7 @@ class _Reader:
         self.settings.sources[setting.key] = f"{self._source}:{line_of(self._lines, at)}"
 
     def _read(self, setting: Setting[object], value: object, at: Place) -> object:
-        """The value of a setting that stands at ``at``; its default if that is no value."""
+        """Convert the value at path ``at``. If it is invalid, record the error and return the default."""
         if setting.kind is OPTIONS and isinstance(value, dict):
             misplaced = {name: told for name in value if not is_option(name) and (told := elsewhere(name))}
             self.problems += [Problem(told, (*at, name)) for name, told in misplaced.items()]
@@ -121,8 +121,7 @@ class _Reader:
 
 
 def load(path: Path) -> Settings:
-    """The settings in the file at ``path``. Raises :class:`~ddhcp.errors.StartError`, with a line for each thing
-    that is wrong."""
+    """Load a configuration file. Raises :class:`~ddhcp.errors.StartError` with one line per error."""
     try:
         with path.open("rb") as file:
             data = file.read(MAX_FILE_BYTES + 1)
@@ -135,7 +134,7 @@ def load(path: Path) -> Settings:
 
 def parse(data: bytes, source: str) -> Settings:
     """The settings in the text of a file called ``source``. Raises :class:`~ddhcp.errors.SettingsError`."""
-    import tomllib  # only now: a start without a file is the faster for it
+    import tomllib  # lazy, for faster startup without a file
 
     try:
         text = decode(data)
@@ -157,8 +156,7 @@ def parse(data: bytes, source: str) -> Settings:
 
 
 def combine(from_file: Settings, from_flags: Settings) -> Settings:
-    """All settings together: flags go before the file. Raises :class:`~ddhcp.errors.SettingsError` if they do
-    not fit together."""
+    """Override the file's settings with the flags, and validate. Raises :class:`~ddhcp.errors.SettingsError`."""
     settings = from_file.overridden_by(from_flags, [setting for setting in SETTINGS if setting.merges])
     problems = [problem for check in CHECKS for problem in check(settings)]
     settings.file, settings.lines = from_file.file, from_file.lines
@@ -167,15 +165,13 @@ def combine(from_file: Settings, from_flags: Settings) -> Settings:
 
 
 def refuse(settings: Settings, problems: Sequence[Problem]) -> None:
-    """Raise :class:`~ddhcp.errors.SettingsError` if there are problems, each told with where it comes from: the
-    flag, or file and line."""
+    """Raise :class:`~ddhcp.errors.SettingsError` for any ``problems``, each prefixed with its source."""
     if problems:
         raise _refusal(settings, problems)
 
 
 def blaming(settings: Settings, setting: Setting[object], make: Callable[[], T]) -> T:
-    """What ``make`` makes of ``setting``. If it raises :class:`~ddhcp.errors.StartError`, that is told with
-    where the setting comes from."""
+    """Call ``make``, prefixing any :class:`~ddhcp.errors.StartError` with the source of ``setting``."""
     try:
         return make()
     except StartError as error:
@@ -187,7 +183,7 @@ def _refusal(settings: Settings, problems: Sequence[Problem]) -> SettingsError:
 
 
 def tell(settings: Settings, problems: Iterable[Problem]) -> list[str]:
-    """A line for each problem, with the flag, or the file and line, that it comes from."""
+    """Format each problem with its source: a flag, or file and line."""
     by_flag: list[str] = []
     in_file: list[Problem] = []
     for problem in problems:
@@ -200,7 +196,7 @@ def tell(settings: Settings, problems: Iterable[Problem]) -> list[str]:
 
 
 def _syntax(error: Exception, source: str, text: str) -> str:
-    """Why a text is no TOML, and what to do about it."""
+    """Describe a TOML syntax error and suggest a fix."""
     if isinstance(error, RecursionError):
         return f"{source}: values are nested too deeply"
     reason, number = str(error), 0
@@ -231,7 +227,7 @@ def _told(problems: Iterable[Problem], source: str, lines: Mapping[Place, int]) 
 
 
 def name_of(place: Place) -> str:
-    """The path of keys as people write it: ``reservation[2].mac``, counted from 1."""
+    """Format a key path such as ``reservation[2].mac``, with indices from 1."""
     name = ""
     for part in place:
         if isinstance(part, int):

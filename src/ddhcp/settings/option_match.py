@@ -1,4 +1,4 @@
-"""What classes of clients send: any option, by name or code, with the values or the beginnings that count."""
+"""The ``sends`` criterion of client classes: match any option by value or prefix."""
 
 from __future__ import annotations
 
@@ -10,12 +10,11 @@ from .addresses import OCTETS
 from .kinds import BadValue, shown
 from .options import code_of
 
-_ANY = "*"  # at the end of a value: whatever follows
+_ANY = "*"  # trailing wildcard
 
 
 class _SentOptions:
-    """A table of option names (or codes) and one value or a list of values; as it was written, once it is known to be
-    right."""
+    """A table of options and the values to match, validated but kept as written."""
 
     metavar = "OPTION"
 
@@ -38,7 +37,7 @@ class _SentOptions:
 
 
 def conditions(options: Mapping[str, list[object]]) -> tuple[Sent, ...]:
-    """What has to be sent. Raises ValueError, of which :class:`~.kinds.BadValue` is one."""
+    """Convert a ``sends`` table to the core's match conditions. Raises ValueError."""
     found = []
     for name, given in options.items():
         code, values, beginnings = code_of(name), list[bytes](), list[bytes]()

@@ -1,4 +1,4 @@
-"""DHCP options in the file and on the command line: by name, by code, or in the classic way."""
+"""Value types for DHCP options in the configuration file and on the command line."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ..dhcp import option_code
 from ..dhcp.constants import OPT_SERVER_ID
 from .kinds import BadValue, shown
 
-MAX_OPTION_BYTES = 1024  # of one option: RFC 3396 splits it; more does not fit a datagram beside the rest
+MAX_OPTION_BYTES = 1024  # split as in RFC 3396; more would not fit into a reply
 _NEVER_GIVEN = OWN_OPTIONS - {LEASE_TIME_OPTION, OPT_SERVER_ID}
 _DERIVED = {51: "dhcp.lease-time", 58: "dhcp.renewal-time", 59: "dhcp.rebinding-time"}
 
@@ -48,7 +48,7 @@ class _Options:
 
 
 class _OptionName:
-    """An option's name or code, as its code."""
+    """An option name or number, converted to its code."""
 
     metavar = "OPTION"
 
@@ -86,7 +86,7 @@ def code_of(text: str) -> int:
 
 
 def is_option(name: str) -> bool:
-    """Whether an option is called so, or has this code."""
+    """Return whether ``name`` is a DHCP option's name or code."""
     try:
         return code_of(name) > 0
     except BadValue:
@@ -116,7 +116,7 @@ def _checked(code: int, data: bytes) -> bytes:
 
 
 def parse_option(text: str) -> tuple[int, bytes]:
-    """Read the argument of ``-o``; option 51 is let through. Raises :class:`~.kinds.BadValue`."""
+    """Parse the argument of ``-o``, which may also set option 51. Raises :class:`~.kinds.BadValue`."""
     try:
         code, data = control.parse_option(text)
     except ValueError as error:

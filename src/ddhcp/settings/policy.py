@@ -1,4 +1,4 @@
-"""From settings to the core's DHCP policy."""
+"""Build and validate the core's DHCP policy from the settings."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ T = TypeVar("T")
 
 
 def make_policy(settings: Settings) -> core.Policy:
-    """The policy that sound settings describe. Raises :class:`~ddhcp.core.errors.ConfigError` if they are not."""
+    """Build the DHCP policy. Raises :class:`~ddhcp.core.errors.ConfigError` for invalid settings."""
     policy, problems = _read(settings)
     if policy is None:
         raise ConfigError(str(problems[0]))
@@ -28,7 +28,7 @@ def make_policy(settings: Settings) -> core.Policy:
 
 
 def policy_problems(settings: Settings) -> list[Problem]:
-    """What is wrong with the policy, each at its table."""
+    """Validate the DHCP policy, attributing each error to its table."""
     return _read(settings)[1]
 
 
@@ -92,7 +92,7 @@ def _read(settings: Settings) -> tuple[core.Policy | None, list[Problem]]:
 
 
 def _given_twice(settings: Settings) -> list[Problem]:
-    """What tells two hosts apart but stands at both, though no subnet does so; the names of two classes or subnets."""
+    """Find duplicate class and subnet names, and duplicate reservation keys within a subnet."""
     problems: list[Problem] = []
     networks = [network for entry in settings.all_of(dhcp.SUBNET) if (network := entry.get(dhcp.SUBNET_NETWORK))]
     subnet_at = core.finder([_network(network) for network in networks])
@@ -120,7 +120,7 @@ def _given_twice(settings: Settings) -> list[Problem]:
 
 
 def _unknown_classes(settings: Settings) -> list[Problem]:
-    """Classes that others are made of, or subnets are for, and that do not stand before them."""
+    """Find references to classes that are not defined earlier."""
     problems: list[Problem] = []
     known = [core.KNOWN]
 
@@ -144,11 +144,11 @@ def _unknown_classes(settings: Settings) -> list[Problem]:
 
 
 def _overlapping(settings: Settings) -> list[Problem]:
-    """Subnets that share addresses: then one of the two lies in the other. To blame is the later in the file."""
+    """Find overlapping subnets, and report the later one in the file."""
     problems: list[Problem] = []
     outer: tuple[IPv4Network, Entry] | None = None
     found = [(network, entry) for entry in settings.all_of(dhcp.SUBNET) if (network := entry.get(dhcp.SUBNET_NETWORK))]
-    for each in sorted(found, key=lambda pair: pair[0]):  # a network before those in it
+    for each in sorted(found, key=lambda pair: pair[0]):  # supernets sort first
         if outer is None or not each[0].subnet_of(outer[0]):
             outer = each
             continue
@@ -167,15 +167,15 @@ def _profile(entry: Entry) -> core.Profile:
 
 
 def _everyone(settings: Settings) -> core.Profile:
-    """What holds for everyone beside lease time and options, which the node is told on their own."""
+    """Build the global profile, without lease time and options, which NodeConfig holds separately."""
     by_name = {setting.name: setting for setting in dhcp.SETTINGS if setting.table == "dhcp"}
 
     def get(setting: Setting[object]) -> object:
         return settings[by_name[setting.name]]
 
     options = dict(settings[dhcp.OPTIONS_OF_ALL])
-    options.pop(OPT_SERVER_ID, None)  # unlike a host, a subnet or a class, the node may name itself
-    _make_profile(get, settings[dhcp.LEASE_TIME_OF_ALL], options)  # to have them checked together
+    options.pop(OPT_SERVER_ID, None)  # the server identifier is valid only globally
+    _make_profile(get, settings[dhcp.LEASE_TIME_OF_ALL], options)  # validates them together
     return _make_profile(get, None, {})
 
 

@@ -19,9 +19,9 @@ _GATEWAYS: Mapping[int, Callable[[bytes], list[int]]] = {
 
 
 def router_problems(settings: Settings, networks: Sequence[IPv4Network]) -> list[Problem]:
-    """The routers of the file that are in none of their clients' networks. ``networks``: all that clients are in."""
+    """Find configured routers outside their clients' subnets. ``networks``: all client networks."""
     of_all = settings[dhcp.OPTIONS_OF_ALL]
-    # A flag means what it means to the classic daemon.
+    # Flags are not checked, as in the classic daemon.
     in_file = {code: value for code, value in of_all.items() if not settings.option_source(code).startswith("-")}
     problems = list(_outside(settings, in_file, networks, dhcp.OPTIONS_OF_ALL.place))
     for entries in dhcp.ENTRIES:
@@ -46,7 +46,7 @@ def _problem(router: IPv4Address, networks: Sequence[IPv4Network], place: Place)
 def _networks_of(
     entries: Entries, subnet: IPv4Network | None, address: IPv4Address | None, networks: Sequence[IPv4Network]
 ) -> Sequence[IPv4Network]:
-    """Where the clients of an entry may be."""
+    """Return the networks to which an entry can apply."""
     if entries is dhcp.SUBNET and subnet is not None:
         return [subnet]
     if entries is dhcp.RESERVATION and address is not None:
@@ -65,7 +65,7 @@ def _outside(
 
 
 def _place_of(settings: Settings, table: Place, code: int) -> Place:
-    """The place of an option in a table, by the name that it has there."""
+    """Return an option's key path, using the name written in the file."""
     for place in settings.lines:
         name = place[-1]
         if place[:-1] == table and isinstance(name, str) and is_option(name) and code_of(name) == code:

@@ -1,4 +1,4 @@
-"""Every setting there is. How to add one: docs/development.md, "Add a setting"."""
+"""The schema of all settings. See "Add a setting" in docs/development.md."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from .policy import policy_problems
 from .setting import Check, Entries, Problem, Setting, Settings
 
 MAX_BLOCK_BITS = 7
-MAX_CLIENT_INTERFACES = 256  # each has two sockets and an entry in every wait
-MAX_SPARE_LEASES = 65536  # what one node keeps ready; more would be most of a pool
+MAX_CLIENT_INTERFACES = 256  # each needs two sockets
+MAX_SPARE_LEASES = 65536  # more would be most of a pool
 MAX_HTTP_NAMES = 16
 MAX_ENDPOINTS = 16  # a cluster of etcd has up to seven members
 _NODE_NAME = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?", re.ASCII)
@@ -28,7 +28,7 @@ _YEAR_S = 366 * 86400
 
 
 def check_node_name(text: str) -> None:
-    """Raises BadValue unless a node can be called so."""
+    """Raise BadValue unless ``text`` is a valid node name."""
     if len(text) > MAX_NAME_BYTES or not _NODE_NAME.fullmatch(text):
         raise BadValue(
             f"{shown(text)} is not a node's name: letters, digits, dots and dashes, {MAX_NAME_BYTES} at most"
@@ -36,7 +36,7 @@ def check_node_name(text: str) -> None:
 
 
 def check_listen(text: str) -> None:
-    """Raises BadValue unless HTTP can be served there."""
+    """Raise BadValue unless ``text`` is a valid HTTP listen address."""
     try:
         parse_listen(text)
     except ValueError as error:
@@ -44,7 +44,7 @@ def check_listen(text: str) -> None:
 
 
 def check_endpoint(text: str) -> None:
-    """Raises BadValue unless a member of etcd can be asked there."""
+    """Raise BadValue unless ``text`` is a valid etcd endpoint URL."""
     try:
         url = urlsplit(text)
         is_whole = url.scheme in ("http", "https") and bool(url.hostname) and url.port is not None
@@ -56,7 +56,7 @@ def check_endpoint(text: str) -> None:
 
 
 def check_address(text: str) -> None:
-    """Raises BadValue unless it is an IP address that a node can have."""
+    """Raise BadValue unless ``text`` is a unicast IP address without a scope."""
     try:
         address = ip_address(text)
     except ValueError:
@@ -323,7 +323,7 @@ LOG_LEVEL = Setting(
     "Minimum log level; each -v lowers it by one step", reloadable=True,
 )  # fmt: skip
 
-# The tables of the file, in its order, with a line about each.
+# The TOML tables in documentation order, with their descriptions.
 TABLES = {
     "": "",
     "claiming": "How this node claims blocks of the pool.",
@@ -358,7 +358,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     *dhcp.SETTINGS,
 )  # fmt: skip
 ENTRIES: tuple[Entries, ...] = dhcp.ENTRIES
-# To give these their default is not the same as to leave them out.
+# Setting these to their default differs from omitting them.
 NEVER_GIVEN_BY_DEFAULT: tuple[Setting[object], ...] = (KEY_MODE, SYSLOG)
 
 
@@ -374,7 +374,7 @@ def _timeouts(settings: Settings) -> list[Problem]:
 def _pool(settings: Settings) -> list[Problem]:
     network = settings[NETWORK_SETTING]
     if network is None:
-        return []  # known at the start only
+        return []  # derived at startup
     for to_blame, bits in ((NETWORK_SETTING, 0), (BLOCK_BITS, settings[BLOCK_BITS])):
         try:
             Pool(int(network.network_address), network.prefixlen, 1 << bits)
@@ -384,7 +384,7 @@ def _pool(settings: Settings) -> list[Problem]:
 
 
 def _missing_half(settings: Settings) -> list[Problem]:
-    """Settings that do nothing without another one."""
+    """Find settings that have no effect without another one."""
     problems = []
     if settings.is_given(KEY_MODE) and settings[KEY_FILE] is None:
         problems.append(Problem("has no effect without a key; set --key-file (swarm.key-file)", KEY_MODE.place))
@@ -400,7 +400,7 @@ def _missing_half(settings: Settings) -> list[Problem]:
 
 
 def _registry(settings: Settings) -> list[Problem]:
-    """Nodes that talk over routers need a key, and no server interface."""
+    """Validate the etcd settings, which require a key and exclude a server interface."""
     if not settings[REGISTRY_ENDPOINTS]:
         reason = "has no effect without etcd; set --registry URL (registry.endpoints)"
         others = (

@@ -1,4 +1,4 @@
-"""What a setting is, and the values of all of them together."""
+"""Classes that define settings and hold their values."""
 
 from __future__ import annotations
 
@@ -14,15 +14,12 @@ T_co = TypeVar("T_co", covariant=True)
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Setting(Generic[T_co]):
-    """One thing that can be set. Everything known about it stands here: the file's reader, the flags, the example, the
-    documentation and reloading all go by these definitions.
+    """The definition of one setting, which drives parsing, flags, documentation and reloading.
 
-    ``key``: its place in the file, tables before the last dot. ``help``: a sentence or two for people, without a final
-    full stop. ``default``: the value if nobody sets it; ``default_text`` says it in words where the value alone does
-    not. ``example``: what the commented example shows, as TOML reads it, where the default would not tell much.
-    ``flags``: on the command line; ``flag_value`` makes it a flag without argument that means this value.
-    ``reloadable``: whether a running daemon can take a change. ``merges``: a flag adds to the file's table instead of
-    replacing it.
+    ``key``: its dotted TOML path. ``help``: its description, without a final full stop. ``default_text``: describes the
+    default where the value alone does not. ``example``: a TOML value for the example file. ``flag_value``: makes the
+    flag a switch that sets this value. ``reloadable``: a change needs no restart. ``merges``: a flag extends the file's
+    table instead of replacing it.
     """
 
     key: str
@@ -39,45 +36,48 @@ class Setting(Generic[T_co]):
 
     @property
     def table(self) -> str:
-        """The table it stands in, "" for the top of the file."""
+        """The setting's TOML table, or "" at the top level."""
         return self.key.rpartition(".")[0]
 
     @property
     def name(self) -> str:
-        """Its key within its table."""
+        """The setting's key within its table."""
         return self.key.rpartition(".")[2]
 
     @property
     def place(self) -> tuple[str, ...]:
-        """Its key, part by part."""
+        """The setting's key path as a tuple."""
         return tuple(self.key.split("."))
 
     def within(self, table: str) -> Setting[T_co]:
-        """The same setting in a table."""
+        """Return a copy of this setting placed in ``table``."""
         return replace(self, key=f"{table}.{self.key}")
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One ``[[table]]`` of the file: its settings by name, and where it stands (table and position)."""
+    """The values and position of one ``[[table]]`` entry."""
 
     values: Mapping[str, object]
     place: tuple[str | int, ...]
     is_shared: bool = False  # comes from the shared configuration
 
     def get(self, setting: Setting[T]) -> T:
-        """The value of one of its settings."""
+        """Return this entry's value of ``setting``, or the default."""
         return cast(T, self.values.get(setting.name, setting.default))
 
     def has(self, setting: Setting[T]) -> bool:
-        """Whether it was given."""
+        """Return whether this entry sets ``setting``."""
         return setting.name in self.values
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Entries:
-    """A kind of table that may stand several times: ``[[name]]``. ``settings`` have their bare names as keys.
-    ``profile``: more of them, which also stand elsewhere for everyone. ``required``: names that may not be missing."""
+    """The schema of an array of tables, ``[[name]]``.
+
+    ``settings`` use unqualified keys. ``profile``: global settings that an entry can override. ``required``: mandatory
+    keys.
+    """
 
     name: str
     help: str
@@ -90,12 +90,10 @@ class Entries:
 
 
 class Settings:
-    """The values of all settings, with where each comes from.
+    """The values of all settings, with their sources.
 
-    ``given``: by key, those that are not defaults. ``sources``: by key, where they were given: "-B", or "FILE:LINE";
-    also of each DHCP option for everybody, as "options.CODE".
-    ``entries``: by name, the tables that may stand several times. ``file`` and ``lines``: which file was read, and on
-    which lines its keys stand, by path.
+    ``given``: explicit values by key. ``sources``: a flag or "FILE:LINE" by key, and by "options.CODE" for global DHCP
+    options. ``entries``: arrays of tables by name. ``lines``: line numbers in ``file`` by key path.
     """
 
     def __init__(
@@ -114,28 +112,28 @@ class Settings:
         return cast(T, self.given.get(setting.key, setting.default))
 
     def put(self, setting: Setting[T], value: T, source: str) -> None:
-        """Set one. ``source``: a flag, or file and line."""
+        """Set a value. ``source``: a flag, or file and line."""
         self.given[setting.key] = value
         self.sources[setting.key] = source
 
     def all_of(self, entries: Entries) -> tuple[Entry, ...]:
-        """The tables of one kind, in the order of the file."""
+        """Return the entries of an array of tables, in file order."""
         return self.entries.get(entries.name, ())
 
     def is_given(self, setting: Setting[T]) -> bool:
-        """Whether somebody set it."""
+        """Return whether ``setting`` was set explicitly."""
         return setting.key in self.given
 
     def source(self, setting: Setting[T]) -> str:
-        """Where the value comes from: "default", a flag, or file and line."""
+        """Return a value's source: "default", a flag, or file and line."""
         return self.sources.get(setting.key, "default")
 
     def option_source(self, code: int) -> str:
-        """Where a DHCP option for everybody was given, "" if it was not."""
+        """Return the source of a global DHCP option, or "" if it is not set."""
         return self.sources.get(f"options.{code}", "")
 
     def overridden_by(self, other: Settings, merged: Iterable[Setting[object]] = ()) -> Settings:
-        """These settings, with those given in ``other`` on top. Of ``merged``, which are mappings, both."""
+        """Return a copy overridden by the explicit values of ``other``. Mappings in ``merged`` are combined."""
         together = Settings(self.given | other.given, self.sources | other.sources, self.entries | other.entries)
         for setting in merged:
             both = [one.given[setting.key] for one in (self, other) if one.is_given(setting)]
@@ -145,7 +143,7 @@ class Settings:
         return together
 
     def with_those_of(self, other: Settings, keys: Iterable[str], tables: Iterable[str]) -> Settings:
-        """These settings, but for ``keys`` and ``tables`` the ones of ``other``, given or not."""
+        """Return a copy with ``keys`` and ``tables`` taken from ``other``, even where it leaves them unset."""
         given, sources, entries = dict(self.given), dict(self.sources), dict(self.entries)
         for key in keys:
             given.pop(key, None)
@@ -162,12 +160,12 @@ class Settings:
 
 
 def _belongs(source: str, keys: set[str]) -> bool:
-    """Whether a source is that of one of these settings, or of an option in one."""
+    """Return whether a source key belongs to one of ``keys`` or to an option within one."""
     return source in keys or source.partition(".")[0] in keys
 
 
 class Problem(Exception):
-    """One thing wrong with the settings. ``place``: the path of keys and positions in the file, if it is about one."""
+    """A configuration error or warning. ``place``: the key path it concerns, if any."""
 
     def __init__(self, reason: str, place: tuple[str | int, ...] = ()) -> None:
         super().__init__(reason)
@@ -175,9 +173,9 @@ class Problem(Exception):
 
 
 def problems_of(error: BadValue, place: tuple[str | int, ...]) -> list[Problem]:
-    """Everything that is wrong in a value that stands at ``place``."""
+    """Convert the errors in the value at ``place`` to problems."""
     return [Problem(str(each), (*place, *each.path)) for each in (error, *error.others)]
 
 
 Check = Callable[[Settings], list[Problem]]
-"""Says what does not fit together although each setting by itself is sound; each problem at the key to blame."""
+"""Validates constraints between settings, attributing each problem to a key."""

@@ -1,4 +1,4 @@
-"""Where a key belongs that stands in the wrong place, and what somebody may mean by one that there is not."""
+"""Suggest corrections for unknown or misplaced configuration keys."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from ..dhcp import option_code, option_name
 from .kinds import near
 from .schema import ENTRIES, SETTINGS, TABLES
 
-# What other DHCP servers call it.
+# The equivalent keys of other DHCP servers.
 _ELSEWHERE_CALLED = {
     "broadcast-flag": "broadcast",
     "dhcp-range": "ranges",
@@ -36,8 +36,7 @@ _ELSEWHERE_CALLED = {
 
 
 def unknown(name: str, table: str) -> str:
-    """What is wrong with a key that ``table`` does not know ("" for the top of the file, "reservation" and the like for
-    tables that may stand several times), and what to do about it."""
+    """Return the error message for an unknown key in ``table`` ("" for the top level), with a suggestion."""
     siblings = _keys_of(table)
     spelled = name.strip().lower().replace("_", "-")
     other = _ELSEWHERE_CALLED.get(spelled, "")
@@ -58,7 +57,7 @@ def unknown(name: str, table: str) -> str:
 
 
 def elsewhere(name: str) -> str:
-    """What to say of a key that stands among the options and is a setting, "" if it is none."""
+    """Return a hint if a key under ``options`` is really a setting, else ""."""
     spelled = name.strip().lower().replace("_", "-")
     places = _places_of(spelled)
     return f"{spelled} is not a DHCP option; it belongs {places}" if places else ""
@@ -73,7 +72,7 @@ def _keys_of(table: str) -> list[str]:
 
 
 def _places_of(name: str) -> str:
-    """Where a setting of that name may stand, "" if there is none."""
+    """Describe the tables that accept the key ``name``, or return ""."""
     tables = [setting.table for setting in SETTINGS if setting.name == name and setting.key not in TABLES]
     if tables:
         return _joined(
@@ -89,7 +88,7 @@ def _joined(places: Iterable[str]) -> str:
 
 
 def _option(name: str) -> str:
-    """The name of the option that ``name`` is, "" if it is none."""
+    """Return the canonical name of the DHCP option ``name``, or ""."""
     try:
         return option_name(option_code(name)) if not name.isdecimal() else ""
     except ValueError:
@@ -103,7 +102,7 @@ def _options_of(table: str) -> str:
 
 
 def _near_elsewhere(name: str) -> str:
-    """A hint for a name that comes near one of another table."""
+    """Suggest a similar key from another table."""
     by_name = {setting.name: setting.key for setting in SETTINGS if setting.key not in TABLES}
     hint = near(name, list(by_name))
     for known in by_name:

@@ -1,5 +1,4 @@
-"""The text of a file as editors save it and people paste it: marks, encodings, line ends and odd spaces. Also what to
-do about text that is not TOML."""
+"""Normalise a configuration file's encoding and whitespace, and suggest fixes for TOML syntax errors."""
 
 from __future__ import annotations
 
@@ -10,7 +9,7 @@ from collections.abc import Callable, Collection
 
 from .line_numbers import TOKEN
 
-# By the mark at their beginning. That of UTF-16 begins the one of UTF-32, which goes first therefore.
+# Byte order marks. UTF-32 comes first, because its mark starts with that of UTF-16.
 _ENCODINGS = (
     (codecs.BOM_UTF8, "utf-8-sig"),
     (codecs.BOM_UTF32_LE, "utf-32"),
@@ -19,22 +18,22 @@ _ENCODINGS = (
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
 _ODD_SPACES = dict.fromkeys("\u00a0\u2002\u2003\u2009\u202f\u3000", " ")
-_ODD_SPACES |= dict.fromkeys("\u200b\u200c\u200d\u2060\ufeff", "")  # which have no width
+_ODD_SPACES |= dict.fromkeys("\u200b\u200c\u200d\u2060\ufeff", "")  # zero-width characters
 _ODD_SPACE = re.compile(f"[{''.join(_ODD_SPACES)}]")
 _STATEMENT = re.compile(r"\s*([\w.\-]+)\s*=\s*(.*?)\s*(?:#.*)?")
 
 
 def decode(data: bytes) -> str:
-    """The text of a configuration file. Raises UnicodeDecodeError unless it is Unicode."""
+    """Decode a configuration file in any Unicode encoding. Raises UnicodeDecodeError."""
     encoding = next((name for mark, name in _ENCODINGS if data.startswith(mark)), None)
-    if encoding is None:  # the first character is plain ASCII, which leaves half of UTF-16 empty
+    if encoding is None:  # without a BOM, detect UTF-16 by the zero byte of the first ASCII character
         encoding = {b"\0": "utf-16-be"}.get(data[:1]) or {b"\0": "utf-16-le"}.get(data[1:2], "utf-8")
     text = unicodedata.normalize("NFC", data.decode(encoding)).replace("\r\n", "\n").replace("\r", "\n")
     return TOKEN.sub(_plain_space, text) if _ODD_SPACE.search(text) else text
 
 
 def _plain_space(found: re.Match[str]) -> str:
-    """A token, with the odd spaces between keys and values replaced: web pages have them, and nobody sees them."""
+    """Replace Unicode spaces between keys and values, as pasted from web pages."""
     return _ODD_SPACES.get(found.group(), found.group()) if found.lastgroup == "sign" else found.group()
 
 
@@ -45,7 +44,7 @@ def _quotes(line: str) -> str:
     return f'put text in quotes: {key} = "{value}"'
 
 
-# What is often meant by a line that is not TOML: the first pattern that fits tells the cure.
+# Common syntax mistakes and their fixes; the first matching pattern wins.
 _CURES: tuple[tuple[str, str | Callable[[str], str]], ...] = (
     (r".*[“”„‘’«»]", 'use plain quotes: "..."'),
     (r"\s*(;|//|--)", "a comment begins with #"),
@@ -63,8 +62,7 @@ _CURES: tuple[tuple[str, str | Callable[[str], str]], ...] = (
 
 
 def cure(reason: str, line: str, repeatable: Collection[str]) -> str:
-    """What to do about a line that TOML refuses for ``reason``, "" if that is not clear. ``repeatable``: the names of
-    tables that may stand several times."""
+    """Suggest a fix for a TOML syntax error, or return "". ``repeatable``: names of the arrays of tables."""
     if reason.startswith(("Cannot declare", "Cannot overwrite")):
         name = line.strip(" []\t")
         if name in repeatable:

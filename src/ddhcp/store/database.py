@@ -45,7 +45,7 @@ class Store(Protocol):
 
     @property
     def path(self) -> Path | None:
-        """The file, None if there is none."""
+        """The database path, or None for an in-memory store."""
 
     def load(self) -> StoreContents:
         """Return the contents at opening time. Call once, before the first commit."""
@@ -264,7 +264,7 @@ class SqliteStore:
         return self._db
 
     def disconnect(self) -> None:
-        """Close the file, the next commit opens it again."""
+        """Close the database; the next commit reopens it."""
         if self._db is not None:
             with contextlib.suppress(sqlite3.Error):
                 self._db.close()

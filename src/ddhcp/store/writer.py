@@ -26,7 +26,7 @@ from .changes import pack, unpack
 from .database import Handover, SqliteStore
 
 RETRY_S = 1.0  # after a failed commit; the node offers nothing until one succeeds
-SMALL_BYTES = 512 << 20  # of memory: a machine with less is small
+SMALL_BYTES = 512 << 20  # hosts with less RAM count as small
 _NAME = "ddhcp-store"  # the process name
 _SIZE = struct.Struct("@Q")
 _MAX_MESSAGE_BYTES = 1 << 16
@@ -127,7 +127,7 @@ class Writer:
 
 
 class WritingThread(Writer):
-    """A thread in place of the process. ``take_over`` opens the store."""
+    """Writes the store in a thread instead of a child process. ``take_over`` opens the store."""
 
     def __init__(self, take_over: Callable[[Handover], Writable] = SqliteStore.taken_over) -> None:
         self._take_over = take_over

@@ -127,8 +127,7 @@ _DHCLIENT_LEASE = re.compile(
 
 
 def dhclient_file(client: str, path: Path) -> list[Holding]:
-    """The leases in a lease file of dhclient, where instants are in UTC. A lease counts to the next one in the file,
-    and the last to its end."""
+    """Parse a dhclient lease file (times in UTC). Each lease is held until the next, the last until it expires."""
     if not path.exists():
         return []
     wall_to_boot_s = time.clock_gettime(time.CLOCK_BOOTTIME) - time.time()
@@ -141,7 +140,7 @@ def dhclient_file(client: str, path: Path) -> list[Holding]:
 
 
 def dhcpcd_file(client: str, path: Path) -> list[Holding]:
-    """The lease in dhcpcd's lease file, which is the last acknowledgement as it came."""
+    """Parse a dhcpcd lease file, which contains the last raw ACK."""
     try:
         message = Message.decode(path.read_bytes())
         written_at = path.stat().st_mtime

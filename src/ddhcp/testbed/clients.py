@@ -217,7 +217,7 @@ class Clients:
                 self._spawn(client, [path, program.release, *options], tied=True).wait()
 
     def _running(self, client: int) -> list[tuple[Program, Process]]:
-        """The programs that run in the client, by the first process of each."""
+        """Return the client's running DHCP programs, each with its main process."""
         found: dict[str, tuple[Program, Process]] = {}
         for process in self._network.processes(layout.client_namespace(client)):
             for program in programs.PROGRAMS.values():

@@ -226,7 +226,7 @@ def _lifecycle(arguments: argparse.Namespace) -> int:
 
 
 def _demo(arguments: argparse.Namespace) -> int:
-    from .demo import run  # only this command pays for what it imports
+    from .demo import run  # lazy: only this command needs it
 
     return run(programs.PROGRAMS[arguments.client] if arguments.client else None)
 

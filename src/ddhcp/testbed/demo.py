@@ -64,7 +64,7 @@ def run(program: Program | None = None) -> int:
 
 
 class Story:
-    """The demonstration, step by step."""
+    """The steps of the demo."""
 
     def __init__(self, console: Console, program: Program | None) -> None:
         self._console = console
@@ -234,7 +234,7 @@ class Story:
 
 
 def _maps_users() -> bool:
-    """Whether this user namespace knows more than one user."""
+    """Return whether this user namespace maps more than one user."""
     with open("/proc/self/uid_map") as file:
         return sum(int(line.split()[2]) for line in file) > 1
 

@@ -1,9 +1,9 @@
-"""A DHCP client of the test network's own: for machines that have no real one, and for crowds.
+"""The testbed's built-in DHCP client, for hosts without a real one and for load tests.
 
 :class:`Crowd` runs any number of :class:`DhcpClient` on one interface, each with its own hardware address. As a program
 it is one client that serves its interface as dhclient would:
 
-    python -m ddhcp.testbed.dhcpclient INTERFACE HOOK      (SIGUSR1: renew at once, SIGUSR2: release and end)
+python -m ddhcp.testbed.dhcpclient INTERFACE HOOK (SIGUSR1: renew at once, SIGUSR2: release and end)
 """
 
 from __future__ import annotations

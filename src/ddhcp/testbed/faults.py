@@ -112,4 +112,4 @@ time.time = _stepped
         """Set the clock so that it is ``error_s`` seconds fast (negative: slow)."""
         fresh = self._file.with_suffix(".new")
         fresh.write_text(f"{error_s:+d}\n")
-        os.replace(fresh, self._file)  # the node never reads half of it
+        os.replace(fresh, self._file)  # atomically

@@ -85,7 +85,7 @@ def entered(namespace: Path) -> Iterator[None]:
 
 
 def join(namespace: Path) -> None:
-    """Move the calling thread for good into the network namespace bound to the file ``namespace``."""
+    """Move the calling thread permanently into the network namespace bound to the file ``namespace``."""
     fd = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
     try:
         setns(fd, CLONE_NEWNET)
@@ -162,7 +162,7 @@ def keep_mounts_private() -> None:
     except OSError as error:
         if error.errno != errno.EINVAL:
             raise
-        # "/" is a directory within a mount, as after chroot(8): then each mount point that can be seen.
+        # In a chroot "/" is not a mount point, so handle each visible mount instead.
         for line in Path("/proc/self/mountinfo").read_text().splitlines():
             target = re.sub(r"\\([0-7]{3})", lambda escaped: chr(int(escaped[1], 8)), line.split()[4])
             with contextlib.suppress(OSError):  # hidden under a later mount

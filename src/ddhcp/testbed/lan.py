@@ -16,8 +16,10 @@ from .nodes import Node
 
 
 class Lan:
-    """The nodes of a mesh, all plugged into the Ethernet of the first realm. ``addresses``: theirs, from 10.0.0.1 on.
-    ``crowd``: clients on it."""
+    """A testbed in which all nodes share the first realm's client network.
+
+    ``addresses``: the nodes' addresses, from 10.0.0.1. ``crowd``: the clients.
+    """
 
     def __init__(self, mesh: Mesh) -> None:
         self.mesh = mesh
@@ -43,7 +45,7 @@ class Lan:
         return self.mesh.start(realm, "-c", layout.CLIENT_INTERFACE, "-i", layout.CLIENT_INTERFACE, *arguments)
 
     def run(self, realm: int, command: Sequence[str], environment: Mapping[str, str]) -> Popen[bytes]:
-        """Start another program on the machine of a server; it dies with the calling process."""
+        """Start a program in a server's namespace; it dies with the calling process."""
         namespace = self.mesh.network.require_realm(realm)
 
         def enter() -> None:
@@ -90,5 +92,5 @@ class Lan:
 def new_clients(
     count: int, first: int = 0, kind: Callable[[bytes, random.Random], DhcpClient] = DhcpClient
 ) -> list[DhcpClient]:
-    """Clients with hardware addresses of their own, numbered from ``first`` on."""
+    """Create clients with distinct MAC addresses, numbered from ``first``."""
     return [kind(bytes((2, 0, 0, 9, *divmod(n, 256))), random.Random(n)) for n in range(first, first + count)]

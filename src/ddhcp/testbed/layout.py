@@ -35,7 +35,7 @@ SERVER_INTERFACE = "server0"
 CLIENT_INTERFACE = "client0"
 HOST_INTERFACE = "eth0"  # of a client, inside its namespace
 
-INTERFACE_GROUP = 0x64646863  # "ddhc": the kernel sets an interface's group as it creates it, so it marks what is ours
+INTERFACE_GROUP = 0x64646863  # "ddhc": set atomically at creation, it marks the testbed's interfaces
 MAX_REALMS = 250
 MAX_CLIENTS = 10_000
 
@@ -59,7 +59,7 @@ def server_port(realm: int) -> str:
 
 
 def realm_bridge(realm: int) -> str:
-    """The realm's Ethernet, on which its clients hang."""
+    """The name of the bridge that is the realm's client network."""
     return f"clt{realm}"
 
 
@@ -86,7 +86,7 @@ def _mac(kind: int, number: int) -> str:
 
 SWARM_BRIDGE_MAC = _mac(0, 0)
 GATEWAY_MAC = _mac(1, 0)
-SHARED_SERVER_MAC = _mac(5, 0)  # of nodes that are to have one node id
+SHARED_SERVER_MAC = _mac(5, 0)  # for nodes that should have equal node IDs
 
 
 def server_mac(realm: int) -> str:

@@ -28,7 +28,7 @@ _SO_ATTACH_FILTER = 26
 _ETH_P_IPV6, _ETH_P_ALL = 0x86DD, 3
 _BUFFER_BYTES = 8 << 20
 _POLL_S = 0.5
-# UDP over IPv6 without extension headers to one of the swarm's ports. Steps of code, jumps and constant (BPF).
+# BPF program: UDP over IPv6, without extension headers, to a swarm port.
 _FILTER = (
     (0x28, 0, 0, 12),
     (0x15, 0, 6, _ETH_P_IPV6),
@@ -44,7 +44,7 @@ _FILTER = (
 
 @dataclass(frozen=True, slots=True)
 class Sent:
-    """One packet that a node sent: when (seconds, monotonic), in which realm, and the bytes of its frame."""
+    """A captured peer packet: monotonic time, sender's realm and frame size."""
 
     at: float
     realm: int
@@ -126,7 +126,7 @@ def usage(pids: Iterable[int]) -> Usage:
 
 
 def measure(network: Network, seconds: float, progress: Callable[[float], None] = lambda left_s: None) -> LifeCycle:
-    """Listen to the mesh for ``seconds``. Raises :class:`TestbedError` if no node runs in it."""
+    """Measure peer traffic for ``seconds``. Raises :class:`TestbedError` if no node is running."""
     running = {realm: network.realm(realm).processes for realm in network.realm_numbers()}
     pids = {realm: [process.pid for process in found] for realm, found in running.items() if found}
     if not pids:
@@ -180,7 +180,7 @@ def summarise(sent: Sequence[Sent], nodes: int, seconds: float) -> LifeCycle:
 
 
 def _peak(instants: Sequence[float]) -> int:
-    """The most of ``instants`` (ascending) that lie within ``WINDOW_S``."""
+    """Return the largest number of the sorted ``instants`` within any ``WINDOW_S``."""
     first = most = 0
     for last, at in enumerate(instants):
         while at - instants[first] > WINDOW_S:
@@ -190,8 +190,10 @@ def _peak(instants: Sequence[float]) -> int:
 
 
 def predicted_per_s(block_timeout_s: int, lease_time_s: int, blocks: int, *, crowded: bool = False) -> float:
-    """Packets a second that a node of ours with ``blocks`` blocks sends. ``crowded``: one of them has no lease, and
-    less than half of the pool is free, so that it is announced for T only."""
+    """Predict the idle packet rate of a ddhcp node with ``blocks`` blocks.
+
+    ``crowded``: one block is empty and over half of the pool is taken, so its claim lasts only the block timeout.
+    """
     if not blocks:
         return 0.0
     full_s = max(block_timeout_s, 2 * lease_time_s + PROMISE_SLACK_S)
@@ -203,7 +205,7 @@ def predicted_per_s(block_timeout_s: int, lease_time_s: int, blocks: int, *, cro
 
 
 def classic_per_s(block_timeout_s: int, blocks: int) -> float:
-    """Packets a second that a classic node with ``blocks`` blocks sends in a swarm."""
+    """Predict the idle packet rate of a classic node with ``blocks`` blocks."""
     return -(-blocks // CLASSIC_CLAIMS_PER_PACKET) * CLASSIC_PERIODS_IN_T / block_timeout_s
 
 

@@ -119,8 +119,7 @@ class Netlink:
         self._route.brport("set", index=index, learning=0)
 
     def disable_link_local(self, index: int) -> None:
-        """Give the interface no IPv6 link-local address when it comes up: a bridge port needs none, and its
-        router solicitations would stand in every capture."""
+        """Disable the IPv6 link-local address, so that router solicitations do not clutter captures."""
         mode = {"attrs": [("IFLA_INET6_ADDR_GEN_MODE", _ADDR_GEN_MODE_NONE)]}
         self._route.link("set", index=index, IFLA_AF_SPEC={"attrs": [("AF_INET6", mode)]})
 

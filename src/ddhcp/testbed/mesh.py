@@ -103,7 +103,7 @@ class Mesh:
 
 
 class Capture:
-    """The Ethernet frames of an interface, from the moment it is made."""
+    """Captures the Ethernet frames of an interface."""
 
     def __init__(self, namespace: Path, interface: str) -> None:
         with kernel.entered(namespace):

@@ -56,11 +56,11 @@ class Namespaces:
         return sorted(p.name for p in self._own.iterdir()) if self._own.is_dir() else []
 
     def inode(self, name: str) -> int | None:
-        """What identifies the namespace in /proc, ``None`` if it does not exist."""
+        """Return the namespace's inode, or None if it does not exist."""
         return kernel.namespace_inode(self.path(name))
 
     def is_foreign(self, name: str) -> bool:
-        """Whether somebody else has a namespace of this name."""
+        """Return whether a namespace of this name exists that the testbed did not create."""
         public = NETNS_DIRECTORY / name
         if not self.path(name).exists():
             return public.exists()
@@ -242,7 +242,7 @@ class Network:
             )
 
     def processes(self, *names: str) -> list[Process]:
-        """The processes in these namespaces of ours (all of ours if none is named)."""
+        """Return the processes in the named testbed namespaces, or in all of them."""
         inodes = (self.namespaces.inode(name) for name in names or self.namespaces.names())
         return processes.in_namespaces(inode for inode in inodes if inode is not None)
 
@@ -286,7 +286,7 @@ def prepare_namespace(namespace: Path) -> None:
     with kernel.entered(namespace):
         for scope in ("all", "default"):
             switch = Path(f"/proc/sys/net/ipv6/conf/{scope}/accept_dad")
-            with contextlib.suppress(OSError):  # a read-only /proc/sys: then the address takes its second
+            with contextlib.suppress(OSError):  # /proc/sys is read-only; startup is just slower
                 switch.write_text("0")
     with Netlink(namespace) as inside:
         inside.set_up(inside.links()["lo"].index)

@@ -91,7 +91,7 @@ class Node:
         return self.process.wait(timeout_s)
 
     def read_log(self) -> str:
-        """What the node has logged so far (and other nodes of this realm before it)."""
+        """Return the realm's log, including that of earlier node processes."""
         return self.log.read_text(errors="replace")
 
 

@@ -20,7 +20,7 @@ _HOLDER_FILE = "holder"
 
 
 def _directory() -> Path:
-    """A directory that only this user can write to; made if need be."""
+    """Create and return a directory writable only by this user."""
     runtime = os.environ.get("XDG_RUNTIME_DIR")
     path = Path(runtime, "ddhcp-testbed") if runtime else Path(f"/tmp/ddhcp-testbed-{os.getuid()}")
     with contextlib.suppress(FileExistsError):
@@ -41,7 +41,7 @@ def _start_time(pid: int) -> str | None:
 
 
 def _holder() -> int | None:
-    """The process id of the living holder."""
+    """Return the PID of the process that holds the namespaces, or None."""
     try:
         pid, started = (_directory() / _HOLDER_FILE).read_text().split()
     except (FileNotFoundError, ValueError):
@@ -75,7 +75,7 @@ def _hold(read_end: int, write_end: int) -> None:
         kernel.isolate()
         null = os.open(os.devnull, os.O_RDWR)
         for fd in range(3):
-            os.dup2(null, fd)  # the terminal or pipe of net-init is not the holder's to keep open
+            os.dup2(null, fd)  # do not keep net-init's terminal or pipe open
         os.write(write_end, b"ready")
         os.close(write_end)
         while True:

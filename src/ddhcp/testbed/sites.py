@@ -1,4 +1,4 @@
-"""Realms that share no link, and an etcd between them."""
+"""A testbed of routed sites that coordinate through etcd."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The arguments of a request, read and checked, and how one is refused."""
+"""Validate the arguments of management API requests."""
 
 from __future__ import annotations
 
@@ -8,15 +8,14 @@ from ipaddress import AddressValueError, IPv4Address
 from .rows import ETHERNET_SIZE, parse_mac
 
 MAX_SEARCH = 64  # characters
-MAX_NUMBER = 1 << 53  # larger ones are not exact in JSON everywhere
+MAX_NUMBER = 1 << 53  # larger integers lose precision in some JSON parsers
 
 Arguments = Mapping[str, object]
 Answer = dict[str, object]
 
 
 class RequestError(ValueError):
-    """A request that cannot be granted; the text is one line for people. ``kind``: "bad-request", "not-found" or
-    "conflict"."""
+    """A rejected API request, with a one-line message. ``kind``: "bad-request", "not-found" or "conflict"."""
 
     def __init__(self, text: str, kind: str = "bad-request") -> None:
         super().__init__(text)
@@ -24,7 +23,7 @@ class RequestError(ValueError):
 
 
 def number(arguments: Arguments, name: str, default: int | None, most: int, least: int = 0) -> int:
-    """A whole number from ``least`` to ``most``."""
+    """Return the integer argument ``name``, which must be between ``least`` and ``most``."""
     value = arguments.get(name)
     if value is None and default is not None:
         return default
@@ -34,7 +33,7 @@ def number(arguments: Arguments, name: str, default: int | None, most: int, leas
 
 
 def text(arguments: Arguments, name: str, longest: int) -> str:
-    """Text, "" if there is none."""
+    """Return the string argument ``name``, or "" if it is absent."""
     value = arguments.get(name, "")
     if not isinstance(value, str) or len(value) > longest:
         raise RequestError(f'"{name}" must be text of at most {longest} characters')
@@ -42,7 +41,7 @@ def text(arguments: Arguments, name: str, longest: int) -> str:
 
 
 def mac_in(arguments: Arguments, name: str) -> bytes:
-    """A hardware address."""
+    """Parse the argument ``name`` as a MAC address."""
     given = text(arguments, name, MAX_SEARCH)
     chaddr = parse_mac(given)
     if chaddr is None:
@@ -51,7 +50,7 @@ def mac_in(arguments: Arguments, name: str) -> bytes:
 
 
 def switch(arguments: Arguments, name: str) -> bool:
-    """True or false, which is what it is if it is left out."""
+    """Return the boolean argument ``name``, or False if it is absent."""
     value = arguments.get(name, False)
     if not isinstance(value, bool):
         raise RequestError(f'"{name}" must be true or false')
@@ -59,7 +58,7 @@ def switch(arguments: Arguments, name: str) -> bool:
 
 
 def address_in(arguments: Arguments, name: str) -> int:
-    """An IPv4 address."""
+    """Parse the argument ``name`` as an IPv4 address."""
     try:
         return int(IPv4Address(text(arguments, name, MAX_SEARCH)))
     except AddressValueError:

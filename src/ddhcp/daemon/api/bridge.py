@@ -1,5 +1,7 @@
-"""The way from other threads to what belongs to the loop's: questions wait in a queue, and the loop answers them one at
-a time, with a share of its time while it has packets to handle."""
+"""Pass API requests from other threads to the event loop.
+
+The loop handles one at a time, and limits their share of its time while packets are arriving.
+"""
 
 from __future__ import annotations
 
@@ -16,19 +18,22 @@ from ..runtime.deferred import Deferred
 from .arguments import Answer, Arguments
 from .commands import Api
 
-MAX_WAITING = 64  # questions; more are refused at once, so that a rush of them does not pile up
-SHARE = 0.2  # of the loop's time for questions while packets come
+MAX_WAITING = 64  # further requests are rejected immediately
+SHARE = 0.2  # fraction of a busy loop's time spent on requests
 
 Done = Callable[[Answer | Exception], None]
 
 
 class Busy(Exception):
-    """Too many questions wait already, or the daemon stops."""
+    """The request queue is full, or the daemon is stopping."""
 
 
 class Bridge:
-    """When ``fileno()`` is readable or ``deadline()`` has come, :meth:`run` has something to do. ``is_alone``: the loop
-    has nothing else to do in this turn."""
+    """A thread-safe queue of work for the event loop.
+
+    Call :meth:`run` when ``fileno()`` is readable or ``deadline()`` is due. ``is_alone``: the loop is otherwise idle in
+    this iteration.
+    """
 
     def __init__(self, api: Api) -> None:
         self._api = api
@@ -45,16 +50,18 @@ class Bridge:
         return self._event
 
     def deadline(self) -> float | None:
-        """When questions have their turn again, on the boot clock; None if none waits for that."""
+        """Return the boot time at which throttled requests resume, or None."""
         return self._rests_until if self._waiting else None
 
     def ask(self, arguments: Arguments, done: Done) -> None:
-        """From any thread: have the API answer in the loop's. ``done`` is called there with the answer, or with the
-        exception that it ended in, and must return at once. Raises :class:`Busy`."""
+        """Queue an API request from any thread. Raises :class:`Busy`.
+
+        ``done`` runs in the loop's thread with the response or exception, and must not block.
+        """
         self.call(partial(self._api.answer, arguments), done)
 
     def call(self, work: Callable[[], Any], done: Callable[[Any], None]) -> None:
-        """The same with what ``work`` returns, which is called in the loop's thread and has to be quick."""
+        """Like :meth:`ask`, but run ``work``, which must not block, in the loop's thread."""
         with self._lock:
             if self._closed or len(self._waiting) >= MAX_WAITING:
                 raise Busy("the daemon is busy; try again in a moment")
@@ -62,14 +69,14 @@ class Bridge:
             os.eventfd_write(self._event, 1)
 
     def tell(self, action: Callable[[], None]) -> None:
-        """From any thread: have the loop do something of the daemon's own, such as writing to its log."""
+        """Schedule an internal action, such as logging, on the loop from any thread."""
         with self._lock:
             if not self._closed:
                 self._told.append(action)
                 os.eventfd_write(self._event, 1)
 
     def run(self, now: float) -> None:
-        """From the loop's thread: do what was told, and answer a question if it is their turn."""
+        """Run scheduled actions and, unless throttled, one request. Loop thread only."""
         with contextlib.suppress(BlockingIOError):
             os.eventfd_read(self._event)
         while self._told:
@@ -99,7 +106,7 @@ class Bridge:
                 os.eventfd_write(self._event, 1)
 
     def close(self) -> None:
-        """Refuse what waits and whatever comes."""
+        """Reject queued and future requests."""
         with self._lock:
             self._closed = True
             waiting, self._waiting = self._waiting, deque()

@@ -1,4 +1,4 @@
-"""The clients of the whole swarm as rows: this node's as they are now, others' as their nodes told them last."""
+"""List the whole swarm's clients by merging local leases with the peers' latest reports."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from ..runtime.deferred import Deferred
 from .lease_list import LeaseList
 from .rows import address_text, lease_row
 
-MAX_NAMED: Final = 200  # nodes that did not answer
+MAX_NAMED: Final = 200  # unresponsive nodes listed by name
 
 Row = dict[str, object]
 
 
 class ClientList:
-    """Pages of clients by address."""
+    """Paginates the swarm's clients in address order."""
 
     def __init__(self, node: Node, pool: Pool, leases: LeaseList, exchange: ClusterDispatcher) -> None:
         self._node = node
@@ -31,15 +31,17 @@ class ClientList:
         self._survey = exchange.survey
 
     def first_page(self, limit: int, now: float, *, is_count: bool) -> Row | Deferred[Row]:
-        """The first ``limit`` clients, as soon as the other nodes have answered, or some have not for long."""
+        """Query the peers, and return the first ``limit`` clients once they have replied or timed out."""
         asked = self._exchange.ask_all(now)
         if asked is None:
             return self.page(0, limit, now, is_count=is_count)
         return asked.made(lambda at: self.page(0, limit, at, is_count=is_count))
 
     def page(self, first: int, limit: int, now: float, *, is_count: bool) -> Row:
-        """Up to ``limit`` clients from address ``first`` on, and where to go on; which nodes are missing. ``is_count``:
-        only how many they are, which takes a tenth of the time."""
+        """Return up to ``limit`` clients from address ``first``, the next cursor and the missing nodes.
+
+        ``is_count``: only count them, which is ten times faster.
+        """
         leases, following = self._node.inspect.leases(first, limit)
         found = self._survey.found
         others = found.clients if found is not None else ()
@@ -52,7 +54,7 @@ class ClientList:
         copies, following_copy = self._copies(first, limit, now)
         for lease in copies:
             chosen.setdefault(lease.address, lease)
-        # Each list may go on: what is beyond the end of any has to wait.
+        # Each source is paginated, so the merged page ends at the lowest cursor.
         ends = [each for each in (following, following_copy) if each is not None]
         ends += [told.client.address for told in others[at + limit : at + limit + 1]]
         addresses = sorted(address for address in chosen if not ends or address < min(ends))
@@ -66,7 +68,7 @@ class ClientList:
         }
 
     def _copies(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
-        """The leases of nodes that do not answer, as far as this one keeps copies, and where to go on."""
+        """Return local replicas of unresponsive nodes' leases, and the next cursor."""
         lost, inspect = self._exchange.lost(now), self._node.inspect
         if not lost:
             return [], None
@@ -86,7 +88,7 @@ class ClientList:
         )
 
     def _nodes(self) -> Row:
-        """How many other nodes were asked, how many are yet to answer, and which ones did not."""
+        """Summarise the query: peers asked, pending and unresponsive."""
         found, name_of = self._survey.found, self._node.inspect.name_of
         missing = found.missing if found is not None else {}
         return {

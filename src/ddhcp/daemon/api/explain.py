@@ -1,4 +1,4 @@
-"""Why an address or a client is served, or is not: the facts that decide it, in sentences."""
+"""Explain the state of an address or client in sentences, for ``ddhcpctl explain``."""
 
 from __future__ import annotations
 
@@ -66,12 +66,12 @@ _REASONS = {
     "stale": "the message was queued for too long; the client may have renewed elsewhere since",
     "decline-of-no-lease": "the client does not hold that address here",
 }
-# With these it is not a matter of free addresses, however many there are.
+# Reasons that apply regardless of how many addresses are free.
 _DENIALS = frozenset({"denied", "denied-host", "denied-class", "no-subnet", "own-giaddr", "relay-not-allowed"})
 
 
 def explain_address(node: Node, pool: Pool, address: int, now: float, row: LeaseRow) -> dict[str, object]:
-    """Everything this node knows of one address."""
+    """Describe an address: its block, its lease and recent decisions about it."""
     answer: dict[str, object] = {"address": dotted(address), "in_pool": address in pool}
     if address not in pool:
         return answer | {
@@ -108,7 +108,7 @@ def explain_address(node: Node, pool: Pool, address: int, now: float, row: Lease
 
 
 def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: LeaseRow) -> dict[str, Any]:
-    """Everything this node knows of one client."""
+    """Describe a client: its lease, that lease's block and recent decisions."""
     inspect = node.inspect
     lease = inspect.lease_of(chaddr)
     decisions = node.decisions.of(chaddr)
@@ -116,7 +116,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     because = [_about_decision(decision, now)] if decision is not None else []
     is_denied = decision is not None and decision.reason in _DENIALS
     block: BlockView | None = None
-    if_nowhere: list[str] = []  # why it has no address, which is beside the point if another node has leased it one
+    if_nowhere: list[str] = []  # reasons that apply only if no peer has a lease for the client either
     if lease is not None:
         because += _about_lease_and_place(lease, inspect, now)
         index = pool.index_of(lease.address)
@@ -142,7 +142,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
 
 
 def _about_address(node: Node, address: int, lease: StoredLease | None) -> list[tuple[bytes, Decision]]:
-    """What was decided about an address, and about the client that has it; the oldest first."""
+    """Return the decisions about an address and its holder, oldest first."""
     found: Iterable[tuple[bytes, Decision]] = node.decisions.about(address)
     if lease is not None:
         of_holder = ((lease.chaddr, decision) for decision in node.decisions.of(lease.chaddr))

@@ -1,4 +1,4 @@
-"""What is wrong with a node, in sentences for its operator."""
+"""Health checks: detect a node's problems and describe their remedies."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from ...durations import duration
 from ..logs.recent import RecentEvents
 from .rows import UNKNOWN, address_text
 
-DISPUTED_WITHIN_S = 600.0  # how long a lost block is told as a problem
-SILENT_AFTER = 3  # a peer that let so many block timeouts pass unheard is away
+DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
+SILENT_AFTER = 3  # block timeouts of silence until a peer counts as absent
 
 PROBLEM_NAMES = (
     "peer-missing", "peer-partitioned", "leases-unreplicated", "recovering", "clients-unanswered",
@@ -30,24 +30,24 @@ WARNING, FAILING = "warning", "failing"
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """One thing that is wrong. ``name`` is stable, for programs; ``text`` says it and what to do about it."""
+    """A failed health check. ``name`` is a stable identifier; ``text`` gives the cause and remedy."""
 
     name: str
     level: str
     text: str
 
     def as_json(self) -> dict[str, object]:
-        """The problem as the API gives it."""
+        """Return the problem in the API's format."""
         return {"name": self.name, "level": self.level, "text": self.text}
 
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """What the daemon around a node knows. ``clients_missing``: client interfaces that cannot carry packets.
-    ``store_error``: why the last commit failed, None if it did not. ``server_lack``: why the server link is down.
-    ``hooks_dropped``: hook calls given up since the start, 0 if the latest is long ago. ``hook_error``: why the hook
-    command cannot be run, None if it can. ``names_error``, ``ddns_error``: why writing the hosts file or updating DNS
-    fails, if it does. ``ddns_backlog``: names that wait for a DNS update."""
+    """The daemon's input to the health checks. Error fields are None while there is no error.
+
+    ``clients_missing``: unusable client interfaces. ``server_lack``: why the server link is down. ``hooks_dropped``:
+    total dropped hook calls, or 0 if none was dropped recently. ``ddns_backlog``: names awaiting a DNS update.
+    """
 
     server_interface: str
     server_link_up: bool
@@ -65,7 +65,7 @@ class Facts:
 
 
 def level_of(problems: Iterable[Problem]) -> str:
-    """ "ok", "warning" or "failing": the worst of them."""
+    """Return the worst level among ``problems``: "ok", "warning" or "failing"."""
     levels = {problem.level for problem in problems}
     return FAILING if FAILING in levels else WARNING if WARNING in levels else "ok"
 
@@ -80,7 +80,10 @@ def problems(
     others: Sequence[str] = (),
     registry: RegistryView | None = None,
 ) -> list[Problem]:
-    """Everything that is wrong, the worst first. ``others``: the parameters of other swarms on the server link."""
+    """Run the health checks and return the problems, worst first.
+
+    ``others``: the parameters of other swarms on the server link.
+    """
     found = [
         *_links(facts),
         *_store(facts),

@@ -22,7 +22,7 @@ from ..runtime.deferred import Deferred, both, settled
 from .arguments import MAX_NUMBER, MAX_SEARCH, Answer, RequestError, number, text
 from .rows import ETHERNET_SIZE, address_text, mac_text, parse_mac
 
-WRITTEN_EVERY_S: Final = 600.0  # while a client renews: not every renewal costs a write
+WRITTEN_EVERY_S: Final = 600.0  # minimum interval between history writes for a renewing client
 FORGET_EVERY_S: Final = 3600.0
 MAX_VERIFIED: Final = 8  # open rows per query that are checked against the current leases
 MAX_KNOWN: Final = 65536  # cached last writes; a miss costs one extra write
@@ -49,7 +49,7 @@ class History:
         self._path = path
         self._tasks = tasks
         self.kept_s = 0
-        self._written: dict[str, tuple[str, float]] = {}  # by address: the device, and when that was written
+        self._written: dict[str, tuple[str, float]] = {}  # address -> MAC address and time of the last write
         self._forget_at = math.inf
 
     def keep(self, kept_s: int, now: float, *, has_past: bool = True) -> None:

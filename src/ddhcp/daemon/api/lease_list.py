@@ -1,4 +1,4 @@
-"""Leases as rows: by page, by state, and by what a person looks for. Asks the node, changes nothing."""
+"""List, filter and search a node's leases."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ Test = Callable[[StoredLease], bool]
 
 
 class LeaseList:
-    """The leases of ``node``. ``clock``: the node's."""
+    """A read-only, paginated view of the leases of ``node``. ``clock`` is the node's clock."""
 
     def __init__(self, node: Node, pool: Pool, clock: Callable[[], float]) -> None:
         self._node = node
@@ -24,14 +24,14 @@ class LeaseList:
         self._host_names = HostNames(())
 
     def names(self) -> HostNames:
-        """What hosts are called, by the configuration in force."""
+        """The host name lookup for the active configuration."""
         reservations = self._node.reservations()
         if reservations is not self._reservations:
             self._reservations, self._host_names = reservations, HostNames(reservations)
         return self._host_names
 
     def row(self, lease: StoredLease, *, is_copy: bool = False) -> dict[str, object]:
-        """One lease. ``is_copy``: it is another node's."""
+        """Convert a lease to an API row. ``is_copy``: it is a replica from a peer's block."""
         return self._rows([lease], is_copy=is_copy)[0]
 
     def _rows(self, leases: list[StoredLease], *, is_copy: bool) -> list[dict[str, object]]:
@@ -47,16 +47,16 @@ class LeaseList:
     def page(
         self, first: int, limit: int, *, search: str, state: str, copies: bool
     ) -> tuple[list[dict[str, object]], int | None]:
-        """Up to ``limit`` rows from address ``first`` on, and where to go on (None: that was all)."""
+        """Return up to ``limit`` rows from address ``first``, and the next cursor (None at the end)."""
         wanted = _wanted(search.strip().lower(), state, self.names())
         found, following = self._node.inspect.leases(first, limit, wanted, copies=copies)
         return self._rows(found, is_copy=copies), following
 
 
 def _wanted(text: str, state: str, names: HostNames) -> Test | None:
-    """Whether a lease is in that state, and its address, hardware address or name contains the text; None for all.
+    """Build a lease filter for a state and search text, or return None to match all.
 
-    A search looks at every lease there is: each is only asked what the text can be part of.
+    A search scans every lease, so it tests only the fields (IP, MAC, name) that could contain the text.
     """
     tests: list[Test] = []
     if text and not text.strip("0123456789."):

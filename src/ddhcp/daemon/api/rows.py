@@ -1,4 +1,4 @@
-"""Blocks, leases and peers as plain data: one shape for the control socket, the HTTP interface and the tool."""
+"""Convert blocks, leases and peers to the JSON rows of the management API."""
 
 from __future__ import annotations
 
@@ -18,28 +18,28 @@ ETHERNET_SIZE = 6
 
 
 def address_text(address: bytes) -> str | None:
-    """A node's address as text, None for the zeros that stand for an unknown one."""
+    """Format a node's IP address; return None if it is all zeros (unknown)."""
     return None if address == UNKNOWN or not address else peers.address_text(address)
 
 
 def node_text(name: str, address: bytes) -> str:
-    """A node for people: what it is called, with its address on the server link."""
+    """Format a node's name and server link address for display."""
     return f"{name} ({address_text(address)})" if name else f"the node at {address_text(address)}"
 
 
 def mac_text(chaddr: bytes) -> str:
-    """A hardware address as in the log: upper-case hexadecimal with colons."""
+    """Format a MAC address as upper-case hexadecimal with colons."""
     return chaddr[:ETHERNET_SIZE].hex(":").upper()
 
 
 def parse_mac(text: str) -> bytes | None:
-    """The chaddr (16 bytes) that ``text`` names as a hardware address, None if it is none."""
+    """Parse a MAC address into a 16-byte chaddr; return None if it is invalid."""
     mac = read_mac(text)
     return mac.ljust(16, b"\0") if mac is not None else None
 
 
 def hostname_text(hostname: bytes) -> str | None:
-    """What a client calls itself, with bytes that are no UTF-8 escaped; None if it has no name."""
+    """Decode a client's host name, escaping invalid UTF-8; return None if it is empty."""
     return hostname.decode("utf-8", "backslashreplace") or None
 
 
@@ -49,7 +49,7 @@ def client_id_text(lease: StoredLease) -> str:
 
 
 def block_row(block: BlockView, pool: Pool) -> dict[str, object]:
-    """One block."""
+    """Convert a block to an API row."""
     first = pool.first_address(block.index)
     return {
         "index": block.index,
@@ -71,9 +71,11 @@ def lease_row(
     lease: StoredLease, pool: Pool, now: float, *, name: bytes, seen: Sighting | None, owner: bytes,
     inspect: Inspection,
 ) -> dict[str, object]:  # fmt: skip
-    """One binding of a client called ``name``. ``expires_in_s`` is negative for one that has ended. ``at``: the other
-    node in whose realm the client renewed last, None if that was here or is not known. ``lessor``: the node whose lease
-    it is, None for our own. ``node``: in whose realm it is, by name if it has one, for ``there_s`` seconds."""
+    """Convert a lease to an API row; ``expires_in_s`` is negative once it has ended.
+
+    ``at``: the peer where the client last renewed, None if here or unknown. ``lessor``: the block's owner, None for
+    this node. ``node``: name or address of the node that has served the client for ``there_s`` seconds.
+    """
     place = seen.node if seen is not None and seen.node != inspect.address else b""
     name_of = inspect.name_of
     where = (seen.node or inspect.address) if seen is not None else b""
@@ -101,7 +103,7 @@ def _ago(at: float | None, now: float) -> int | None:
 
 
 def reservation_row(reservation: Reservation) -> dict[str, object]:
-    """A host of the configuration."""
+    """Convert a host reservation to an API row."""
     return {
         "name": reservation.name,
         "address": None if reservation.address is None else dotted(reservation.address),
@@ -113,7 +115,7 @@ def reservation_row(reservation: Reservation) -> dict[str, object]:
 
 
 def peer_row(peer: PeerView) -> dict[str, object]:
-    """One peer. ``kind``: "ddhcp" speaks our extensions, "classic" does not, "unknown" is being asked."""
+    """Convert a peer to an API row. ``kind``: "ddhcp", "classic", or "unknown" until it is identified."""
     heard = peer.refreshes + peer.refreshes_lost
     return {
         "address": address_text(peer.address),

@@ -18,13 +18,13 @@ ALMOST_ONE: Final = 0.999  # token; allows for rounding errors
 BURST: Final = 16  # requests
 TIMEOUTS_S: Final = (0.4, 0.8, 1.2)  # per attempt
 MAX_CLIENTS: Final = 65536  # about 20 MB
-MAX_PAGES: Final = 8192  # of one node
+MAX_PAGES: Final = 8192  # per node
 MAX_NODES: Final = 4096
 REST: Final = 4  # pause between rounds, as a multiple of the last round's duration
 MIN_REST_S: Final = 1.0
 FORGET_AFTER_S: Final = 120.0  # without a request
 
-Address = bytes  # of a node on the server link
+Address = bytes  # a node's address on the server link
 
 
 @dataclass(slots=True, frozen=True)
@@ -82,7 +82,7 @@ class LeaseQuery:
         self._targets = targets
         self._ask = ask
         self.found: QueryResult | None = None
-        self.nodes = 0  # that are asked in this round
+        self.nodes = 0  # queried in this round
         self._number = 0
         self._began_at = -math.inf
         self._rests_until = -math.inf

@@ -10,10 +10,10 @@ from ..runtime.deferred import Deferred
 from .lease_query import BURST, REQUESTS_PER_S
 
 WAIT_S: Final = 1.5  # for replies, after the last request
-MAX_POLLS: Final = 64  # at a time
+MAX_POLLS: Final = 64  # concurrent
 
 A = TypeVar("A")
-Address = bytes  # of a node on the server link
+Address = bytes  # a node's address on the server link
 
 
 class _Poll(Generic[A]):

@@ -1,4 +1,4 @@
-"""What people ask of a running daemon: the control socket's commands and their answers."""
+"""Execute the requests received on the control socket."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ if TYPE_CHECKING:
 
 
 class ControlHandler:
-    """Answers control requests.
+    """Handles classic control requests, and passes JSON requests to ``api``.
 
-    ``performer`` gives the node what the operator wants changed. ``statistics()``: all counters by name; ``counters``:
-    those that belong to the daemon, set to zero on request. ``stop(reason, now)`` has the daemon stop in good order;
-    ``history(arguments)`` answers who had an address. ``reload()`` has it read its configuration anew; it raises
-    ValueError, or ends in it, if that cannot be used. ``api``: the same questions, and more, as plain data."""
+    ``performer`` applies operator events to the node. ``statistics()`` returns all counters; ``counters`` holds the
+    daemon's own, for resetting. ``stop(reason, now)`` shuts down gracefully. ``history(arguments)`` queries the lease
+    history. ``reload()`` reloads the configuration, and fails with ValueError.
+    """
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class ControlHandler:
         self.api = Api(node, self, log.recent)
 
     def answer(self, request: Request) -> str | Deferred[str]:
-        """The text that answers a control request. Raises ValueError to refuse it."""
+        """Return the response text for a control request. Raises ValueError to reject it."""
         node, now = self._node, boot_time()
         match request.command:
             case Command.SHOW_BLOCKS:
@@ -99,7 +99,7 @@ class ControlHandler:
     # --- what the API asks of the daemon --------------------------------------------------------
 
     def feed_event(self, event: e.Event) -> None:
-        """Have the node handle an event of the operator's."""
+        """Pass an operator event to the node."""
         self._effect_runner.feed(event, boot_time())
 
     def statistics(self) -> dict[str, int]:
@@ -107,7 +107,7 @@ class ControlHandler:
         return self._statistics()
 
     def facts(self) -> Facts:
-        """Links and store, for those who ask how the daemon is."""
+        """Return the daemon state that health checks need."""
         up = self._links.clients_up()
         return Facts(
             server_interface=self._links.server_name,
@@ -126,11 +126,11 @@ class ControlHandler:
         )
 
     def drain(self) -> None:
-        """Hand all blocks over, then stop."""
+        """Flush leases to replicas, then stop."""
         self._stop("drain", boot_time())
 
     def reload(self) -> Deferred[dict[str, object]]:
-        """Read the configuration anew, and say what of it is in force then."""
+        """Reload the configuration and report which changes took effect."""
         return self._reload()
 
     def _options_text(self) -> str:

@@ -1,4 +1,4 @@
-"""The control socket: one request, one answer, and the loop never waits for either."""
+"""A non-blocking control socket server with one request per connection."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from ...control_protocol.protocol import ERROR_PREFIX, Request, parse_request, r
 from ...errors import StartError
 from ..runtime.deferred import Deferred
 
-MAX_CONNECTIONS = 32  # at once; clients that ask nothing make room for more
+MAX_CONNECTIONS = 32  # idle connections are evicted beyond this
 MAX_CONNECTION_S = 5.0  # from accept to the last byte of the answer
-MAX_LATER_S = 120.0  # for an answer that takes a while, say to read a large configuration
-ACCEPT_PAUSE_S = 1.0  # after an accept that failed, say for want of file descriptors: the listener stays readable
+MAX_LATER_S = 120.0  # timeout of deferred responses, such as a large reload
+ACCEPT_PAUSE_S = 1.0  # back-off after a failed accept, because the listener stays readable
 _CONNECT_TIMEOUT_S = 1.0
 _READ_BYTES = 1 << 18
 
 
 class _Connection:
-    """One client: what it sent so far, then what it still has to be sent."""
+    """The input and output buffers of one control connection."""
 
     def __init__(self, until: float) -> None:
         self.until = until
@@ -32,9 +32,9 @@ class _Connection:
 
 
 class ControlSocket:
-    """Listens on a UNIX socket. ``answer`` turns a request into text; it raises ValueError to refuse one.
+    """Listens on a UNIX socket. ``answer`` maps a request to text, or raises ValueError to reject it.
 
-    Raises :class:`StartError` when the socket cannot be had, above all when another daemon answers on it.
+    Raises :class:`StartError` if the socket cannot be bound or another daemon is using it.
     """
 
     def __init__(
@@ -98,24 +98,24 @@ class ControlSocket:
             self._selector.register(sock, selectors.EVENT_READ, partial(self._progress, sock))
 
     def _make_room(self) -> bool:
-        """End the oldest connection whose client has asked nothing; whether there was one."""
+        """Close the oldest idle connection; return whether there was one."""
         idle = next((sock for sock in self._connections if self._is_idle(sock)), None)
         if idle is not None:
             self._end(idle)
         return idle is not None
 
     def _is_idle(self, sock: socket.socket) -> bool:
-        """Whether the client is to say more, and does not."""
+        """Return whether the request is incomplete and no input is pending."""
         watched = self._selector.get_map().get(sock)
         if watched is None or watched.events != selectors.EVENT_READ:
-            return False  # it waits for its answer, or takes it
+            return False  # the response is pending or being sent
         try:
             sock.recv(1, socket.MSG_PEEK)
         except BlockingIOError:
             return True
         except OSError:
             pass
-        return False  # this comes next
+        return False  # unread input is pending
 
     def _progress(self, sock: socket.socket, now: float) -> None:
         connection = self._connections[sock]
@@ -128,7 +128,7 @@ class ControlSocket:
                 answer = self._respond(bytes(connection.received))
                 if isinstance(answer, Deferred):
                     connection.until = now + MAX_LATER_S
-                    self._selector.unregister(sock)  # it would be ready all the time: the client has said everything
+                    self._selector.unregister(sock)  # a half-closed socket is always readable
                     answer.then(partial(self._on_answer, sock))
                     return
                 connection.answer = memoryview(answer)
@@ -140,12 +140,12 @@ class ControlSocket:
         except OSError:
             pass
         except BaseException:
-            self._end(sock)  # else it would be ready, and fail, over and over
+            self._end(sock)  # otherwise the loop would spin on the error
             raise
         self._end(sock)
 
     def _on_answer(self, sock: socket.socket, answer: str | Exception) -> None:
-        """What took a while is here."""
+        """Start sending a deferred response."""
         connection = self._connections.get(sock)
         if connection is not None:
             connection.answer = memoryview(_refusal(answer) if isinstance(answer, Exception) else answer.encode())
@@ -162,7 +162,7 @@ class ControlSocket:
 
     def _end(self, sock: socket.socket) -> None:
         del self._connections[sock]
-        with contextlib.suppress(KeyError):  # it waits for its answer
+        with contextlib.suppress(KeyError):  # not registered while its response is deferred
             self._selector.unregister(sock)
         sock.close()
         if self._accept_again_at is None:
@@ -173,7 +173,7 @@ class ControlSocket:
             self._selector.register(self._listener, selectors.EVENT_READ, self._accept)
 
     def deadline(self) -> float | None:
-        """When :meth:`end_overdue` has something to do."""
+        """Return when :meth:`end_overdue` is next due, or None."""
         instants = [connection.until for connection in self._connections.values()]
         if self._accept_again_at is not None:
             instants.append(self._accept_again_at)
@@ -189,7 +189,7 @@ class ControlSocket:
             self._listen()
 
     def close(self) -> None:
-        """Answer no more and remove the socket, if it is still ours."""
+        """Close all connections and unlink the socket, unless another daemon has replaced it."""
         for sock in list(self._connections):
             self._end(sock)
         with contextlib.suppress(KeyError):

@@ -1,4 +1,4 @@
-"""The hook command, which is run when something happens. docs/hooks.md says what it may rely on."""
+"""Run the hook command on events. docs/hooks.md specifies the interface."""
 
 from .command import parse_command
 from .runner import Hooks

@@ -1,4 +1,4 @@
-"""What the hook command names, and how the system runs it. Looks at files, starts nothing."""
+"""Parse the hook command and decide whether it needs a shell."""
 
 from __future__ import annotations
 
@@ -6,16 +6,16 @@ import os
 
 from ...errors import StartError
 
-SHELL = ("/bin/sh", "-e", "--")  # as the classic daemon runs its hooks, which need neither a mode bit nor a first line
-_HEAD = 256  # bytes that tell what a file is; Linux looks at as many for a first line (BINPRM_BUF_SIZE)
+SHELL = ("/bin/sh", "-e", "--")  # as in the classic daemon, scripts need no execute bit or shebang
+_HEAD = 256  # bytes that Linux reads to find a shebang (BINPRM_BUF_SIZE)
 
 
 def parse_command(text: str) -> list[str]:
-    """The hook command as a program's full path and its arguments. Raises :class:`StartError` unless it can be run."""
-    import shlex  # only now: most daemons have no hook
+    """Split the hook command into an absolute path and arguments. Raises :class:`StartError` if it cannot be run."""
+    import shlex  # lazy: most daemons have no hook
     import shutil
 
-    if os.path.isfile(text):  # a classic daemon takes the whole text for a path, blanks and all
+    if os.path.isfile(text):  # the classic daemon treats the whole text as a path, including spaces
         command = [text]
     else:
         try:
@@ -32,8 +32,10 @@ def parse_command(text: str) -> list[str]:
 
 
 def vector(command: list[str]) -> list[str]:
-    """What to execute for a command: it itself if the system can, else the shell with it. Raises :class:`StartError`
-    if neither can be. It is asked anew for each run, since hooks are edited while the daemon runs."""
+    """Return the argv for a hook, prefixed with the shell if needed. Raises :class:`StartError`.
+
+    Evaluated on every run, because the script may have been edited.
+    """
     program = command[0]
     is_executable = os.access(program, os.X_OK)
     try:
@@ -41,7 +43,7 @@ def vector(command: list[str]) -> list[str]:
             head = file.read(_HEAD)
     except OSError as error:
         if is_executable:
-            return command  # a program may be run by those who cannot read it
+            return command  # a binary can be executable without being readable
         raise StartError(f"hook command {program!r}: {error.strerror}; check its owner and mode") from None
     first_line = head.partition(b"\n")[0]
     if is_executable and (first_line.startswith(b"#!") or b"\0" in head):
@@ -52,5 +54,5 @@ def vector(command: list[str]) -> list[str]:
 
 
 def _names_a_shell(first_line: bytes) -> bool:
-    """Whether a script's first line names sh or one that understands it: #!/bin/sh -e, #!/usr/bin/env bash."""
+    """Return whether a shebang line names an sh-compatible shell."""
     return any(word.rpartition(b"/")[2] in (b"sh", b"ash", b"dash", b"bash", b"ksh") for word in first_line[2:].split())

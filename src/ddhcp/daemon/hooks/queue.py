@@ -1,4 +1,4 @@
-"""Which hook calls wait, which of them starts next, and which is given up when there are too many. Pure."""
+"""A bounded priority queue of hook calls."""
 
 from __future__ import annotations
 
@@ -6,16 +6,18 @@ from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-MAX_QUEUED = 16384  # calls that wait their turn: as many clients may come at once, say after a power cut
-MAX_ON_REQUEST = 1024  # of them, those that anybody can cause at will
+MAX_QUEUED = 16384  # enough for a burst of clients after a power cut
+MAX_ON_REQUEST = 1024  # limit for calls that any host can trigger
 ON_REQUEST = frozenset({"inform", "conflict"})
-TOLD_AGAIN = frozenset({"lease"})  # at the next renewal: of the others each is told once
+TOLD_AGAIN = frozenset({"lease"})  # repeated at the next renewal, so safer to drop
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """``values``: go into the environment as ``DDHCP_NAME``. ``document``: what the hook reads on its standard input,
-    None for nothing."""
+    """One hook invocation.
+
+    ``values`` become ``DDHCP_NAME`` environment variables. ``document`` is its standard input, if any.
+    """
 
     arguments: tuple[str, ...]
     values: Mapping[str, str]
@@ -23,27 +25,29 @@ class Call:
 
     @property
     def event(self) -> str:
-        """What it tells."""
+        """The hook event's name."""
         return self.arguments[0]
 
 
 class HookQueue:
-    """Calls start in the order in which they came, but for those ON_REQUEST, which start when no others wait. Beyond
-    its limit the queue gives up the oldest of those, then of those that are TOLD_AGAIN, and last of the others."""
+    """A FIFO of hook calls in which ON_REQUEST calls have the lowest priority.
+
+    On overflow it drops the oldest ON_REQUEST call, else the oldest TOLD_AGAIN call, else the oldest of the rest.
+    """
 
     def __init__(self) -> None:
-        self._number = 0  # of the latest call
+        self._number = 0  # latest sequence number
         self._by_worth = tuple(OrderedDict[int, Call]() for _ in range(3))
-        # By address or hardware address, and whether it is ON_REQUEST: the number of the latest call that waits.
+        # (is ON_REQUEST, IP or MAC address) -> sequence number of the latest queued call.
         self._latest: dict[tuple[bool, str], int] = {}
 
     def __len__(self) -> int:
         return sum(map(len, self._by_worth))
 
     def put(self, call: Call) -> bool:
-        """Have a call wait; whether one was given up for want of room.
+        """Queue a call, and return whether one was dropped on overflow.
 
-        A call that says again what the latest one about that client says, which still waits, is left out.
+        A duplicate of the client's latest queued call is skipped.
         """
         subjects = _subjects(call)
         latest = {self._latest.get(subject, 0) for subject in subjects}
@@ -63,15 +67,14 @@ class HookQueue:
         return room is not None
 
     def take(self, *, on_request: bool) -> Call | None:
-        """The next call to start, None if there is none. ``on_request``: one of those ON_REQUEST may start."""
+        """Pop the next call, or return None. ``on_request``: ON_REQUEST calls are eligible."""
         heads = [next(iter(calls)) for calls in self._by_worth[1:] if calls]
         if heads:
             return self._remove(min(heads))
         return self._remove(next(iter(self._by_worth[0]))) if on_request and self._by_worth[0] else None
 
     def _room(self, call: Call) -> OrderedDict[int, Call] | None:
-        """The calls of which the oldest makes room for a new one; none if that is worth least itself. None if there is
-        room."""
+        """Return the calls to evict from: None if there is room, empty if ``call`` itself should be dropped."""
         worth, least = _worth(call), self._by_worth[0]
         if worth == 0 and len(least) >= MAX_ON_REQUEST:
             return least
@@ -88,7 +91,7 @@ class HookQueue:
 
 
 def _subjects(call: Call) -> list[tuple[bool, str]]:
-    """What a call is about. A call with a document tells of a moment, and is like no other."""
+    """Return a call's deduplication keys. Calls with a document are never duplicates."""
     return [(call.event in ON_REQUEST, each) for each in call.arguments[1:]] if call.document is None else []
 
 

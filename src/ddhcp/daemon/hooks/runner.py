@@ -1,4 +1,4 @@
-"""Runs the hook command for each call: beside the daemon, bounded in number and time."""
+"""Run hooks as child processes, with limits on concurrency and run time."""
 
 from __future__ import annotations
 
@@ -25,18 +25,18 @@ if TYPE_CHECKING:
     import subprocess
 
 MAX_RUNNING = 8  # hooks at once
-MAX_RUNNING_ON_REQUEST = 2  # of them, for calls that anybody can cause at will
-MAX_RUNNING_AT_STOP = 16  # of any kind; each may have children, and the packaged service has 64 processes
+MAX_RUNNING_ON_REQUEST = 2  # limit for calls that any host can trigger
+MAX_RUNNING_AT_STOP = 16  # hooks may fork, and the systemd unit allows 64 tasks
 MAX_RUN_S = 30.0  # a hook that runs longer is killed
-MAX_VARIABLE = 100_000  # characters; Linux starts no program with one of 128 KiB (execve(2), MAX_ARG_STRLEN)
-RECENTLY_S = 600.0  # how long a call that was given up is told as a problem
+MAX_VARIABLE = 100_000  # characters; execve(2) rejects strings of 128 KiB (MAX_ARG_STRLEN)
+RECENTLY_S = 600.0  # how long a dropped call is reported as a problem
 
-_CLASSIC_NAMES = ("event", "address", "mac")  # of a classic call's arguments
+_CLASSIC_NAMES = ("event", "address", "mac")  # names of a classic call's arguments
 
 
 @dataclass(slots=True)
 class _Running:
-    """``until``: when it is killed, on the boot clock."""
+    """A running hook process. ``until``: the boot time at which it is killed."""
 
     process: subprocess.Popen[bytes]
     until: float
@@ -44,10 +44,10 @@ class _Running:
 
 
 class Hooks:
-    """Runs ``command``; nothing while it is None. ``events``: which of :data:`EVENT_NAMES` it is told besides the
-    classic calls, which are as they always were: arguments only. docs/hooks.md says what a hook may rely on.
+    """Queues and runs the hook ``command``; disabled while that is None.
 
-    ``dropped``: how many calls were given up since the start. ``error``: why the latest could not be run, else None.
+    ``events``: the enabled optional events (:data:`EVENT_NAMES`). ``dropped``: total dropped calls. ``error``: why the
+    latest call could not start, or None.
     """
 
     def __init__(self, command: list[str] | None, log: EventLog, events: Iterable[str] = ()) -> None:
@@ -62,12 +62,12 @@ class Hooks:
         self.error: str | None = None
 
     def call(self, arguments: tuple[str, ...]) -> None:
-        """Have the hook run as classic daemons do; returns at once."""
+        """Queue a hook call with the classic daemon's arguments."""
         if self.command is not None:
             self._put(Call(arguments, dict(zip(_CLASSIC_NAMES, arguments, strict=False))))
 
     def tell(self, name: str, fields: Mapping[str, object]) -> None:
-        """An event was logged: have the hook run if it wants to know of that; returns at once."""
+        """Queue a hook call for a log event, if the corresponding hook event is enabled."""
         event = EVENTS.get(name) if self.events and self.command is not None else None
         if event is None or event not in self.events:
             return
@@ -83,15 +83,15 @@ class Hooks:
         is_first = not self.dropped_recently()
         self.dropped += count
         self._dropped_at = boot_time()
-        if is_first or self.dropped.bit_count() == 1:  # else ever more lines would say the same
+        if is_first or self.dropped.bit_count() == 1:  # log at powers of two
             self._log.write(logging.WARNING, "hook-dropped", {"dropped": self.dropped})
 
     def dropped_recently(self) -> int:
-        """How many calls were given up since the start, 0 if the latest is long ago."""
+        """Return the total of dropped calls, or 0 if none was dropped recently."""
         return self.dropped if boot_time() - self._dropped_at < RECENTLY_S else 0
 
     def start_queued(self) -> list[int]:
-        """Start what may run now; returns process descriptors to poll, one for each process started."""
+        """Start queued hooks up to the concurrency limit, and return their descriptors to poll."""
         started: list[int] = []
         if self.command is None:
             self._queue = HookQueue()
@@ -108,8 +108,8 @@ class Hooks:
         return started
 
     def _start(self, command: list[str], call: Call) -> int | None:
-        """Run a call; its process descriptor, None if that could not be."""
-        import subprocess  # only now: most daemons have no hook
+        """Spawn a hook and return its process descriptor, or None on failure."""
+        import subprocess  # lazy: most daemons have no hook
 
         try:
             with _input(call.document) as document:
@@ -138,7 +138,7 @@ class Hooks:
             self._log.write(logging.ERROR, "hook-failed", {"command": command[0], "error": self.error})
 
     def reap(self, descriptor: int) -> None:
-        """The process behind a descriptor has ended."""
+        """Reap the exited hook process behind ``descriptor``."""
         self._running.pop(descriptor).process.wait()
         os.close(descriptor)
 
@@ -156,8 +156,10 @@ class Hooks:
                 each.until = now + MAX_RUN_S
 
     def finish(self, interrupt: int, within_s: float) -> None:
-        """The daemon stops: run what waits and wait for what runs, but no longer than until the descriptor
-        ``interrupt`` is readable. What is left by then is told."""
+        """Drain the hook queue at shutdown, and log what remains.
+
+        Gives up after ``within_s``, or when ``interrupt`` becomes readable.
+        """
         self._most = self._most_on_request = MAX_RUNNING_AT_STOP
         until = boot_time() + within_s
         while (left_s := until - boot_time()) > 0:
@@ -179,13 +181,13 @@ class Hooks:
 
 
 def _plain(value: object) -> str:
-    """A value as an environment variable holds it; no such variable can have a NUL in it."""
+    """Format a value for an environment variable, which cannot contain NUL."""
     text = " ".join(map(str, value)) if isinstance(value, list) else str(value)
     return text.replace("\0", "")
 
 
 def _input(document: bytes | None) -> BinaryIO:
-    """What a hook reads: a file in memory, since a pipe would have to be written to while the hook runs."""
+    """Create a hook's standard input as a file, because writing to a pipe could block."""
     if document is None:
         return open(os.devnull, "rb")
     file = os.fdopen(syscalls.memfd_create("ddhcp-hook"), "w+b")

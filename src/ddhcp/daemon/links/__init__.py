@@ -1,1 +1,1 @@
-"""The network: interfaces, the sockets towards clients and towards other nodes, ARP probes."""
+"""Network I/O: interface monitoring, client and peer sockets, and conflict probes."""

@@ -22,28 +22,28 @@ _RECEIVE_BUFFER_BYTES = 4 << 20
 _SO_RCVBUFFORCE = 33
 _IP_PKTINFO: Final = 8
 _IPPROTO_IP: Final = int(socket.IPPROTO_IP)
-_MSG_TRUNC: Final = int(socket.MSG_TRUNC)  # a plain number: combining enums takes longer than all else here
-_AF_INET = socket.htons(socket.AF_INET)  # of a socket address all but the family is in network byte order
+_MSG_TRUNC: Final = int(socket.MSG_TRUNC)  # an int, because enum operations are slow
+_AF_INET = socket.htons(socket.AF_INET)  # only the family of a sockaddr is in host byte order
 _NAME: Final = struct.Struct("!HHI8x")  # struct sockaddr_in: family, port, address
-_SOURCE: Final = struct.Struct("!4xI8x")  # of it, what matters of a datagram that came
+_SOURCE: Final = struct.Struct("!4xI8x")  # just the address of a sockaddr_in
 _SENT_CONTROL_BYTES: Final = socket.CMSG_SPACE(12)
 # The header and in_pktinfo: interface, source for a reply, destination of a request
 _PACKET_INFO: Final = struct.Struct(f"@{HEADER.size}si4s4s")
 _PACKET_INFO_HEADER: Final = HEADER.pack(_PACKET_INFO.size, _IPPROTO_IP, _IP_PKTINFO)
-# What comes with a datagram, in this order: its time with header, seconds and nanoseconds, and its packet information
-# with header and destination. Headers are compared as they are: each number that is read takes time.
+# Received ancillary data: the timestamp, then the packet info. Headers are compared as raw bytes, which is faster than
+# unpacking them.
 _CONTROL_BYTES: Final = STAMP.size + _SENT_CONTROL_BYTES
 _RECEIVED_INFO: Final = struct.Struct(f"@{HEADER.size}sll{HEADER.size}s8x4s{_SENT_CONTROL_BYTES - _PACKET_INFO.size}x")
 _RECEIVED_BYTES: Final = _CONTROL_BYTES - (_SENT_CONTROL_BYTES - _PACKET_INFO.size)
 _ETHERNET: Final = b"\x01\x06"  # type and size of a client's hardware address
 _BROADCAST: Final = b"\xff\xff\xff\xff"
-_FRESH_S: Final = 0.05  # one that waited for less makes no difference to anybody
-BATCH: Final = 64  # datagrams taken from one socket before others get their turn; one commit serves them all
-MAX_DHCP_BYTES: Final = 4096  # no client has so much to say; what is longer is dropped
+_FRESH_S: Final = 0.05  # shorter queueing delays are ignored
+BATCH: Final = 64  # datagrams read per socket and loop iteration; they share one commit
+MAX_DHCP_BYTES: Final = 4096  # longer datagrams are dropped
 
 
 class ClientSockets:
-    """The sockets of one client interface. Raises OSError when they cannot be had.
+    """The UDP and raw sockets of one client interface. Raises OSError if they cannot be opened.
 
     ``oversized`` counts the datagrams that were longer than ``MAX_DHCP_BYTES``.
     """
@@ -79,30 +79,32 @@ class ClientSockets:
         )
 
     def _enlarge_buffer(self) -> None:
-        """Have room for a burst: a client whose message is lost asks again only after seconds. The system's limit is
-        some hundred messages; with CAP_NET_ADMIN it does not hold."""
+        """Enlarge the receive buffer for bursts, since clients take seconds to retransmit.
+
+        The default system limit is a few hundred messages; CAP_NET_ADMIN can exceed it.
+        """
         self.udp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER_BYTES)
         with contextlib.suppress(PermissionError):
             self.udp.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _RECEIVE_BUFFER_BYTES)
 
     def link(self) -> ClientLink:
-        """What the core needs to know of the interface, which must have an IPv4 address."""
+        """Describe this interface for the core. It must have an IPv4 address."""
         return client_link(self.interface)
 
     def receive(self) -> list[DhcpReceived]:
-        """The datagrams that are pending, at most ``BATCH``. Raises OSError for a broken socket."""
+        """Read up to ``BATCH`` pending datagrams. Raises OSError."""
         slots, name = self._incoming, self.interface.name
         try:
             received = slots.receive(self._udp_descriptor)
-        except ConnectionRefusedError:  # an earlier reply found nobody
+        except ConnectionRefusedError:  # ICMP port unreachable for an earlier reply
             return []
         payload = slots.payload
         sources = slots.names_of(len(received), _SOURCE)
         infos = slots.control_of(len(received), _RECEIVED_INFO)
         events = []
         start = 0
-        wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # by which the kernel stamps datagrams
-        may_be_late = True  # those behind one that did not wait did not either
+        wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # the clock of kernel timestamps
+        may_be_late = True  # once one datagram is fresh, all later ones are
         destination, destination_bytes = constants.BROADCAST_ADDRESS, _BROADCAST
         for (control_size, flags, length), (source,), info in zip(received, sources, infos, strict=True):
             if flags & _MSG_TRUNC:
@@ -115,7 +117,7 @@ class ClientSockets:
                 elif may_be_late:
                     late_s = waited_s(stamp, seconds, nanoseconds, wall_now)
                     may_be_late = late_s >= _FRESH_S
-                if to != destination_bytes:  # most are for the address that the one before was for
+                if to != destination_bytes:  # usually the same as for the previous datagram
                     destination, destination_bytes = int.from_bytes(to, "big"), to
                 data = payload[start : start + length].tobytes()
                 events.append(DhcpReceived(name, data, source, destination, late_s))
@@ -123,7 +125,7 @@ class ClientSockets:
         return events
 
     def send(self, effect: SendDhcp) -> None:
-        """Have a reply sent, at the latest by :meth:`flush`. Raises OSError."""
+        """Send a reply, or queue it until :meth:`flush`. Raises OSError."""
         if effect.mac is not None:
             self._send_frame(effect.payload, effect.mac, effect.source, effect.address, effect.port)
             return
@@ -139,8 +141,10 @@ class ClientSockets:
         self._frames.add(udp_frame(own, mac, source, address, constants.SERVER_PORT, port, payload, self._ip_id))
 
     def _send_to_hardware_address(self, payload: bytes, name: bytes) -> bool:
-        """Send a reply to a client's address that the kernel does not take: it keeps those to addresses for which
-        nobody answers ARP, and anybody can have it do so until it has no room."""
+        """Resend a reply as a raw frame after the UDP socket rejected it.
+
+        Replies awaiting ARP resolution occupy the send buffer, and any host can fill it that way.
+        """
         _, port, address = _NAME.unpack(name)
         is_to_client = port == constants.CLIENT_PORT and payload[1:3] == _ETHERNET and self._source is not None
         if is_to_client:
@@ -148,7 +152,7 @@ class ClientSockets:
         return is_to_client
 
     def flush(self) -> list[OSError]:
-        """Send what waits; returns what went wrong, one error for each reply that was lost."""
+        """Send the queued replies, and return one error per lost reply."""
         return self._replies.flush() + self._frames.flush()
 
     def close(self) -> None:
@@ -158,14 +162,14 @@ class ClientSockets:
 
 
 def client_link(interface: Interface) -> ClientLink:
-    """What the core needs to know of an interface with an IPv4 address."""
+    """Describe an interface with an IPv4 address for the core."""
     assert interface.ipv4 is not None
     mac = interface.mac or bytes(6)
     return ClientLink(interface.name, *interface.ipv4, mac, interface.mtu, interface.more_ipv4)
 
 
 def open_at_start(interface: Interface) -> ClientSockets:
-    """The sockets of a client interface, or a :class:`StartError` that says what keeps them from us."""
+    """Open a client interface's sockets at startup. Raises :class:`StartError`."""
     try:
         return ClientSockets(interface)
     except OSError as error:
@@ -173,7 +177,7 @@ def open_at_start(interface: Interface) -> ClientSockets:
 
 
 def explain(error: OSError) -> str:
-    """Why a socket could not be had."""
+    """Describe a socket error and its remedy."""
     if error.errno == errno.EADDRINUSE:
         return (
             f"port {constants.SERVER_PORT} is taken by another DHCP server; stop that one first, or if it is a dnsmasq "

@@ -1,5 +1,4 @@
-"""What clients may use of this machine: whether it forwards their packets, its own router, and name servers. It is read
-from the kernel and from files; no packet is sent."""
+"""Read this host's forwarding state, gateway and DNS servers, to derive default DHCP options."""
 
 from __future__ import annotations
 
@@ -13,19 +12,19 @@ from ...core.events import Surroundings
 from .interfaces import Interface
 from .routes import route_to
 
-_ANYWHERE = 0xCB007101  # only a default route leads there: no network has it (RFC 5737)
+_ANYWHERE = 0xCB007101  # a documentation address (RFC 5737), matched only by a default route
 _DOMAIN_PORT = 53
 _LISTENING = "07"  # how /proc/net/udp shows a socket that is not connected
-# The second is what systemd-resolved asks; the first then names only resolved itself, on the loopback address.
+# With systemd-resolved, the first file names only the local stub and the second its upstream servers.
 RESOLVER_FILES = (Path("/etc/resolv.conf"), Path("/run/systemd/resolve/resolv.conf"))
 SOCKET_TABLES = (Path("/proc/net/udp"), Path("/proc/net/udp6"))
 FORWARDING = "/proc/sys/net/ipv4/conf/{}/forwarding"
-MAX_NAME_SERVERS = 3  # as many as a resolver asks
+MAX_NAME_SERVERS = 3  # the resolver's MAXNS
 MAX_RESOLVER_BYTES = 65536
 
 
 def look_around(interface: Interface) -> Surroundings:
-    """What clients on ``interface`` may use."""
+    """Detect the router and DNS servers that clients on ``interface`` can use."""
     own = [address for address, _ in ((interface.ipv4,) if interface.ipv4 else ()) + interface.more_ipv4]
     return Surroundings(
         forwards=_text(Path(FORWARDING.format(interface.name))).strip() == "1",
@@ -36,19 +35,19 @@ def look_around(interface: Interface) -> Surroundings:
 
 
 def default_gateway(index: int) -> int:
-    """The router of this machine's default route if that leaves by the interface with this index, else 0."""
+    """Return the default gateway if it is on the interface with this index, else 0."""
     route = route_to(_ANYWHERE)
     return route.gateway if route is not None and route.index == index else 0
 
 
 def is_name_server(address: int, tables: tuple[Path, ...] = SOCKET_TABLES) -> bool:
-    """Whether a socket of this machine takes queries for names at its own ``address``."""
-    here = f"{int.from_bytes(address.to_bytes(4, 'big'), sys.byteorder):08X}"  # the kernel prints its own number
+    """Return whether a local DNS server listens on ``address``."""
+    here = f"{int.from_bytes(address.to_bytes(4, 'big'), sys.byteorder):08X}"  # host byte order
     return any(bound in (here, "0" * 8, "0" * 32) for table in tables for bound in _bound_to(table, _DOMAIN_PORT))
 
 
 def _bound_to(table: Path, port: int) -> Iterator[str]:
-    """The local addresses, as the kernel writes them, of the sockets that wait at a port."""
+    """Yield the local addresses, in /proc format, of the sockets bound to ``port``."""
     for line in _text(table).splitlines()[1:]:
         fields = line.split()
         if len(fields) > 3 and fields[3] == _LISTENING:
@@ -58,7 +57,7 @@ def _bound_to(table: Path, port: int) -> Iterator[str]:
 
 
 def name_servers(files: tuple[Path, ...] = RESOLVER_FILES) -> list[int]:
-    """The servers that this machine asks for names, but for those that only it can reach."""
+    """Return this host's DNS resolvers, except those that only it can reach."""
     for path in files:
         found = []
         for line in _text(path, MAX_RESOLVER_BYTES).splitlines():

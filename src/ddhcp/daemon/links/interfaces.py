@@ -1,7 +1,6 @@
-"""Network interfaces as the kernel reports them over netlink (rtnetlink(7)).
+"""Query and monitor network interfaces over rtnetlink(7).
 
-Spoken directly, because the daemon needs only two questions and one kind of notice of it: a netlink library would cost
-half the daemon's memory and most of its start.
+The daemon needs very little of netlink, and a library would dominate its memory use and startup time.
 """
 
 from __future__ import annotations
@@ -41,15 +40,17 @@ _INT32 = struct.Struct("=i")
 _MAX_NAME_BYTES = 15
 _DEFAULT_MTU = 1500
 _NETLINK_BUFFER_BYTES = 1 << 16
-_MAX_DUMPS = 5  # of the addresses, while they change under our eyes
-_TIMEOUT_S = 2.0  # the kernel answers at once; nothing may ever wait for it
+_MAX_DUMPS = 5  # retries of an address dump interrupted by changes
+_TIMEOUT_S = 2.0  # a safeguard; the kernel replies immediately
 
 
 @dataclass(slots=True, frozen=True)
 class Interface:
-    """An interface: kernel index, hardware address (6 bytes, or b"" if it has another kind), MTU in bytes, whether
-    it can carry packets, its first IPv4 address with prefix length, its usable IPv6 link-local address (16 bytes), and
-    its other IPv4 addresses with their prefix lengths."""
+    """A snapshot of a network interface.
+
+    The MAC address is b"" on non-Ethernet links. IPv4 addresses come with their prefix lengths. The IPv6 link-local
+    address (16 bytes) is set only once it is usable.
+    """
 
     name: str
     index: int
@@ -62,7 +63,7 @@ class Interface:
 
 
 def look(name: str) -> Interface | None:
-    """What ``name`` is like now; None if there is no such interface. Raises OSError."""
+    """Return the current state of interface ``name``, or None if it does not exist. Raises OSError."""
     encoded = name.encode(errors="replace")
     if not 0 < len(encoded) <= _MAX_NAME_BYTES:
         return None
@@ -134,17 +135,17 @@ def _addresses(kernel: NetlinkClient, index: int) -> tuple[list[tuple[int, int]]
 
 
 class NetlinkClient:
-    """A socket on which the kernel answers questions about links, addresses and routes."""
+    """A netlink socket for querying links, addresses and routes."""
 
     def __init__(self) -> None:
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE)
         self._socket.settimeout(_TIMEOUT_S)
-        with contextlib.suppress(OSError):  # an older kernel answers for all interfaces, which does as well
+        with contextlib.suppress(OSError):  # older kernels dump all interfaces, which also works
             self._socket.setsockopt(_SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
         self._sequence = 0
 
     def ask(self, kind: int, flags: int, body: bytes) -> list[tuple[int, bytes]]:
-        """The messages (type, body) with which the kernel answers. Raises OSError as the kernel says."""
+        """Send a netlink request and return the replies as (type, body). Raises OSError."""
         answer: list[tuple[int, bytes]] = []
         for _ in range(_MAX_DUMPS):
             self._sequence += 1
@@ -199,17 +200,19 @@ def read_attributes(body: bytes, position: int) -> Iterator[tuple[int, bytes]]:
 
 
 def _deleted_links(data: bytes) -> Iterator[int]:
-    """The indices in the messages of a netlink datagram that tell of deleted links."""
+    """Yield the indices of the interfaces that a netlink datagram reports as deleted."""
     for kind, _, _, body in _messages(data):
         if kind == _RTM_DELLINK:
             family, _, index, _, _ = _LINK_INFO.unpack_from(body)
-            if family == socket.AF_UNSPEC:  # of family AF_BRIDGE a port only left its bridge
+            if family == socket.AF_UNSPEC:  # AF_BRIDGE only means that a port left its bridge
                 yield index
 
 
 class ChangeMonitor:
-    """A netlink socket that becomes readable when a link or an address changes. What changed is looked up anew:
-    messages may be lost under load, so they are a hint and never the truth."""
+    """A netlink socket that becomes readable when a link or address changes.
+
+    Notifications can be lost under load, so callers must query the current state.
+    """
 
     def __init__(self) -> None:
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE)
@@ -220,9 +223,9 @@ class ChangeMonitor:
         return self._socket.fileno()
 
     def drain(self) -> set[int] | None:
-        """Read what is pending; the indices of the links that were deleted, or None if messages were lost.
+        """Read pending notifications, and return the indices of deleted links, or None after an overflow.
 
-        A link that is made anew may get the index of its predecessor, so looking at what there is does not tell.
+        A recreated link can reuse its index, so the current state does not reveal a deletion.
         """
         deleted: set[int] | None = set()
         while True:

@@ -1,5 +1,4 @@
-"""Why an interface has no IPv6 link-local address, over which the nodes talk. The kernel's files say it (Linux,
-Documentation/networking/ip-sysctl.rst)."""
+"""Diagnose a missing IPv6 link-local address from sysctls (Linux, Documentation/networking/ip-sysctl.rst)."""
 
 from __future__ import annotations
 
@@ -7,12 +6,12 @@ from pathlib import Path
 from typing import Final
 
 _SETTINGS: Final = Path("/proc/sys/net/ipv6/conf")
-_MIN_MTU: Final = 1280  # RFC 8200 5; below it Linux takes IPv6 away from the interface
-_NO_ADDRESS: Final = 1  # of addr_gen_mode
+_MIN_MTU: Final = 1280  # RFC 8200 5; Linux disables IPv6 below this
+_NO_ADDRESS: Final = 1  # addr_gen_mode "none"
 
 
 def lack_of_address(name: str, mtu: int, settings: Path = _SETTINGS) -> str:
-    """What keeps interface ``name`` from having a link-local address, and what to do about it."""
+    """Explain why interface ``name`` has no link-local address, and how to fix it."""
     if not settings.is_dir():
         return "IPv6 is disabled in the kernel, but peer traffic needs it; boot without ipv6.disable=1"
     if mtu < _MIN_MTU:

@@ -1,4 +1,4 @@
-"""The links of a node: interfaces that come, change and go, the sockets on them, and the datagrams."""
+"""Open and close sockets as interfaces change, and pass datagrams to and from the core."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ from .routed_replies import RoutedReplies
 from .routes import RouteLookup
 from .server_link import ServerLink
 
-RELOOK_S = 2.0  # how often an interface that is missing is looked for besides netlink's hints
-LOOK_AROUND_S = 60.0  # how often the same is done for what clients may use of this machine
-# Sends that fail for lack of the link: the link's state says the rest.
+RELOOK_S = 2.0  # polling interval for missing interfaces, in addition to netlink
+LOOK_AROUND_S = 60.0  # polling interval for the host's gateway and DNS servers
+# Send errors that mean the link is down, which is reported separately.
 _LINK_ERRORS = (errno.ENETDOWN, errno.ENETUNREACH, errno.ENODEV, errno.ENXIO, errno.EADDRNOTAVAIL)
 _NO_RELAY = bytes(4)
-READ_FOR_S = 0.05  # a socket that goes on filling, before those are answered that matter most
+READ_FOR_S = 0.05  # longest time spent draining a flooded socket before replying
 
 Feed = Callable[[e.Event, float], None]
 
@@ -64,14 +64,15 @@ class RegistryChannel(Protocol):
 
 
 class Links:
-    """The server link and the client links of one node.
+    """Manages the server link and the client links of one node.
 
-    ``look_around(interface)``: what clients there may use of this machine; None if they get what is configured only.
-    ``feed(event, now)``, which the owner sets before the first event, is told what happens on them. Their descriptors
-    are watched in ``selector``, with callbacks that take the instant. ``is_known``: whether a message seems to come
-    from a client that was there before, for when there are too many. ``on_network``: is told of a client interface that
-    has other addresses than before. ``registry``: if there is one, nodes talk from address to address, and not over the
-    server interface. ``is_routed(name)``: whether unicast replies to requests from there follow the routing table.
+    Sockets are registered in ``selector`` with callbacks that take the time. The owner must set ``feed(event, now)``,
+    which receives all link events.
+
+    ``look_around(interface)`` detects default routers and DNS servers; None disables that. ``is_known`` recognises
+    existing clients, which have priority under overload. ``on_network`` is called when a client interface's addresses
+    change. With a ``registry``, peers use routed unicast instead of the server interface. ``is_routed(name)``: whether
+    unicast replies to requests from that interface follow the routing table.
     """
 
     def __init__(
@@ -101,10 +102,10 @@ class Links:
         self.client_names = tuple(client_interfaces)
         self._server: ServerLink | None = None
         self._clients: dict[str, ClientSockets] = {}
-        self._reported: dict[str, e.ClientLink] = {}  # what the node knows of each client link
+        self._reported: dict[str, e.ClientLink] = {}  # last state reported to the core
         self._is_known = is_known
         self._routes = RouteLookup()
-        self._queues: dict[str, ReceiveQueue] = {}  # by interface, where more messages came than could be answered
+        self._queues: dict[str, ReceiveQueue] = {}  # backlog per overloaded interface
         self._states: dict[str, str] = {}
         self._relook_at: float | None = None
         self._probers: dict[str, Prober] = {}
@@ -122,11 +123,11 @@ class Links:
 
     @property
     def server_lack(self) -> str:
-        """Why the server link carries nothing, "" if it does."""
+        """The reason why the server link is down, or ""."""
         return "" if self._server is not None else self._states.get(self.server_name, "")
 
     def clients_up(self) -> list[str]:
-        """The names of the client interfaces that serve, sorted."""
+        """The sorted names of the active client interfaces."""
         return sorted(self._clients)
 
     def adopt_client(self, sockets: ClientSockets) -> None:
@@ -137,7 +138,7 @@ class Links:
         self._watch(sockets.udp.fileno(), partial(self._on_dhcp, sockets))
 
     def serve(self, names: Iterable[str], now: float) -> None:
-        """Serve on these client interfaces from now on, and on no others."""
+        """Replace the set of client interfaces."""
         self.client_names = tuple(names)
         for name in [name for name in self._clients if name not in self.client_names]:
             self._close_client(self._clients[name])
@@ -146,12 +147,12 @@ class Links:
         self.look(now)
 
     def announce_adopted(self, now: float) -> None:
-        """Tell the node of the client links that were adopted before it started."""
+        """Report the client links that were opened before startup to the core."""
         for sockets in self._clients.values():
             self._report_client(sockets, now)
 
     def deadline(self) -> float | None:
-        """When :meth:`look` wants to be called next; None if never."""
+        """Return when :meth:`look` is next due, or None."""
         return self._relook_at
 
     def _probe(self, effect: f.ProbeAddress, now: float) -> None:
@@ -193,7 +194,7 @@ class Links:
             if event is None:
                 break
             self.feed(event, now)
-        if prober.is_done(now):  # not before an ARP frame comes: it is the frames that would go on waking us
+        if prober.is_done(now):  # closed lazily: an open socket only costs when frames arrive
             self._close_prober(name)
 
     def _close_prober(self, name: str) -> None:
@@ -229,14 +230,14 @@ class Links:
     # --- datagrams ------------------------------------------------------------------------------
 
     def send(self, effect: f.Effect, now: float) -> None:
-        """Send what an effect says, if its link is there; a reply to a client waits for :meth:`flush`."""
+        """Execute a send effect if its link is up. Client replies are queued until :meth:`flush`."""
         try:
             if isinstance(effect, f.SendDhcp):
                 self._reply(effect)
             elif isinstance(effect, (f.SendUnicast, f.SendMulticast)):
                 if self._server is not None:
                     self._server.send(effect)
-                elif isinstance(effect, f.SendMulticast):  # it waited for the disk while the link went away
+                elif isinstance(effect, f.SendMulticast):  # the link went down during the commit
                     self.feed(e.SendFailed(), now)
             elif isinstance(effect, f.ProbeAddress):
                 self._probe(effect, now)
@@ -259,7 +260,7 @@ class Links:
             sockets.send(effect)
 
     def flush(self) -> None:
-        """Send what waits: replies and questions to clients, datagrams to peers."""
+        """Send all queued replies, probes and peer messages."""
         if self._server is not None:
             for error in self._server.flush():
                 self._note(error)
@@ -271,7 +272,7 @@ class Links:
                 self._note(error)
 
     def _note(self, error: OSError) -> None:
-        """A datagram could not be sent."""
+        """Record a send error."""
         self._counters["daemon.send_errors"] += 1
         if error.errno not in _LINK_ERRORS:
             self._log.write(logging.WARNING, "send-failed", {"error": error.strerror})
@@ -287,7 +288,7 @@ class Links:
             return
         for event in events:
             if self._server is not server:
-                return  # the link was lost or made anew while its datagrams were handled
+                return  # the link was closed or reopened meanwhile
             if not event.source.startswith(server.sources):
                 self._counters["daemon.foreign_sources"] += 1
                 continue
@@ -325,8 +326,7 @@ class Links:
     def _sort(
         self, name: str, sockets: ClientSockets, events: list[e.DhcpReceived], now: float
     ) -> list[e.DhcpReceived]:
-        """Messages come faster than they are answered. Read all that wait in the socket, which would lose any others,
-        and begin with those that matter most."""
+        """Drain an overloaded socket into the priority queue, and return the messages to handle first."""
         queue = self._queues.get(name)
         if queue is None:
             queue = self._queues[name] = ReceiveQueue(self._is_known)
@@ -344,11 +344,11 @@ class Links:
 
     @property
     def is_behind(self) -> bool:
-        """Whether messages of clients wait that have been read: :meth:`go_on` wants to be called."""
+        """Whether client messages are queued for :meth:`go_on`."""
         return bool(self._queues)
 
     def go_on(self, now: float) -> None:
-        """Answer some more of the messages that wait."""
+        """Handle the next batch of queued client messages."""
         for name in list(self._queues):
             sockets = self._clients.get(name)
             if sockets is not None:
@@ -369,15 +369,15 @@ class Links:
         self.look(now)
 
     def look(self, now: float) -> None:
-        """Compare the interfaces with what we have open, and make the two agree."""
-        self._relook_at = now + RELOOK_S  # stands if looking fails
+        """Open and close sockets to match the current state of the interfaces."""
+        self._relook_at = now + RELOOK_S  # retry time if the query fails
         are_up = [self._look_at_server(now)]
         are_up += [self._look_at_client(name, now) for name in self.client_names]
         if all(are_up):
             self._relook_at = now + LOOK_AROUND_S if self._look_around is not None and self._clients else None
 
     def _log_state(self, kind: str, name: str, state: str) -> None:
-        """Log what became of a link, once for each change."""
+        """Log a link's state if it changed."""
         if self._states.get(name) == state:
             return
         self._states[name] = state
@@ -459,7 +459,7 @@ class Links:
         return True
 
     def _report_client(self, sockets: ClientSockets, now: float) -> None:
-        """Tell the node of a client link, unless it knows it as it is."""
+        """Report a client link to the core if it changed."""
         link = sockets.link()
         if self._look_around is not None:
             link = replace(link, surroundings=self._look_around(sockets.interface))
@@ -480,7 +480,7 @@ class Links:
 
 
 def _fault(interface: Interface | None) -> str | None:
-    """What keeps an interface from carrying packets, or None."""
+    """Return why an interface is unusable, or None."""
     if interface is None:
         return "there is no such interface; `ip link` lists the existing ones"
     return None if interface.is_up else "the interface is down or has no carrier"

@@ -39,7 +39,7 @@ class Message(ctypes.Structure):
 
 MESSAGE_SIZE = ctypes.sizeof(Message)
 IOVEC_SIZE = ctypes.sizeof(IoVec)
-# Where in a message its fields lie.
+# Field offsets in struct mmsghdr.
 CONTROL_SIZE_AT, FLAGS_AT, LENGTH_AT = _Header.control_size.offset, _Header.flags.offset, Message.length.offset
 
 _sendmmsg = libc.function("sendmmsg", ctypes.c_int, ctypes.c_void_p, ctypes.c_uint, ctypes.c_int)
@@ -47,7 +47,7 @@ _recvmmsg = libc.function("recvmmsg", ctypes.c_int, ctypes.c_void_p, ctypes.c_ui
 
 
 def send(descriptor: int, messages: int, count: int) -> int:
-    """Send ``count`` messages that stand at address ``messages``; returns how many went, at least one.
+    """Call sendmmsg on ``count`` headers at address ``messages``, and return the number sent.
 
     Raises OSError when the first one cannot be sent.
     """
@@ -63,7 +63,7 @@ def receive(descriptor: int, messages: int, count: int) -> int:
 
 
 def pin(area: bytearray | memoryview) -> tuple[object, int]:
-    """What keeps the memory of ``area`` in its place for as long as it is kept, and the address of it; 0 for none."""
+    """Pin a buffer in memory. Returns a handle that must be kept alive, and the address (0 if it is empty)."""
     if not area:
         return None, 0
     view = (ctypes.c_char * len(area)).from_buffer(area)
@@ -74,8 +74,10 @@ def lay_out(
     headers: bytearray, parts: bytearray, count: int, payload: tuple[int, int], name: tuple[int, int],
     control: tuple[int, int],
 ) -> None:  # fmt: skip
-    """Write ``count`` messages into ``headers``, each with a part of its own in ``parts``. Of payload, socket address
-    and control data: where they begin, and how many bytes of it each message has; 0 bytes for none."""
+    """Initialise ``count`` mmsghdr structures in ``headers``, each with one iovec in ``parts``.
+
+    ``payload``, ``name`` and ``control`` are (base address, bytes per message); a size of 0 means unused.
+    """
     first_part = ctypes.addressof((ctypes.c_char * len(parts)).from_buffer(parts))
     for index in range(count):
         part = IoVec.from_buffer(parts, index * IOVEC_SIZE)

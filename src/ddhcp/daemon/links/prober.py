@@ -21,12 +21,14 @@ _BATCH = 64  # probes sent with one system call
 
 
 class Prober:
-    """ARP on one client interface. The socket is there only while an answer is awaited, so that the segment's ARP
-    traffic does not wake the daemon. Raises OSError where it cannot be had."""
+    """Sends ARP probes on one client interface. Raises OSError if the socket cannot be opened.
+
+    It exists only while probes are outstanding, so that other ARP traffic does not wake the daemon.
+    """
 
     def __init__(self, interface: Interface) -> None:
         self._interface = interface
-        self._pending: dict[int, float] = {}  # until when an answer counts
+        self._pending: dict[int, float] = {}  # address -> reply deadline
         self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
         try:
             self._socket.bind((interface.name, _ETH_P_ARP))
@@ -61,7 +63,7 @@ class Prober:
                 return AddressProbed(self._interface.name, user[0], True, user[1])
 
     def is_done(self, now: float) -> bool:
-        """Whether no answer is awaited any more."""
+        """Return whether no probe is outstanding."""
         self._pending = {address: until for address, until in self._pending.items() if until >= now}
         return not self._pending
 
@@ -71,15 +73,16 @@ class Prober:
 
 
 def probe_frame(mac: bytes, address: int) -> bytes:
-    """An ARP probe (RFC 5227 2.1.1): a request for ``address`` from nobody's address, so that no cache learns from
-    it."""
+    """Build an ARP probe (RFC 5227 2.1.1). Its sender address is 0.0.0.0, so it updates no ARP cache."""
     arp = _ARP.pack(1, _IPV4, 6, 4, _REQUEST, mac, 0, bytes(6), address)
     return _ETHERNET.pack(_BROADCAST, mac, _ETH_P_ARP) + arp
 
 
 def user_of(frame: bytes, own_mac: bytes) -> tuple[int, bytes] | None:
-    """The IPv4 address that the sender of an ARP frame uses and its hardware address, or who else is probing for one
-    (RFC 5227 2.1.1); None for our own frames and what is no ARP over Ethernet."""
+    """Return the IP address that an ARP frame's sender uses or probes (RFC 5227 2.1.1), and its MAC address.
+
+    Returns None for this host's own frames and for anything but Ethernet ARP.
+    """
     if len(frame) < _FRAME_SIZE:
         return None
     _, _, ethertype = _ETHERNET.unpack_from(frame)

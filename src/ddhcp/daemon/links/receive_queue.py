@@ -1,5 +1,7 @@
-"""Messages of clients that have to wait, because more come than this node can answer. Whoever has an address here, or
-had one, goes first: one machine can send more than any server reads, in as many names as it likes."""
+"""Prioritise client messages under overload.
+
+Known clients go first, because one host with forged identities can send more than any server handles.
+"""
 
 from __future__ import annotations
 
@@ -9,28 +11,30 @@ from typing import Final
 
 from ...core.events import DhcpReceived
 
-MAX_WAITING: Final = 8192  # messages in each queue of an interface, some 5 MB; what comes then is dropped
-# Messages that are answered before the socket is looked at again. One commit serves them all, so that many are late.
+MAX_WAITING: Final = 8192  # per queue, about 5 MB; further messages are dropped
+# Messages handled between socket reads. They share one commit.
 AT_ONCE: Final = 64
 KNOWN_AT_ONCE: Final = 256
-FEW_AT_ONCE: Final = 8  # but for renewals, while the socket is full all the time: what it has no room for is lost
-SHARE: Final = 4  # messages of one kind and client that go before all others: a client sends one, and repeats it
+FEW_AT_ONCE: Final = 8  # batch size for non-renewals during a flood, so that the socket does not overflow
+SHARE: Final = 4  # prioritised messages per client and type; allows for retransmissions
 
 _NO_ADDRESS = bytes(4)
 
-_Queue = deque[tuple[DhcpReceived, float]]  # each with the instant at which it was read
+_Queue = deque[tuple[DhcpReceived, float]]  # with the time of receipt
 
 
 class ReceiveQueue:
-    """The queues of one interface. ``is_known``: whether a message seems to come from a client that was there before.
-    ``dropped``: messages for which there was no room."""
+    """The priority queues of one client interface.
+
+    ``is_known`` recognises messages from existing clients. ``dropped`` counts overflows.
+    """
 
     def __init__(self, is_known: Callable[[DhcpReceived], bool]) -> None:
         self._is_known = is_known
-        self._renewing: _Queue = deque()  # with the address that the client has
+        self._renewing: _Queue = deque()  # ciaddr is set
         self._known: _Queue = deque()
         self._strangers: _Queue = deque()
-        self._others: _Queue = deque()  # beyond the share of their client
+        self._others: _Queue = deque()  # beyond their client's quota
         self._shares: dict[bytes, int] = {}
         self.dropped = 0
 
@@ -38,12 +42,11 @@ class ReceiveQueue:
         return len(self._renewing) + len(self._known) + len(self._strangers) + len(self._others)
 
     def put(self, events: Iterable[DhcpReceived], now: float) -> None:
-        """Have messages wait for their turn."""
+        """Queue messages by priority."""
         shares = self._shares
         for event in events:
             data = event.data
-            # The client's own address, its hardware address, and as a rule the message type: who imitates a client may
-            # not know what it sends.
+            # Key on ciaddr, chaddr and (usually) the message type, which a spoofer may not all know.
             ciaddr = data[12:16]
             key = ciaddr + data[28:44] + data[240:243]
             taken = shares[key] = shares.get(key, 0) + 1
@@ -58,7 +61,7 @@ class ReceiveQueue:
                 self.dropped += 1
 
     def take(self, now: float, *, is_flooded: bool = False) -> list[DhcpReceived]:
-        """The messages whose turn it is. ``is_flooded``: more came while the latest were read."""
+        """Pop the next batch of messages. ``is_flooded``: the socket could not be drained."""
         events: list[DhcpReceived] = []
         others = FEW_AT_ONCE if is_flooded else AT_ONCE
         known = FEW_AT_ONCE if is_flooded else KNOWN_AT_ONCE

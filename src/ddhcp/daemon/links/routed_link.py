@@ -1,6 +1,6 @@
-"""The way to nodes that are on no common link: datagrams to each of their addresses, IPv6 or IPv4 (RFC 4291, 2.5.5.2).
+"""Peer transport over routed IPv6 or IPv4 unicast (mapped addresses, RFC 4291 2.5.5.2).
 
-What goes to all nodes goes to each by itself, at the port of the multicasts, so that its receiver knows that.
+A multicast is emulated by one unicast to each peer's multicast port.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from .server_link import ServerLink, open_socket, socket_name
 
 
 class RoutedLink(ServerLink):
-    """Sockets at one address of this machine. Raises OSError when they cannot be had."""
+    """Peer sockets bound to one local address. Raises OSError if they cannot be opened."""
 
     sources = b""
 
@@ -32,11 +32,11 @@ class RoutedLink(ServerLink):
 
     @property
     def sockets(self) -> tuple[socket.socket, ...]:
-        """All of them."""
+        """All sockets of this link."""
         return self.multicast, self.unicast
 
     def send(self, effect: SendMulticast | SendUnicast) -> None:
-        """Send a datagram from port 1235. What goes wrong is told by :meth:`flush`."""
+        """Send a datagram from port 1235. Errors are returned by :meth:`flush`."""
         if isinstance(effect, SendUnicast):
             self._outgoing.add(effect.data, socket_name(effect.destination, UNICAST_PORT))
             return
@@ -45,7 +45,7 @@ class RoutedLink(ServerLink):
 
 
 def look_at_address(address: bytes) -> Interface | None:
-    """What stands for an interface if ``address`` (16 bytes) is this machine's, else None."""
+    """Return a pseudo-interface for ``address`` (16 bytes) if it is local, else None."""
     text = str(IPv6Address(address))
     with socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as sock:
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
@@ -57,5 +57,5 @@ def look_at_address(address: bytes) -> Interface | None:
 
 
 def mac_for(address: bytes) -> bytes:
-    """What stands for the hardware address of the node at an address."""
+    """Derive a pseudo MAC address from a node's IP address."""
     return b"\x02" + blake2b(address, digest_size=5).digest()

@@ -14,19 +14,22 @@ from ...core.state.limits import remember
 from .interfaces import NetlinkClient, read_attributes
 
 _RTM_GETROUTE, _RTM_NEWROUTE = 26, 24
-_RTM_F_FIB_MATCH = 0x2000  # the answer is the entry of the routing table (Linux 4.13), not what follows from it
+_RTM_F_FIB_MATCH = 0x2000  # return the matching routing table entry (Linux 4.13)
 _ROUTE_INFO = struct.Struct("=BBBBBBBBI")  # rtmsg: family, two prefix lengths, TOS, table, protocol, scope, type, flags
 _ATTRIBUTE = struct.Struct("=HH")
 _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_MULTIPATH = 1, 4, 5, 9
 _NEXT_HOP = struct.Struct("=HBBi")  # rtnexthop: length, flags, weight, interface
-REMEMBERED_S: Final = 10.0  # how long an answer of the kernel holds
+REMEMBERED_S: Final = 10.0  # cache lifetime of a route lookup
 MAX_REMEMBERED: Final = 8192
 
 
 @dataclass(slots=True, frozen=True)
 class Route:
-    """``index``: of the interface. ``gateway``: the next router, 0 if there is none. ``prefix_len``: of the network
-    that the route is for; 0 for a default route. ``hops``: the interfaces of a multipath route."""
+    """A routing table entry.
+
+    ``index``: the outgoing interface. ``gateway``: the next hop, or 0. ``prefix_len``: 0 for a default route. ``hops``:
+    the interfaces of a multipath route.
+    """
 
     index: int
     gateway: int

@@ -1,4 +1,4 @@
-"""The server link: the multicast and unicast sockets over which nodes talk."""
+"""Peer transport over IPv6 link-local multicast and unicast."""
 
 from __future__ import annotations
 
@@ -15,15 +15,14 @@ from ...swarm import DDHCP_GROUP, MAX_DATAGRAM, MULTICAST_GROUP, MULTICAST_PORT,
 from .datagrams import STAMP, SendQueue, Slots, ask_for_times, waited_s
 from .interfaces import Interface
 
-BATCH = 64  # datagrams taken from one socket before others get their turn
+BATCH = 64  # datagrams read per socket and loop iteration
 _RECEIVE_BUFFER_BYTES = 1 << 20
 _NAME: Final = struct.Struct("@HH4x16sI")  # struct sockaddr_in6: family, port in network byte order, address, scope
 _SENDER: Final = struct.Struct("@8x16s4x")
 
 
 def open_socket(interface: str | None) -> socket.socket:
-    """A UDP socket of that interface alone, or (None) of any, then for IPv4 as well. It tells when each datagram came.
-    Raises OSError."""
+    """Open a timestamping UDP socket on ``interface``, or a dual-stack one on all if None. Raises OSError."""
     sock = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, interface is not None)
     # Without SO_REUSEADDR a second node on this interface is refused instead of taking our datagrams.
@@ -35,20 +34,19 @@ def open_socket(interface: str | None) -> socket.socket:
 
 
 def socket_name(address: bytes, port: int, index: int = 0) -> bytes:
-    """An address, as the kernel has it, behind the interface with that index."""
+    """Pack a sockaddr_in6 scoped to the interface ``index``."""
     return _NAME.pack(socket.AF_INET6, socket.htons(port), address, index)
 
 
 class Incoming:
-    """Takes datagrams from sockets, in batches."""
+    """Receives peer datagrams in batches."""
 
     def __init__(self) -> None:
-        # One byte more than anybody may send: the core sees that a longer datagram was too long.
+        # The extra byte lets the core detect oversized datagrams.
         self._slots = Slots(BATCH, MAX_DATAGRAM + 1, _NAME.size, STAMP.size)
 
     def take_from(self, sock: socket.socket, *, is_multicast: bool) -> list[SwarmReceived]:
-        """The datagrams that are pending at a socket, at most ``BATCH``, and how long each waited there. Raises OSError
-        for a broken one."""
+        """Read up to ``BATCH`` pending datagrams with their queueing delays. Raises OSError."""
         slots = self._slots
         try:
             received = slots.receive(sock.fileno())
@@ -59,7 +57,7 @@ class Incoming:
         stamps = slots.control_of(len(received), STAMP)
         events = []
         start = 0
-        wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # by which the kernel stamps datagrams
+        wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # the clock of kernel timestamps
         for (control_size, _, length), (source,), stamp in zip(received, sources, stamps, strict=True):
             header, seconds, nanoseconds = stamp
             late_s = waited_s(header, seconds, nanoseconds, wall_now) if control_size >= STAMP.size else 0.0
@@ -69,14 +67,13 @@ class Incoming:
 
 
 class ServerLink:
-    """UDP sockets bound to one interface: one for each of the two groups, one for what is sent to this node alone.
-    Raises OSError when they cannot be had.
+    """The UDP sockets of the server interface: one per multicast group, and one for unicast.
 
-    Datagrams to one peer leave together, at the latest with :meth:`flush`; one to the swarm leaves at once, after them.
-    ``sources``: how the addresses begin from which nodes talk.
+    Unicasts are batched until :meth:`flush` or the next multicast. ``sources``: the prefix of valid peer addresses.
+    Raises OSError if a socket cannot be opened.
     """
 
-    sources = b"\xfe\x80"  # link-local ones
+    sources = b"\xfe\x80"  # link-local
 
     def __init__(self, interface: Interface) -> None:
         self.interface = interface
@@ -85,7 +82,7 @@ class ServerLink:
         self._outgoing = SendQueue(self.unicast, BATCH, MAX_DATAGRAM, _NAME.size)
 
     def _open(self, interface: Interface) -> None:
-        groups = {False: MULTICAST_GROUP, True: DDHCP_GROUP}  # by whether only ddhcp nodes are to hear it
+        groups = {False: MULTICAST_GROUP, True: DDHCP_GROUP}  # keyed by "for ddhcp nodes only"
         self._groups = {each: socket.inet_ntop(socket.AF_INET6, group) for each, group in groups.items()}
         self.multicast, self.ddhcp_multicast = open_socket(interface.name), open_socket(interface.name)
         self.unicast = open_socket(interface.name)
@@ -102,7 +99,7 @@ class ServerLink:
             raise
 
     def receive(self, sock: socket.socket) -> list[SwarmReceived]:
-        """The datagrams that are pending at one of the sockets, at most ``BATCH``. Raises OSError for a broken one."""
+        """Read up to ``BATCH`` pending datagrams from ``sock``. Raises OSError."""
         return self._incoming.take_from(sock, is_multicast=sock is not self.unicast)
 
     def send(self, effect: SendMulticast | SendUnicast) -> None:
@@ -111,26 +108,26 @@ class ServerLink:
         if isinstance(effect, SendUnicast):
             self._outgoing.add(effect.data, socket_name(effect.destination, UNICAST_PORT, index))
             return
-        self._outgoing.send_waiting()  # in the order in which they were given
+        self._outgoing.send_waiting()  # preserve the send order
         self.unicast.sendto(effect.data, (self._groups[effect.for_ddhcp], MULTICAST_PORT, 0, index))
 
     def flush(self) -> list[OSError]:
-        """Send what waits; returns what went wrong, one error for each datagram that was lost."""
+        """Send the queued datagrams, and return one error per lost datagram."""
         return self._outgoing.flush()
 
     def close(self) -> None:
-        """Give the sockets back."""
+        """Close the sockets."""
         for sock in self.sockets:
             sock.close()
 
     @property
     def sockets(self) -> tuple[socket.socket, ...]:
-        """All of them."""
+        """All sockets of this link."""
         return self.multicast, self.ddhcp_multicast, self.unicast
 
 
 def check_at_start(interface: Interface) -> None:
-    """Raise :class:`StartError` if another node has the server link. A link that is not up yet is waited for later."""
+    """Raise :class:`StartError` if another node uses the peer ports. A link that is down is not an error."""
     if not interface.is_up or interface.link_local is None:
         return
     try:

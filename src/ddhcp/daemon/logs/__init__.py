@@ -1,1 +1,1 @@
-"""Where log events go: the terminal, files, syslog, the journal, and a memory of the latest."""
+"""Structured logging to the console, files, syslog, the journal and an in-memory ring buffer."""

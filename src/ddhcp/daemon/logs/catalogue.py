@@ -1,7 +1,7 @@
-"""The events that a node logs, by their stable names: what each means and which fields it has.
+"""The catalogue of log events, with their meanings and fields.
 
-Names and fields are an interface: scripts and alerts are written against them. They are added, never changed. A test
-holds every log call of the program against this list, and docs/events.md is made from it.
+Names and fields are a stable interface: add to them, never change them. A test checks every log call against this list,
+and docs/events.md is generated from it.
 """
 
 from __future__ import annotations
@@ -32,8 +32,11 @@ _CLIENT = {"address": ADDRESS, "mac": MAC, **_RELAYED}
 
 @dataclass(frozen=True, slots=True)
 class LogEvent:
-    """One event. ``levels``: at which it is logged. ``fields``: name to meaning, "" where the name says it; not every
-    line has all of them. ``action``: what an operator may want to do, "" for nothing."""
+    """The definition of a log event.
+
+    ``fields`` maps each possible field to its description, "" if self-explanatory. ``action``: advice for the operator,
+    if any.
+    """
 
     name: str
     levels: tuple[int, ...]
@@ -179,7 +182,8 @@ EVENTS: tuple[LogEvent, ...] = (
         block=BLOCK, leases=LEASES, held_seconds="",
     ),
     _event(
-        "block-taken-over", _I, "This node, a replica, now announces a block in place of an owner that stopped or that it precedes.",
+        "block-taken-over", _I,
+        "This node, a replica, now announces a block in place of an owner that stopped or that it precedes.",
         block=BLOCK, leases=LEASES, promised_seconds="claim lifetime",
     ),
     _event(

@@ -1,4 +1,4 @@
-"""Values from anywhere, made safe for a line of text: no control character, nothing but printable ASCII."""
+"""Escape untrusted values to printable ASCII for log lines."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import json
 
 
 def escape(value: object) -> str:
-    """A value as text for a log line: bare if harmless, else quoted with everything unusual escaped."""
+    """Format a log value, quoting and escaping it if necessary."""
     text = value.decode("latin-1") if isinstance(value, bytes) else str(value)
     if text and all(" " < char <= "~" and char not in '"\\=' for char in text):
         return text
@@ -14,5 +14,5 @@ def escape(value: object) -> str:
 
 
 def printable(text: str) -> str:
-    """The text with everything unusual escaped."""
+    """Escape all characters outside printable ASCII."""
     return "".join(char if " " <= char <= "~" else json.dumps(char)[1:-1] for char in text)

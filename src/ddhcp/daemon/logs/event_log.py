@@ -1,4 +1,4 @@
-"""The daemon's log: events by name, never a flood of one of them. What becomes a line of them is in ``logs.py``."""
+"""The daemon's event log, rate-limited per event name."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from typing import Final
 
 from .recent import RecentEvents
 
-MAX_LINES_PER_EVENT: Final = 50  # of one event name within WINDOW_S; the rest is counted and told at the window's end
+MAX_LINES_PER_EVENT: Final = 50  # per WINDOW_S; the excess is counted and reported afterwards
 WINDOW_S = 10.0
-MAX_ITEMS: Final = 1000  # of a list in a line
+MAX_ITEMS: Final = 1000  # longer lists are truncated
 _INFO: Final = logging.INFO
 
 
@@ -26,7 +26,7 @@ class EventLog:
         self._logger.addHandler(handler)
         self._clock = clock
         self._window_ends = 0.0
-        self._lines: dict[str, list[int]] = {}  # by event name: its level and how many
+        self._lines: dict[str, list[int]] = {}  # event name -> [level, count]
         self.level = level
 
     @property
@@ -42,7 +42,7 @@ class EventLog:
     def write(
         self, level: int, event: str, fields: Mapping[str, object] | None = None, *, traceback: bool = False
     ) -> None:
-        """Write one event, unless too many of its name were written just now."""
+        """Log an event, subject to the rate limit."""
         if level < self._lowest:
             return
         now = self._clock()
@@ -71,7 +71,7 @@ class EventLog:
         self._window_ends = now + WINDOW_S
 
     def redirect(self, handler: logging.Handler) -> None:
-        """Write to another place from now on."""
+        """Replace the log handler."""
         for former in list(self._logger.handlers):
             self._logger.removeHandler(former)
             with contextlib.suppress(OSError, ValueError):
@@ -79,15 +79,15 @@ class EventLog:
         self._logger.addHandler(handler)
 
     def reopen(self) -> None:
-        """Open a log file anew (after rotation). One that cannot be opened now is tried again with the next line."""
+        """Reopen the log file after rotation. A failure is retried with the next line."""
         for handler in self._logger.handlers:
-            reopen = getattr(handler, "reopen", None)  # of a file that may be another one by now
+            reopen = getattr(handler, "reopen", None)  # only file handlers have it
             if reopen is not None:
                 reopen()
 
 
 def _bounded(fields: Mapping[str, object]) -> Mapping[str, object]:
-    """The fields, with long lists cut and the number of what is missing."""
+    """Truncate long lists in ``fields``, and count the omitted items."""
     long = {name: value for name, value in fields.items() if isinstance(value, list) and len(value) > MAX_ITEMS}
     if not long:
         return fields

@@ -1,4 +1,4 @@
-"""Where log lines go besides standard error and the journal: a file, or syslog."""
+"""Log handlers for files and syslog."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from logging.handlers import SysLogHandler, WatchedFileHandler
 
 
 class FileHandler(WatchedFileHandler):
-    """A log file that follows rotation by itself, and whose loss never stops the daemon."""
+    """A file handler that detects rotation and ignores write errors."""
 
     def emit(self, record: logging.LogRecord) -> None:
         """Write a line. While the file cannot be written, lines are lost."""
@@ -16,16 +16,16 @@ class FileHandler(WatchedFileHandler):
             super().emit(record)
 
     def handleError(self, record: logging.LogRecord) -> None:
-        """A full disk or the like: there is nowhere to tell it."""
+        """Ignore write errors, which cannot be logged."""
 
     def reopen(self) -> None:
-        """Open the file of that name if it is another one by now."""
+        """Reopen the log file if it was rotated."""
         with contextlib.suppress(OSError, ValueError):
             self.reopenIfNeeded()
 
 
 class SyslogHandler(SysLogHandler):
-    """Syslog that may be away for a while."""
+    """A syslog handler that tolerates an absent syslog daemon."""
 
     append_nul = False
 
@@ -34,4 +34,4 @@ class SyslogHandler(SysLogHandler):
         self.ident = "ddhcp: "
 
     def handleError(self, record: logging.LogRecord) -> None:
-        """Nobody listens: the line is lost, the next one tries again."""
+        """Drop the line if syslog is unavailable; the next line retries."""

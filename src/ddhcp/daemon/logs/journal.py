@@ -1,4 +1,4 @@
-"""Log lines to systemd's journal with their fields, by its native protocol: one datagram of NAME=VALUE lines each."""
+"""Send structured log records to the systemd journal over its native protocol."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from typing import TextIO
 from .escaping import escape, printable
 
 SOCKET_PATH = "/run/systemd/journal/socket"
-MAX_FIELD_BYTES = 16384  # of one value; the journal takes more, no event has it
+MAX_FIELD_BYTES = 16384  # per value; more than any event needs
 _PRIORITIES = ((logging.ERROR, 3), (logging.WARNING, 4), (logging.INFO, 6))
 _DEBUG_PRIORITY = 7
 
 
 def leads_to_journal(stream: TextIO, environment: Mapping[str, str] = os.environ) -> bool:
-    """Whether what is written to ``stream`` ends in the journal: systemd says so in JOURNAL_STREAM."""
+    """Return whether ``stream`` is connected to the journal, according to JOURNAL_STREAM."""
     device, _, inode = environment.get("JOURNAL_STREAM", "").partition(":")
     try:
         status = os.fstat(stream.fileno())
@@ -29,8 +29,10 @@ def leads_to_journal(stream: TextIO, environment: Mapping[str, str] = os.environ
 
 
 class JournalHandler(logging.Handler):
-    """Sends records made by ``EventLog``. ``MESSAGE`` is the formatted line, ``DDHCP_EVENT``
-    the event's name, and every field stands under ``DDHCP_`` and its name in capitals, escaped as in the line."""
+    """Sends ``EventLog`` records to the journal.
+
+    ``MESSAGE`` is the formatted line, ``DDHCP_EVENT`` the event name, and ``DDHCP_<FIELD>`` each escaped field.
+    """
 
     def __init__(self, path: str = SOCKET_PATH) -> None:
         super().__init__()
@@ -39,7 +41,7 @@ class JournalHandler(logging.Handler):
         self._socket.setblocking(False)
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Send a record. While the journal takes nothing, lines go to standard error, which leads there as well."""
+        """Send a record to the journal, falling back to standard error."""
         line = self.format(record)
         try:
             self._socket.sendto(_encode(record, line), self._path)
@@ -48,7 +50,7 @@ class JournalHandler(logging.Handler):
                 print(line, file=sys.stderr, flush=True)
 
     def close(self) -> None:
-        """Give the socket back."""
+        """Close the socket."""
         self._socket.close()
         super().close()
 
@@ -64,7 +66,7 @@ def _encode(record: logging.LogRecord, line: str) -> bytes:
 
 
 def _field(name: str, value: object) -> bytes:
-    """One field: NAME=VALUE, or with its length if it has several lines (a traceback)."""
+    """Encode a journal field as NAME=VALUE, or length-prefixed if it contains newlines."""
     text = value.decode("latin-1") if isinstance(value, bytes) else str(value)
     data = "\n".join(printable(row) for row in text.split("\n")).encode()[:MAX_FIELD_BYTES]
     if b"\n" in data:

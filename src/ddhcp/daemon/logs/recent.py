@@ -1,4 +1,4 @@
-"""The latest events, numbered, for people and programs that follow what a daemon does."""
+"""A ring buffer of recent log events, for ``ddhcpctl events`` and the event stream."""
 
 from __future__ import annotations
 
@@ -12,15 +12,14 @@ from dataclasses import dataclass
 
 MAX_EVENTS = 2048  # kept; a reader that falls further behind is told how many it missed
 MAX_TEXT = 256  # characters of one value; no host name or reason is longer
-MAX_ITEMS = 64  # of a value that is a list
+MAX_ITEMS = 64  # per list value
 
 Plain = str | int | float | bool | None | list[str | int | float]
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Recorded:
-    """One event. ``number``: 1 for the first since the start, then one more each time. ``at``: Unix time in seconds.
-    ``level``: "info", "warning" and so on. ``name``: as in the log. ``fields``: plain values of bounded size."""
+    """A buffered log event. ``number`` counts from 1 at startup; ``at`` is Unix time."""
 
     number: int
     at: float
@@ -29,7 +28,7 @@ class Recorded:
     fields: dict[str, Plain]
 
     def as_json(self) -> dict[str, object]:
-        """The event as the API gives it."""
+        """Return the event in the API's format."""
         return {"seq": self.number, "time": round(self.at, 3), "level": self.level, "event": self.name, **self._named()}
 
     def _named(self) -> dict[str, object]:
@@ -37,9 +36,9 @@ class Recorded:
 
 
 class RecentEvents:
-    """A bounded ring of events. Written by the loop's thread, read by any.
+    """A ring buffer of events, written by the loop's thread and readable from any.
 
-    ``instance``: differs from start to start, so that a reader notices that the numbers began anew.
+    ``instance`` changes on every start, so that readers can detect a reset of the sequence numbers.
     """
 
     def __init__(self, instance: str | None = None) -> None:
@@ -55,7 +54,7 @@ class RecentEvents:
         return self._latest
 
     def add(self, level: int, name: str, fields: Mapping[str, object] | None = None) -> None:
-        """Keep one event; values are made plain, and long ones are cut."""
+        """Append an event, converting its values to JSON types and truncating long ones."""
         plain = {str(key): _plain(value) for key, value in (fields or {}).items()}
         with self._lock:
             self._latest += 1
@@ -66,8 +65,7 @@ class RecentEvents:
             listener()
 
     def after(self, number: int, limit: int) -> tuple[list[Recorded], int]:
-        """Up to ``limit`` events with higher numbers than ``number``, oldest first, and how many of those are lost
-        because the ring is full."""
+        """Return up to ``limit`` events after ``number``, oldest first, and the count of those already overwritten."""
         with self._lock:
             if not self._events:
                 return [], 0
@@ -81,7 +79,7 @@ class RecentEvents:
         return self.after(max(0, self._latest - limit), limit)[0]
 
     def latest_of(self, name: str, field: str, value: str) -> Mapping[str, Plain] | None:
-        """The fields of the latest event of this name in which one field has that value, None if there is none."""
+        """Return the fields of the latest ``name`` event whose ``field`` equals ``value``, or None."""
         with self._lock:
             return next(
                 (x.fields for x in reversed(self._events) if x.name == name and x.fields.get(field) == value), None
@@ -98,7 +96,7 @@ class RecentEvents:
             self._listeners = [*self._listeners, listener]
 
     def unlisten(self, listener: Callable[[], None]) -> None:
-        """Call ``listener`` no more."""
+        """Unregister ``listener``."""
         with self._lock:
             self._listeners = [other for other in self._listeners if other is not listener]
 

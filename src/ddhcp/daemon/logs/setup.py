@@ -1,4 +1,4 @@
-"""One event per line, as text or JSON, never with an unescaped byte from the network."""
+"""Format log events as escaped text or JSON lines, and choose the log handler."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import TextIO
 from .escaping import escape, printable
 from .journal import JournalHandler, leads_to_journal
 
-_OWN_KEYS = ("time", "level", "event", "traceback")  # of a JSON line; an event's field of such a name gets a "_"
+_OWN_KEYS = ("time", "level", "event", "traceback")  # reserved JSON keys; colliding fields get a "_"
 _COLOURS = {logging.WARNING: "\033[33m", logging.ERROR: "\033[31m", logging.CRITICAL: "\033[31m"}
 
 
@@ -27,7 +27,7 @@ class EventFormatter(logging.Formatter):
         self._colours = colours
 
     def format(self, record: logging.LogRecord) -> str:
-        """The line for one record."""
+        """Format a record as one log line."""
         fields: Mapping[str, object] = getattr(record, "fields", {})
         when = time.strftime("%Y-%m-%dT%H:%M:%S", time.localtime(record.created)) + f".{int(record.msecs):03d}"
         if self._as_json:
@@ -44,25 +44,24 @@ class EventFormatter(logging.Formatter):
         parts += [f"{key}={escape(value)}" for key, value in fields.items()]
         text = " ".join(parts)
         if record.exc_info:
-            # Its message may quote a packet: indented and escaped, no line of it can pass for an event.
+            # A traceback may quote a packet. Indent and escape it to prevent log injection.
             text += "".join(f"\n    {printable(row)}" for row in self.formatException(record.exc_info).splitlines())
         colour = _COLOURS.get(record.levelno) if self._colours else None
         return f"{colour}{text}\033[0m" if colour else text
 
 
 class _ConsoleHandler(logging.StreamHandler[TextIO]):
-    """Standard error, which may be closed before the daemon ends."""
+    """Logs to standard error, which may be closed before the daemon exits."""
 
     def handleError(self, record: logging.LogRecord) -> None:
-        """The terminal is gone: there is nowhere to tell it."""
+        """Ignore write errors, which cannot be logged."""
 
 
 def make_handler(*, file: str | None, syslog: bool, as_json: bool) -> logging.Handler:
-    """Where log lines go: a file, syslog, or standard error; with their fields to the journal if that leads there.
-    Raises OSError."""
+    """Create the log handler: file, syslog, journal or standard error. Raises OSError."""
     handler: logging.Handler
     if file is not None:
-        from .handlers import FileHandler  # only now: of these handlers a daemon needs one, if any
+        from .handlers import FileHandler  # lazy, for faster startup
 
         handler = FileHandler(file, encoding="utf-8")
         handler.setFormatter(EventFormatter(as_json=as_json))

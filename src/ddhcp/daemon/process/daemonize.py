@@ -1,4 +1,4 @@
-"""Going to the background: the command returns when the daemon is ready, or says why it is not."""
+"""Daemonize, reporting readiness or failure to the parent, and manage the PID file."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ _MAX_MESSAGE_BYTES = 4096
 
 
 class Background:
-    """The daemon's side of going to the background.
+    """Detaches the daemon with a double fork.
 
-    Created in the parent: forks twice, and only the daemon returns. The first process waits, and exits 0 after
-    :meth:`ready`, or 2 with the line given to :meth:`fail`.
+    The constructor returns only in the daemon. The original process exits with 0 after :meth:`ready`, or with 2 and a
+    message after :meth:`fail`.
     """
 
     def __init__(self) -> None:
@@ -33,7 +33,7 @@ class Background:
         os.chdir("/")
 
     def ready(self) -> None:
-        """The daemon serves: let the command return, and let go of the terminal."""
+        """Let the parent exit successfully, and detach from the terminal."""
         null = os.open(os.devnull, os.O_RDWR)
         for descriptor in (0, 1, 2):
             os.dup2(null, descriptor)
@@ -42,13 +42,13 @@ class Background:
         self._tell(_READY)
 
     def fail(self, message: str) -> None:
-        """The daemon could not start. Without effect after :meth:`ready`, when nobody waits for it any more."""
+        """Report a startup error to the parent. Does nothing after :meth:`ready`."""
         self._tell(message.encode(errors="replace")[:_MAX_MESSAGE_BYTES])
 
     def _tell(self, message: bytes) -> None:
         if self._writer < 0:
             return
-        with contextlib.suppress(BrokenPipeError):  # whoever started us did not wait
+        with contextlib.suppress(BrokenPipeError):  # the parent has exited
             os.write(self._writer, message)
         os.close(self._writer)
         self._writer = -1
@@ -85,7 +85,7 @@ class PidFile:
         os.write(self._descriptor, f"{os.getpid()}\n".encode())
 
     def remove(self) -> None:
-        """The daemon ends. As another user it may lack the right to delete the file, which is empty then."""
+        """Delete the PID file, or leave it empty if privileges do not allow that."""
         os.ftruncate(self._descriptor, 0)
         with contextlib.suppress(OSError):
             self._path.unlink()

@@ -1,4 +1,4 @@
-"""Becoming an ordinary user who keeps the two capabilities that sockets need, and nothing else, for good."""
+"""Drop root privileges permanently, keeping CAP_NET_BIND_SERVICE and CAP_NET_RAW."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ... import libc
 from ...errors import StartError
 
 CAP_NET_BIND_SERVICE, CAP_NET_RAW = 10, 13  # linux/capability.h
-# Port 67; frames to clients without an address. Both again whenever an interface comes back.
+# Needed to reopen port 67 and the raw sockets whenever an interface returns.
 KEPT = (CAP_NET_BIND_SERVICE, CAP_NET_RAW)
 _PR_SET_KEEPCAPS, _PR_CAPBSET_READ, _PR_CAPBSET_DROP, _PR_SET_NO_NEW_PRIVS = 8, 23, 24, 38
 _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_CLEAR_ALL = 47, 4
@@ -26,7 +26,7 @@ _capset = libc.function("capset", ctypes.c_char_p, ctypes.c_char_p)
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """Who to become."""
+    """The user and group to run as."""
 
     user: str
     uid: int
@@ -34,7 +34,7 @@ class Identity:
 
 
 def find_identity(user: str | None, group: str | None) -> Identity | None:
-    """Look up who to become, None if no user is given. Raises :class:`StartError`."""
+    """Resolve the user and group; return None without a user. Raises :class:`StartError`."""
     if user is None:
         if group is not None:
             raise StartError(f"group {group} without a user does nothing; give --user as well")
@@ -53,8 +53,7 @@ def find_identity(user: str | None, group: str | None) -> Identity | None:
 
 
 def give_directories(paths: Iterable[Path], identity: Identity) -> None:
-    """Make directories that do not exist yet and give them to the user to be. Those that exist are as their owner wants
-    them. Raises OSError."""
+    """Create missing directories owned by ``identity``; leave existing ones unchanged. Raises OSError."""
     for path in paths:
         if not path.exists():
             path.mkdir(mode=0o700, parents=True)
@@ -62,8 +61,7 @@ def give_directories(paths: Iterable[Path], identity: Identity) -> None:
 
 
 def drop(identity: Identity) -> None:
-    """Become that user, in the calling thread and those that it starts: call it before there are others. Raises
-    :class:`StartError`."""
+    """Switch to ``identity``. Call before starting threads. Raises :class:`StartError`."""
     try:
         if os.geteuid() == 0:
             _drop_bounding_set()
@@ -83,13 +81,13 @@ def _drop_bounding_set() -> None:
         try:
             is_in = libc.prctl(_PR_CAPBSET_READ, capability) == 1
         except OSError:
-            return  # the kernel knows no more
+            return  # past the last capability
         if is_in and capability not in KEPT:
             libc.prctl(_PR_CAPBSET_DROP, capability)
 
 
 def _keep_capabilities() -> None:
-    """Have :data:`KEPT` permitted and effective, nothing inheritable."""
+    """Set the permitted and effective capabilities to :data:`KEPT`, with none inheritable."""
     kept = sum(1 << capability for capability in KEPT)
     head = struct.pack("Ii", _CAPABILITY_VERSION_3, 0)
     data = struct.pack("6I", kept & 0xFFFFFFFF, kept & 0xFFFFFFFF, 0, kept >> 32, kept >> 32, 0)

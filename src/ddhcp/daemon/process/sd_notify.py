@@ -1,4 +1,4 @@
-"""Telling a service manager how the daemon is (sd_notify): ready, reloading, stopping, alive."""
+"""Send readiness and watchdog notifications to the service manager (sd_notify(3))."""
 
 from __future__ import annotations
 
@@ -9,12 +9,11 @@ import time
 from collections.abc import Mapping
 
 _US_PER_S = 1_000_000
-_WATCHDOG_MARGIN = 3  # signs of life in the time after which the manager would take the daemon for dead
+_WATCHDOG_MARGIN = 3  # pings per watchdog interval
 
 
 class ServiceManager:
-    """The manager that ``environment`` names in NOTIFY_SOCKET; nothing happens if it names none. What cannot be
-    delivered is not tried again: the manager has its own time limits."""
+    """Sends notifications to NOTIFY_SOCKET, if it is set. Failed sends are not retried."""
 
     def __init__(self, environment: Mapping[str, str] = os.environ) -> None:
         address = environment.get("NOTIFY_SOCKET", "")
@@ -23,23 +22,23 @@ class ServiceManager:
         self._alive_at: float | None = None
 
     def ready(self) -> None:
-        """The daemon serves, for the first time or with what a reload has changed."""
+        """Report that startup or a reload has finished."""
         self._tell("READY=1")
 
     def reloading(self) -> None:
-        """The daemon reads its configuration; :meth:`ready` ends it."""
+        """Report that a reload has begun; :meth:`ready` ends it."""
         self._tell(f"RELOADING=1\nMONOTONIC_USEC={time.monotonic_ns() // 1000}")
 
     def stopping(self) -> None:
-        """The daemon hands its blocks over and ends."""
+        """Report that shutdown has begun."""
         self._tell("STOPPING=1")
 
     def deadline(self) -> float | None:
-        """When :meth:`alive` wants to be called next; None if nobody watches."""
+        """Return when the next watchdog ping is due, or None without a watchdog."""
         return self._alive_at if self._period_s is not None else None
 
     def alive(self, now: float) -> None:
-        """A turn of the loop has ended."""
+        """Send a watchdog ping if one is due."""
         if self._period_s is not None and (self._alive_at is None or now >= self._alive_at):
             self._alive_at = now + self._period_s
             self._tell("WATCHDOG=1")

@@ -1,4 +1,4 @@
-"""Files that hold keys and tokens: reads them if others cannot, and says how to make one that the daemon can read."""
+"""Read key and token files, rejecting unsafe permissions."""
 
 from __future__ import annotations
 
@@ -11,8 +11,10 @@ from ...errors import StartError
 
 
 def read_secret(path: Path, what: str, make: str, most: int) -> tuple[bytes, os.stat_result]:
-    """What a secret file holds, up to ``most`` bytes and one more, and whose it is. ``what``: the kind of file, for
-    people; ``make``: the command that prints a new secret. Raises :class:`StartError`."""
+    """Return up to ``most`` + 1 bytes of a secret file, and its status. Raises :class:`StartError`.
+
+    Error messages call the file ``what``, and suggest the command ``make`` to generate it.
+    """
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except FileNotFoundError:
@@ -32,7 +34,7 @@ def read_secret(path: Path, what: str, make: str, most: int) -> tuple[bytes, os.
 
 
 def how_to_make(command: str, path: str = "FILE") -> str:
-    """How to make a secret file."""
+    """Return advice on creating a secret file with safe permissions."""
     share = f"; chgrp {_group()} {path}" if os.getegid() != 0 else ""
     return f"make one with: (umask 027; {command} > {path}){share}"
 
@@ -42,7 +44,7 @@ def _how_to_share(path: str) -> str:
 
 
 def _closed_mode(status: os.stat_result) -> str:
-    """The mode with which the daemon can read the file, and others cannot."""
+    """Return a file mode that admits the daemon but not other users."""
     return "600" if status.st_uid == os.geteuid() else "640"
 
 

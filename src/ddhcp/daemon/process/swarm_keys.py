@@ -1,4 +1,4 @@
-"""The swarm's keys: a file, or a directory of files while keys are changed."""
+"""Load the peer authentication keys from a file or directory."""
 
 from __future__ import annotations
 
@@ -11,16 +11,18 @@ from ...errors import StartError
 from ...swarm import MIN_KEY_BYTES, Key, KeyRing
 from .secret_files import how_to_make, read_secret
 
-MAX_KEYS = 16  # a rotation needs two; each message is tried with one only, whatever their number
-MAX_KEY_FILE_BYTES = 4096  # far more than a key; a larger file is something else
+MAX_KEYS = 16  # rotation needs two; more keys do not slow verification
+MAX_KEY_FILE_BYTES = 4096  # a larger file is probably not a key
 _MAKE = "head -c 32 /dev/urandom | base64"
 
 KeySource = Callable[[], KeyRing]
 
 
 def load_keys(path: Path, *, is_mixed: bool) -> KeyRing:
-    """The keys in a file, or in a directory: there the file whose name sorts last signs, and all are accepted. Names
-    that begin with a dot or end with a tilde are left alone. Raises :class:`StartError`."""
+    """Load a key file or directory. Raises :class:`StartError`.
+
+    All keys verify, and the last by name signs. Dot files and names ending in a tilde are ignored.
+    """
     names = _names(path)
     keys = {name: _read(name) for name in names}
     try:
@@ -48,7 +50,7 @@ def _read(path: Path) -> Key:
     if status.st_mode & stat.S_IWGRP:
         mode = stat.filemode(status.st_mode)
         raise StartError(f"key file {path} can be written by others (mode {mode}); chmod 600 {path}")
-    if status.st_uid not in (0, os.geteuid()):  # who owns it can write it
+    if status.st_uid not in (0, os.geteuid()):  # the owner could replace the key
         raise StartError(f"key file {path} belongs to another user (id {status.st_uid}); chown it to root")
     material = content.strip()
     if len(material) > MAX_KEY_FILE_BYTES:

@@ -38,7 +38,7 @@ def _tls(settings: Settings) -> ssl.SSLContext | None:
         context = ssl.create_default_context(cafile=ca)
         if certificate is not None:
             context.load_cert_chain(certificate, key)
-    except OSError as error:  # ssl.SSLError is one
+    except OSError as error:  # includes ssl.SSLError
         files = ", ".join(file for file in (ca, certificate, key) if file is not None)
         raise StartError(
             f"registry: {files}: {error.strerror or error}; ca-file, cert-file and key-file must be PEM files"

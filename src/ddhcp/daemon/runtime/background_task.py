@@ -1,4 +1,4 @@
-"""Work that takes long, done by a thread while the loop serves clients."""
+"""Run blocking work in threads, outside the event loop."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ T = TypeVar("T")
 
 
 class BackgroundTask(Generic[T]):
-    """Does ``work`` at once. ``fileno()`` is readable when it is done."""
+    """Runs ``work`` in a new thread. ``fileno()`` becomes readable when it finishes."""
 
     def __init__(self, work: Callable[[], T]) -> None:
         self._work = work
@@ -37,7 +37,7 @@ class BackgroundTask(Generic[T]):
         os.eventfd_write(self._done, 1)
 
     def result(self) -> T:
-        """What came of it. Raises what ``work`` raised. To be called once, when it is done."""
+        """Return the task's result or raise its exception. Call once, after it has finished."""
         os.close(self._done)
         if self._error is not None:
             raise self._error
@@ -45,15 +45,17 @@ class BackgroundTask(Generic[T]):
 
 
 class BackgroundTasks:
-    """Has errands run, and settles what waits for them in the loop. ``watch(descriptor, callback)``,
-    ``unwatch(descriptor)``: have the loop call when a descriptor is readable."""
+    """Starts background tasks and delivers their results in the event loop.
+
+    ``watch`` and ``unwatch`` register descriptors with the loop.
+    """
 
     def __init__(self, watch: Callable[[int, Callback], None], unwatch: Callable[[int], None]) -> None:
         self._watch = watch
         self._unwatch = unwatch
 
     def run(self, work: Callable[[], T]) -> Deferred[T]:
-        """What ``work`` returns, or the exception that it ends in."""
+        """Start ``work`` in a thread, and return its deferred result."""
         later: Deferred[T] = Deferred()
         errand = BackgroundTask(work)
 

@@ -1,4 +1,4 @@
-"""What becomes of our own mistakes: an exception costs one event and one log line, never the loop."""
+"""Log exceptions from event handlers so that the event loop keeps running."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ class ExceptionGuard:
         self._reported: set[str] = set()
 
     def run(self, callback: Callback, now: float) -> None:
-        """Call ``callback(now)``; whatever it raises goes to the log, each kind once."""
+        """Call ``callback(now)``, logging each distinct exception once."""
         try:
             callback(now)
         except Exception as error:
             self.report(error)
 
     def report(self, error: Exception) -> None:
-        """Note an exception that was caught in the loop."""
+        """Count a caught exception, and log it if it is new."""
         self._counters["daemon.exceptions"] += 1
         trace = error.__traceback__
         while trace is not None and trace.tb_next is not None:

@@ -1,4 +1,4 @@
-"""A timer on the boot clock, so that a machine that was suspended notices at once what fell due meanwhile."""
+"""A timerfd on CLOCK_BOOTTIME, so that overdue timers fire immediately after a suspend."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ if sys.version_info >= (3, 13):
 
 else:
     _TFD_TIMER_ABSTIME = 1
-    # struct itimerspec: interval and instant, each in seconds and nanoseconds. On 32 bits glibc and musl keep two
-    # functions. The one for programs with a 64-bit time_t has another name; this one takes longs, as it always did.
+    # struct itimerspec: interval and expiry. On 32-bit glibc and musl this symbol takes longs; the variant for a
+    # 64-bit time_t has a different name.
     _ITIMERSPEC = struct.Struct("@4l")
     _timerfd_create = libc.function("timerfd_create", ctypes.c_int, ctypes.c_int)
     _timerfd_settime = libc.function(
@@ -40,7 +40,7 @@ else:
 
 
 class BootTimer:
-    """A descriptor that becomes readable at an instant of the boot clock. Raises OSError where the system has none."""
+    """A descriptor that becomes readable at a given boot time. Raises OSError if unsupported."""
 
     def __init__(self) -> None:
         self._descriptor = _create()
@@ -51,7 +51,7 @@ class BootTimer:
         return self._descriptor
 
     def arm(self, at: float | None) -> None:
-        """Become readable at ``at`` (seconds of the boot clock; the past means now), or not at all."""
+        """Set the timer to boot time ``at``, or disarm it with None. A past time fires immediately."""
         if at == self._at:
             return
         self._at = at
@@ -59,7 +59,7 @@ class BootTimer:
         _set(self._descriptor, 0 if at is None else max(1, int(min(at, _NEVER_S) * _NS_PER_S)))
 
     def clear(self) -> None:
-        """Take note that it fired."""
+        """Consume the timer's expiration."""
         self._at = None
         try:
             os.read(self._descriptor, 8)
@@ -67,5 +67,5 @@ class BootTimer:
             return
 
     def close(self) -> None:
-        """Give the descriptor back."""
+        """Close the descriptor."""
         os.close(self._descriptor)

@@ -29,7 +29,7 @@ MAX_FAILURES = 20
 
 
 def soak(minutes: float, clients: int, seed: int, logs: Path | None = None) -> int:
-    """Run the mesh for so long in namespaces of its own; 0 if nothing failed, else 1.
+    """Run the soak test in private namespaces; return 0 on success, else 1.
 
     ``logs``: where to copy the logs of nodes and real clients to at the end.
     """

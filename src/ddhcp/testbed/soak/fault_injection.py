@@ -16,7 +16,7 @@ from ..mesh import Mesh
 DAY_S = 86_400
 LOST_PERCENT = 30
 REST_S = 40.0  # fault-free time in which all checks apply
-SETTLE_S = 60.0  # after a fault: three leases, in which whoever lost an address gets one again
+SETTLE_S = 60.0  # recovery time after a fault: three lease times
 FIRST_AFTER_S = 60.0
 
 

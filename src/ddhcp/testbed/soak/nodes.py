@@ -24,8 +24,8 @@ from .verdict import Verdict
 NODE_ARGUMENTS = ("-L", "-t", "2", "-B", "12", "-n", "20", "-b", "4", "-o", f"51:4:0.0.0.{LEASE_S}")
 START_PATIENCE_S = 10.0
 RESTART_EVERY_S = 60.0  # one of the nodes
-WARM_UP_S = 60.0  # of a node, before its memory counts: caches fill, the first blocks of every realm come
-FEWEST_SAMPLES = 8  # of one process, to judge growth by
+WARM_UP_S = 60.0  # memory samples start after a node's caches have filled
+FEWEST_SAMPLES = 8  # needed per process to judge memory growth
 GROWTH_BYTES = 2 << 20
 GROWTH_SHARE = 0.05
 GROWTH_FILES = 4

@@ -1,4 +1,4 @@
-"""One client of each real program that this machine has, always on, each moving from realm to realm."""
+"""Run one roaming instance of each installed DHCP client program."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ LOST = ("NAK", "EXPIRE", "FAIL")
 
 
 class RealClients:
-    """``programs``: by client. ``moves``: how many there were."""
+    """Moves real DHCP clients between realms. ``programs`` is keyed by client; ``moves`` counts the moves."""
 
     def __init__(self, mesh: Mesh, rng: random.Random, holders: Holders, verdict: Verdict) -> None:
         self._mesh = mesh
@@ -51,7 +51,10 @@ class RealClients:
                 self._roam(client, program)
 
     def _watch_address(self, client: int, program: Program) -> None:
-        """dhcpcd takes its address down while it asks whether to keep it, and a node that restarts cannot answer."""
+        """Check that a client has an address, with a grace period.
+
+        dhcpcd removes its address while confirming it, and a restarting node cannot reply.
+        """
         now = time.monotonic()
         if self._mesh.clients.address(client) is not None:
             self._without_since.pop(client, None)

@@ -16,7 +16,7 @@ from ..mesh import GRANTED
 from . import LEASE_PATIENCE_S, REALMS
 from .verdict import Holders, Verdict
 
-PAUSE_MEAN_S = 5.0  # between two things that a client does
+PAUSE_MEAN_S = 5.0  # between a client's actions
 
 
 @dataclass(slots=True)
@@ -59,7 +59,7 @@ class RoamingClients:
             crowd.close()
 
     def held(self) -> list[audit.Holding]:
-        """What the clients held, by their own records."""
+        """Return the leases that the clients recorded, for the audit."""
         return [holding for name, records in self._records.items() for holding in audit.holdings(name, records)]
 
     def live(self, until: float) -> None:

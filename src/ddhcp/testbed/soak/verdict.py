@@ -9,7 +9,7 @@ _EXPIRY_TOLERANCE_S = 1.0  # clients round
 
 
 class Verdict:
-    """The failures so far, each with the time since the start."""
+    """Collects the soak test's failures with timestamps."""
 
     def __init__(self) -> None:
         self._started_at = time.monotonic()
@@ -40,12 +40,12 @@ class Holders:
         self._addresses: dict[str, str] = {}  # client: its address
 
     def promised(self, client: str, now: float) -> str | None:
-        """The address that the client's unexpired lease is for."""
+        """Return the address of the client's unexpired lease, or None."""
         address = self._addresses.get(client)
         return address if address is not None and self._promises[address][1] > now else None
 
     def grant(self, client: str, address: str, lease_s: float, now: float) -> None:
-        """The client was acknowledged the address at ``now``, for ``lease_s`` seconds."""
+        """Record an ACK of ``address`` for ``lease_s`` seconds."""
         holder, until = self._promises.get(address, (client, 0.0))
         if holder != client and until > now:
             self._verdict.fail(f"{address} went to {client}, but {holder} holds it for {until - now:.1f} s more")
