@@ -150,7 +150,6 @@ def test_an_adopted_block_may_be_anothers_after_a_restart_too() -> None:
     claimed = claims((7, 340))
     for number in (0, 1):
         swarm.feed(number, claimed)
-    swarm.nodes[0]._peers.get(PEER).is_ours = swarm.nodes[1]._peers.get(PEER).is_ours = True
     swarm.cut = lambda sender, receiver: True
     written, blocks = Written(), dict[int, StoredBlock]()
     node = swarm.nodes[0]

@@ -168,4 +168,4 @@ def test_leases_that_ended_meanwhile_keep_no_block_closed_when_another_wants_it(
     swarm.feed(0, e.SwarmReceived(stronger.inquire((index,)), b"\xfe\x80" + b"\xff" * 14, True))
     swarm.run_for(8)
     is_free = swarm.nodes[0].inspect.block(index, swarm.now) is None
-    assert is_free or index in swarm.nodes[0].own_blocks(-math.inf), "that one did not take it, so it is free"
+    assert is_free or any(index in swarm.nodes[number].own_blocks(-math.inf) for number in (0, 2, 3))

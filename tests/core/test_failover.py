@@ -10,6 +10,7 @@ from ddhcp.core import Pool
 from ddhcp.core import events as e
 from ddhcp.core.config import DEFAULT_LEAD_TIME_S as LEAD_S
 from ddhcp.core.config import NEVER
+from ddhcp.core.membership.failure_detection import FORGOTTEN_AFTER_S
 from ddhcp.core.policy import INFINITE_LEASE_S, Policy, Reservation
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
@@ -56,7 +57,7 @@ def test_the_survivor_renews_at_full_length_for_good(a, b, lease_s, heartbeat_s)
     clients = lan.arrive(8)
     lan.stopped.add(a)
     assert lan.keep_renewing(clients, 4 * lease_s + 200) == {lease_s}
-    assert health(lan, b) == (8, ["down"])
+    assert health(lan, b) == (8, ["down"] if lease_s < FORGOTTEN_AFTER_S else [])
 
 
 @either

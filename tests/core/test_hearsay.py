@@ -125,7 +125,7 @@ def test_an_address_of_an_owner_that_was_never_heard_is_asked_of_those_who_may_k
     swarm.run_for(2)
     ack = swarm.answers[-1]
     assert (ack.node, ack.message.xid, ack.message.message_type) == (3, 9, c.ACK)
-    assert states(swarm, index) == [2, 2, 2]
+    assert sorted(states(swarm, index)) == [2, 2, 4], "a replica announces it now"
 
 
 def test_an_owner_objects_to_a_node_of_ours_directly_too() -> None:
@@ -149,7 +149,7 @@ def test_of_a_block_that_was_taken_over_nothing_is_told_before_it_is_promised() 
     node, peer = swarm.nodes[0], swarm.nodes[0]._peers.get(swarm.addresses[1])
     node._components.own_blocks.take_over(BLOCK, swarm.now)
     node._context.effects.clear()
-    node._components.foreign_claims.object_directly(BLOCK, peer, swarm.now + 2)
+    node._components.foreign_claims.on_wanted(peer, [BLOCK], swarm.now + 2)
     assert not any(isinstance(effect, f.SendUnicast) for effect in node._context.effects)
 
 
@@ -191,7 +191,7 @@ def test_who_is_told_that_the_inquired_block_is_taken_inquires_another() -> None
 
 def test_a_node_that_lost_its_memory_is_told_what_it_promised() -> None:
     """Its clients' leases run; it must not hand their addresses out again (S2)."""
-    swarm = swarm_of(2)
+    swarm = swarm_of(2, replicas=0)
     own = next(v.index for v in swarm.nodes[0].block_views(swarm.now) if v.state == 4)
     leased = lease(swarm, 0)
     assert POOL.index_of(leased) == own
@@ -360,7 +360,7 @@ def test_who_starts_with_a_block_that_another_won_meanwhile_is_told_by_those_who
     """Its disk failed when it lost the block, and now the two do not hear each other: it gives out none of the
     addresses that the owner may give out too. Whoever has one of them keeps it."""
     for without in ((), (Remedy.DISPUTES,)):
-        swarm = swarm_of(3, *without)
+        swarm = swarm_of(3, *without, replicas=0)
         own = next(v.index for v in swarm.nodes[0].block_views(swarm.now) if v.state == 4)
         held = lease(swarm, 0)
         swarm.run_for(5)

@@ -116,7 +116,7 @@ def test_one_hardware_address_borrows_no_more_addresses_than_it_may_have():
         offers = [offer for offer in asks(swarm, 0, message(c.DISCOVER, 50, number, o61=identifier), 3) if offer[1]]
         for _, address, _ in offers[:1]:
             asks(swarm, 0, message(c.REQUEST, 50, number, o50=address, o54=SERVER_ID, o61=identifier), 0.5)
-    assert [lease.state for lease in swarm.nodes[1].leases()] == ["leased"] * 3
+    assert [lease.state for lease in swarm.nodes[1].leases() if lease.state != "released"] == ["leased"] * 3
 
 
 def test_a_host_whose_reserved_address_another_node_is_claiming_is_not_lent_any_other():

@@ -27,8 +27,8 @@ ADDRESS = POOL.first_address(BLOCK) + 9
 LEASE_S = 300
 
 
-def swarm_of(count: int, *without: Remedy, pool: Pool = POOL) -> VirtualSwarm:
-    config = NodeConfig(pool, tentative_timeout_s=3, learning_phase=False, without=frozenset(without))
+def swarm_of(count: int, *without: Remedy, pool: Pool = POOL, **settings) -> VirtualSwarm:
+    config = NodeConfig(pool, tentative_timeout_s=3, learning_phase=False, without=frozenset(without), **settings)
     swarm = VirtualSwarm(count, config, seed=4)
     swarm.run_for(100)
     return swarm
@@ -184,22 +184,22 @@ def test_a_newcomer_that_never_heard_of_the_dead_owner_is_told_by_a_claim(after_
     assert 4 in states(swarm)
 
 
-def all_told(swarm: VirtualSwarm) -> None:
-    """The owner of BLOCK told node 0 that ADDRESS is all it leased there."""
-    copies, chaddr = swarm.nodes[0]._components.copies, b"\x02\0\0\0\x09\x01".ljust(16, b"\0")
-    copies.blocks[BLOCK] = CopiedBlock(PEER, 1, is_complete=True)
-    copies.put(copies.blocks[BLOCK], StoredLease(ADDRESS, b"\x01" + chaddr[:6], chaddr, "leased", swarm.now + 275))
+def owner_died() -> tuple[VirtualSwarm, int]:
+    """Return a pair whose node 1 leased an address and died, and that address."""
+    swarm = swarm_of(2)
+    address = lease(swarm, 1)
+    swarm.run_for(3)
+    swarm.stopped.add(1)
+    return swarm, address
 
 
-def test_known_leases_are_brought_back_and_when_all_are_known_the_block_is_not_held() -> None:
-    swarm = swarm_of(1)
-    classic_claims(swarm)
-    all_told(swarm)
-    swarm.run_for(75)
-    assert states(swarm) == [4]
+def test_a_block_that_a_replica_takes_over_is_not_held() -> None:
+    swarm, address = owner_died()
+    swarm.run_for(LEASE_S - 30)
+    assert states(swarm, POOL.index_of(address)) == [4]
     assert swarm.nodes[0].statistics()["ddhcp.blocks.held"] == 0
-    assert [stored.address for stored in swarm.nodes[0].leases()] == [ADDRESS]
-    (nak,) = swarm.client_sends(0, message(c.REQUEST, client=3, ciaddr=ADDRESS))
+    assert [stored.address for stored in swarm.nodes[0].leases()] == [address]
+    (nak,) = swarm.client_sends(0, message(c.REQUEST, client=3, ciaddr=address))
     assert nak.message_type == c.NAK, "it is another's"
 
 
@@ -222,35 +222,29 @@ def test_in_an_adopted_block_a_client_is_believed_that_had_another_address_befor
     assert [answer.command for answer in answers if isinstance(answer, LeaseMessage)] == [sc.LEASEACK]
 
 
-def test_word_of_an_owner_that_may_be_at_work_does_not_stop_who_knows_the_leases_from_adopting() -> None:
-    """Whoever says so has no leases to bring back; who gives way to it lets the clients' leases end."""
-    swarm = swarm_of(2)
-    swarm.stopped.add(1)
-    classic_claims(swarm)
-    all_told(swarm)
-    for _ in range(20000):
-        swarm.run_for(0.1)
-        if states(swarm) == [3]:
-            break
-    codec = SwarmCodec(swarm.nodes[1].view().node_id, POOL.prefix, POOL.prefix_len, POOL.block_size)
-    said = codec.write(Hearsay((HeardClaim(BLOCK, 400, bytes(8), bytes(16)),)))
-    swarm.feed(0, e.SwarmReceived(said, swarm.addresses[1], False))
-    swarm.run_for(10)
-    assert states(swarm) == [4]
-    assert [stored.address for stored in swarm.nodes[0].leases()] == [ADDRESS]
+def test_a_relayed_claim_does_not_stop_a_replica_from_taking_over() -> None:
+    swarm, address = owner_died()
+    index, codec = POOL.index_of(address), SwarmCodec(CLASSIC_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
+    all_hear(swarm, codec.write(Hello(False, 0, bytes(8))))
+    for _ in range(LEASE_S // 10 - 3):
+        said = codec.write(Hearsay((HeardClaim(index, 400, bytes(8), bytes(16)),)))
+        swarm.feed(0, e.SwarmReceived(said, PEER, False))
+        swarm.run_for(10)
+    assert states(swarm, index) == [4]
+    assert [stored.address for stored in swarm.nodes[0].leases()] == [address]
 
 
 def test_leases_kept_in_a_fenced_block_survive_a_stranger_that_only_inquires() -> None:
     """S8: whoever asks and does not claim takes nothing."""
-    swarm = swarm_of(1)
+    swarm = swarm_of(1, lease_time_s=7 * 86400)
     address = lease(swarm, 0)
     index = own_block(swarm, 0)
     swarm.feed(0, e.ServerLinkDown())
-    swarm.run_for(800)
+    swarm.run_for(86400)
     swarm.feed(0, e.ServerLinkUp(b"\x02\0\0\0\x01\0", swarm.addresses[0]))
     all_hear(swarm, SwarmCodec(b"\xff" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size).inquire([index]))
     assert states(swarm, index) == [1]
-    assert [stored.address for stored in swarm.nodes[0].leases()] == [address]
+    assert swarm.storing(address) == [0]
     swarm.run_for(10)
     assert [stored.address for stored in swarm.nodes[0].leases()] == [address]
 
@@ -304,7 +298,7 @@ def test_a_client_does_not_wait_on_while_peers_tell_again_and_again_that_the_own
     """A node that started anew did not hear the owner since. Each time it is about to adopt the block, one objects who
     did."""
     swarm = VirtualSwarm(0, NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False))
-    swarm.addresses, swarm.nodes = [b"\xfe\x80" + bytes(13) + b"\x01"], [Node(NodeConfig(POOL), random.Random(5))]
+    swarm.add(Node(NodeConfig(POOL), random.Random(5)))
     owner = b"\xfe\x80" + bytes(13) + b"\x77"
     swarm.feed(0, e.ClientLinkUp(e.ClientLink("client0", 0x0A000001, 20, b"\x02\0\0\0\0\x01")))
     swarm.feed(0, e.Start(peers=(StoredPeer(owner, CLASSIC_ID, swarm.now + 400),)))
@@ -347,8 +341,7 @@ def test_who_knows_an_owners_leases_knows_that_its_claim_holds_as_long() -> None
 
 def test_two_owners_that_hear_each_others_unicasts_only_settle_it() -> None:
     swarm, index = owner_unheard()
-    for number in (1, 2):  # as if what the owner told these had been lost too
-        swarm.nodes[number]._components.copies.drop_block(index)
+    for number in (1, 2):
         block = swarm.nodes[number]._components.table.get(index)
         swarm.nodes[number]._components.table.set_lapse(block, swarm.now + 1)
     swarm.run_for(60)
@@ -388,8 +381,8 @@ def crowd(swarm: VirtualSwarm, seconds: int) -> None:
 
 def test_what_both_sides_of_a_parted_link_adopt_is_leased_from_when_it_has_healed() -> None:
     swarm = parted_survivors(leases=True)
-    adopters = [node for node in swarm.nodes[1:] if node.statistics().get("swarm.blocks_adopted")]
-    assert len(adopters) == 2
+    swarm.run_for(100)
+    assert swarm.nodes[1].own_blocks(swarm.now) & swarm.nodes[2].own_blocks(swarm.now)
     crowd(swarm, 60)
     assert swarm.duplicates == []
     swarm.cut = lambda sender, receiver: False

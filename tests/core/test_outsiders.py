@@ -9,7 +9,7 @@ from typing import get_args
 import pytest
 from test_trust import MIXED, PLAIN, POOL, SERVER_ID, STRANGER, begin, chaddr, message, own_block, states, swarm_of
 
-from ddhcp.core import NodeConfig
+from ddhcp.core import Node, NodeConfig
 from ddhcp.core import events as e
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import (
@@ -42,6 +42,8 @@ from ddhcp.swarm import (
     SwarmCodec,
     WantedClient,
 )
+from ddhcp.swarm.sync import NOT_LOST, AddressRecord, BlockSection, Sync
+from support.virtual_lan import LEASE_S, VirtualLan
 from support.virtual_swarm import VirtualSwarm
 
 STRANGER_ID = b"\xff" * 8  # greater than any other: it would win a dispute
@@ -118,6 +120,15 @@ def lease_message(command: int, address: int, client: int, xid: int = 7) -> byte
     return CODEC.lease_message(command, address.to_bytes(4, "big"), xid, 300, chaddr(client))
 
 
+def frees(world: World, address: int) -> Sync:
+    """Return a segment by which the stranger joins the replica set of an address, and takes it as a free one."""
+    epoch = world.swarm.disks[0].replica_sets[world.block].epoch
+    members = [(world.swarm.addresses[0], 0, 1, NOT_LOST), (STRANGER, 9, 1, NOT_LOST)]
+    section = BlockSection(POOL.first_address(world.block), epoch, world.swarm.addresses[0], members)
+    section.records.append(AddressRecord(address, 0xFFFFFFFF, STRANGER))
+    return Sync(b"stranger", world.swarm.nodes[0]._context.incarnation, 1, 1, 0, 1, 0, [section])
+
+
 # Every kind of message, in the forms that could change something; "by multicast" is told by the name.
 CASES: dict[str, Callable[[World], ExtensionMessage | bytes]] = {
     "UPDATECLAIM": lambda w: CODEC.update_claim([(w.block, 600), (w.others_block, 600)]),
@@ -154,6 +165,7 @@ CASES: dict[str, Callable[[World], ExtensionMessage | bytes]] = {
     "Hearsay": lambda w: Hearsay(tuple(HeardClaim(i, 600, STRANGER_ID, STRANGER) for i in (w.block, w.others_block))),
     "Hearsay of a third": lambda w: Hearsay((HeardClaim(w.block, 600, b"t" * 8, STRANGER[:-1] + b"\x98"),)),
     "Subnets": lambda w: Subnets(b"d" * 8, usage=((w.free_address, 4000),)),
+    "Sync": lambda w: frees(w, w.address),
     "Memo": lambda w: Memo(b"\1" + bytes(8)),
     "Hearsay promise": lambda w: Hearsay(
         (HeardClaim(w.others_block, 60_000, b"x" * 8, w.swarm.addresses[1]),), is_promise=True
@@ -197,24 +209,28 @@ def test_a_client_renews_its_address_at_a_node_without_the_key() -> None:
     assert renew(swarm, 1, address) == c.ACK
 
 
-def test_blocks_without_the_key_go_to_nodes_with_it_when_their_owner_stops_and_not_the_other_way_round() -> None:
-    for stopping, is_handed_over in ((1, True), (0, False)):
-        swarm = swarm_of(MIXED, PLAIN)
-        swarm.run_for(60)
-        address = lease(swarm, stopping)
-        block = POOL.index_of(address)
-        swarm.feed(stopping, e.Stop())
-        swarm.run_for(5)
-        assert stopping in swarm.stopped
-        assert (states(swarm, 1 - stopping)[block] == 4) == is_handed_over
+def test_a_pair_loses_no_lease_while_its_nodes_get_the_key_one_after_the_other() -> None:
+    lan = VirtualLan()
+    clients = lan.arrive(10)
+    for number in (0, 1):
+        lan.feed(number, e.Stop())
+        lan.run_for(5)
+        assert number or lan.renew(clients) == {LEASE_S}
+        lan.nodes[number] = Node(replace(lan.nodes[number].config, keys=MIXED.keys), lan.rng)
+        lan.restart(number)
+        lan.run_for(100)
+        clients += lan.arrive(5, at=0) + lan.arrive(5, at=1)
+        assert 0 not in lan.renew(clients)
+    lan.kill(0)
+    assert (len(clients), lan.renew(clients), lan.duplicates) == (30, {LEASE_S}, [])
 
 
 def test_only_nodes_with_the_key_are_told_of_leases() -> None:
     swarm = swarm_of(MIXED, MIXED, PLAIN, PLAIN)
     swarm.run_for(60)
-    lease(swarm, 0)
+    address = lease(swarm, 0)
     swarm.run_for(5)
-    assert [len(node._components.copies) for node in swarm.nodes] == [0, 1, 0, 0]
+    assert swarm.storing(address) == [0, 1]
 
 
 def test_a_node_that_gives_the_key_up_is_heard() -> None:
@@ -233,7 +249,7 @@ def test_a_node_that_gives_the_key_up_is_heard() -> None:
 @pytest.mark.parametrize("silent_s", [1.0, 4000.0])
 def test_nobody_speaks_for_a_node_with_the_key_while_it_owns_blocks(silent_s: float) -> None:
     """Leases of a day are promised for two, and refreshed every eight hours."""
-    config = replace(MIXED, lease_time_s=30_000)
+    config = replace(MIXED, lease_time_s=30_000, replicas=0)
     swarm = swarm_of(config, config)
     lease(swarm, 1)
     swarm.run_for(10)

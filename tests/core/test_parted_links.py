@@ -12,11 +12,14 @@ from support.virtual_swarm import VirtualSwarm
 
 
 def owned(swarm: VirtualSwarm) -> int:
-    """How many blocks have an owner; none has two."""
-    ours = [node.own_blocks(swarm.now) for node in swarm.nodes]
-    count = len(set.union(*ours))
-    assert sum(map(len, ours)) == count, f"a block has two owners at {swarm.now}"
-    return count
+    """Count the announced blocks. Several nodes may announce one only as members of the same replica set."""
+    claims = {
+        (index, disk.replica_sets[index].epoch)
+        for node, disk in zip(swarm.nodes, swarm.disks, strict=True)
+        for index in node.own_blocks(swarm.now)
+    }
+    assert len(dict(claims)) == len(claims), f"a block was claimed twice at {swarm.now}"
+    return len(claims)
 
 
 def test_a_parted_swarm_under_pressure_claims_nothing_twice() -> None:

@@ -133,8 +133,7 @@ def test_nodes_that_started_at_different_times_hear_each_other_without_asking_ag
     swarm = VirtualSwarm(1, STRICT)
     swarm.run_for(5000)
     for number in (1, 2):
-        swarm.addresses.append(b"\xfe\x80" + bytes(13) + bytes((number + 1,)))
-        swarm.nodes.append(Node(STRICT, random.Random(number)))
+        swarm.add(Node(STRICT, random.Random(number)))
         begin(swarm, number, STRICT)
         swarm.run_for(2000)
     for number in range(3):

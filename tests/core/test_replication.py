@@ -184,7 +184,7 @@ def test_a_block_that_a_non_member_had_meanwhile_is_held_when_it_is_adopted() ->
     """That node may have leased addresses of which nothing is known."""
     swarm = claimed(2)
     index = POOL.index_of(lease(swarm, 0))
-    swarm.run_for(1)
+    swarm.run_for(3)
     winner = SwarmCodec(b"\xff" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
     crash(swarm, 0)
     swarm.feed(1, e.SwarmReceived(winner.update_claim([(index, 60)]), STRANGER, True))

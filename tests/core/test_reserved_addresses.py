@@ -129,8 +129,9 @@ def test_d10_a_host_that_was_given_a_reservation_is_moved_to_it(field: str) -> N
 
 
 def test_d10_a_host_goes_on_until_its_reserved_address_can_be_had() -> None:
-    """The address block has to be claimed first. The host comes back soon after."""
+    """Beside a classic node the block has to be claimed first. The host comes back soon after."""
     segment = Segment(Policy(conflicts=Conflicts(probe=Probe.NEVER)), lease_time_s=7200)
+    segment.meet_classic_node()
     before = segment.lease(2)
     reserve(segment, mac(2), at=RESERVED)
     ack = segment.ask(request(2, ciaddr=before))

@@ -85,12 +85,12 @@ def test_a_crashed_owners_client_renews_for_as_long_as_its_lease_runs() -> None:
     ((kind, granted, seconds),) = asks(swarm, 1, message(c.REQUEST, xid=9, ciaddr=address), 0.6)
     assert (kind, granted) == (c.ACK, address)
     assert seconds is not None
-    assert seconds == 300  # the owner, wherever it is, keeps the address for so long after the lease that it knows
+    assert seconds == 300
     swarm.run_for(445)
     ((kind, granted, seconds),) = asks(swarm, 1, message(c.REQUEST, xid=10, ciaddr=address), 0.6)
     assert (kind, granted) == (c.ACK, address)
     assert seconds is not None
-    assert seconds < 155  # not past the owner's promise
+    assert seconds == 300
     swarm.run_for(seconds)
     assert all(kind != c.NAK for kind, _, _ in asks(swarm, 1, message(c.REQUEST, xid=11, ciaddr=address), 10))
     assert swarm.duplicates == []
@@ -136,7 +136,7 @@ def test_a_crashed_owners_client_finds_its_address_by_discover_where_nothing_is_
     address = lease(swarm, 0)
     swarm.run_for(1)
     swarm.stopped.add(0)
-    strangers = [number for number in range(1, 8) if swarm.nodes[number]._components.copies.at(address) is None]
+    strangers = [number for number in range(1, 8) if number not in swarm.storing(address)]
     assert strangers
     for xid, number in enumerate(strangers, 100):
         offers = asks(swarm, number, message(c.DISCOVER, xid=xid, o50=address), 0.3)
@@ -151,7 +151,7 @@ def test_another_clients_request_is_not_granted_on_a_replicas_word() -> None:
     address = lease(swarm, 0, 1)
     swarm.run_for(1)
     swarm.stopped.add(0)
-    assert asks(swarm, 1, message(c.REQUEST, 2, 9, o50=address), 10) == []
+    assert asks(swarm, 1, message(c.REQUEST, 2, 9, o50=address), 10) == [(c.NAK, 0, None)]
 
 
 def test_a_release_or_decline_is_known_to_the_replicas_too() -> None:
@@ -233,7 +233,7 @@ def won_by_another() -> tuple[VirtualSwarm, int]:
     swarm.cut = lambda sender, receiver: receiver == 2
     winner = swarm.nodes[1]
     winner._components.own_blocks.take_over(index, swarm.now)
-    winner._components.ownership.announce_twice(swarm.now)
+    winner._components.announcer.announce_twice(swarm.now)
     for effect in winner._context.take_effects():
         swarm._perform(1, effect)
     swarm.run_for(1)
@@ -283,7 +283,7 @@ def test_the_same_when_the_owner_has_crashed() -> None:
 # -- giving back ---------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize(("kind", "state"), [(c.RELEASE, "kept"), (c.DECLINE, "declined")])
+@pytest.mark.parametrize(("kind", "state"), [(c.RELEASE, "released"), (c.DECLINE, "declined")])
 def test_what_a_client_gives_back_elsewhere_reaches_the_owner_through_loss(kind: int, state: str) -> None:
     for seed in range(10):
         swarm = claimed(2, seed=seed)
@@ -310,8 +310,8 @@ def test_nobody_gives_back_what_is_anothers() -> None:
 
 
 @pytest.mark.parametrize("kind", [c.RELEASE, c.DECLINE])
-def test_who_was_told_that_an_address_was_given_back_speaks_for_nobody(kind: int) -> None:
-    """Its owner cannot say so just then."""
+def test_an_address_given_up_during_a_partition_goes_to_no_other_client(kind: int) -> None:
+    """The member on the other side may still renew it."""
     swarm = claimed(2)
     address = lease(swarm, 0)
     swarm.run_for(1)
@@ -319,7 +319,8 @@ def test_who_was_told_that_an_address_was_given_back_speaks_for_nobody(kind: int
     given_back = message(c.RELEASE, ciaddr=address) if kind == c.RELEASE else message(c.DECLINE, o50=address)
     given_back.options[c.OPT_SERVER_ID] = SERVER_ID.to_bytes(4, "big")
     swarm.client_sends(1, given_back)
-    assert asks(swarm, 1, message(c.REQUEST, 1, 9, o50=address), 10) == []
+    for node in (0, 1):
+        assert asks(swarm, node, message(c.REQUEST, 2, 9 + node, o50=address), 10) == [(c.NAK, 0, None)]
 
 
 def test_a_declined_address_that_its_client_got_again_from_a_peer_is_its_own() -> None:
@@ -339,7 +340,7 @@ def test_a_declined_address_that_its_client_got_again_from_a_peer_is_its_own() -
 
 
 def test_telling_an_owner_that_is_gone_ends() -> None:
-    swarm = claimed(2)
+    swarm = claimed(2, ALONE)
     address = lease(swarm, 0)
     swarm.run_for(1)
     swarm.stopped.add(0)

@@ -471,21 +471,25 @@ def test_c9_i30_negotiation(wanted: int | None, granted: int) -> None:
 
 @pytest.mark.parametrize("wanted", [None, 1_000_000, 0xFFFFFFFF])
 def test_c9_no_lease_is_longer_than_a_block_is_promised_for(wanted: int | None) -> None:
-    """C7: what is offered is what is granted, and the operator is told."""
+    """Beside a classic node. What is offered is what is granted, and the operator is told."""
     segment = Segment(Policy(everyone=Profile(max_lease_s=2_000_000)), lease_time_s=604_800)
+    segment.meet_classic_node()
     options = {} if wanted is None else {"o51": wanted}
     offer = segment.ask(discover(**options)).message
     ack = segment.ask(request(o50=offer.yiaddr, o54=SERVER, **options)).message
     assert (offer.lease_time_s, ack.lease_time_s) == (LONGEST_GRANT_S, LONGEST_GRANT_S)
-    assert segment.logged("lease-time-limited") == [{"configured": 2_000_000, "seconds": LONGEST_GRANT_S}]
+    assert segment.logged("lease-time-limited") == [
+        {"configured": min(wanted or 604_800, 2_000_000), "seconds": LONGEST_GRANT_S}
+    ]
     assert LONGEST_GRANT_S == MAX_TIMEOUT_S - PROMISE_MARGIN_S
 
 
 def test_a_lease_time_that_a_reload_makes_too_long_is_told() -> None:
     segment = Segment()
+    segment.meet_classic_node()
     segment.feed(e.Reconfigure(replace(segment.config, lease_time_s=604_800)))
-    assert segment.logged("lease-time-limited") == [{"configured": 604_800, "seconds": LONGEST_GRANT_S}]
     assert segment.ask(discover()).message.lease_time_s == LONGEST_GRANT_S
+    assert segment.logged("lease-time-limited") == [{"configured": 604_800, "seconds": LONGEST_GRANT_S}]
 
 
 def test_c7_a_lease_is_as_long_as_it_was_offered() -> None:

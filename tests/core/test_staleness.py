@@ -81,11 +81,13 @@ def test_an_address_that_was_given_back_long_ago_stays_its_clients(kind: int, wa
 def test_an_address_that_was_given_back_a_moment_ago_may_have_been_granted_by_a_peer_meanwhile(
     waited_s: float, is_free: bool
 ) -> None:
-    """The owner stood still for a second and a half: peers stand in after half a second, so it is kept."""
+    """The owner stood still for a second and a half: if a replica granted the address meanwhile, it is kept."""
     swarm = claimed(3)
     address = lease(swarm, 0)
     swarm.run_for(60)
     data = of_its_client(c.RELEASE, ciaddr=address).encode()
+    swarm.client_sends(1, message(c.REQUEST, xid=9, ciaddr=address))
+    swarm.run_for(1)
     swarm.feed(0, e.DhcpReceived("client0", data, address, 0xFFFFFFFF, waited_s))
     swarm.run_for(2)
     (known,) = swarm.nodes[0].leases()
@@ -100,7 +102,7 @@ def test_old_news_of_leases_is_told_again() -> None:
     swarm.cut = lambda sender, receiver: True
     swarm._last_xid[message(c.REQUEST).chaddr] = 7
     request = message(c.REQUEST, o50=offer.yiaddr, o54=0x0A000001).encode()
-    for effect in swarm.feed(0, e.DhcpReceived("client0", request, 0, 0xFFFFFFFF)):
+    for effect in swarm.feed(0, e.DhcpReceived("client0", request, 0, 0xFFFFFFFF)) + swarm.feed(0, e.Wake()):
         if isinstance(effect, f.SendUnicast):
             held.append(e.SwarmReceived(effect.data, swarm.addresses[0], False, 60.0))
     swarm.cut = lambda sender, receiver: False
@@ -108,5 +110,5 @@ def test_old_news_of_leases_is_told_again() -> None:
     for event in held:
         assert swarm.feed(1, event) == []
     swarm.run_for(5)
-    assert swarm.nodes[1]._components.copies.at(offer.yiaddr) is not None
+    assert swarm.storing(offer.yiaddr) == [0, 1]
     assert POOL.index_of(offer.yiaddr) == own_block(swarm, 0)

@@ -1,12 +1,12 @@
 """What one machine on a client network can do to the others, by sending what it likes in as many names as it likes."""
 
 import pytest
-from ddhcp.core.bindings.termination import DECLINED_WITHIN_S
 
 from ddhcp.core import Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.bindings.granting import FIRST_LEASE_S
+from ddhcp.core.bindings.termination import DECLINED_WITHIN_S
 from ddhcp.core.clients.admission.rate_limits import INFORMS_AT_ONCE, INFORMS_PER_S
 from ddhcp.core.policy import Limits, Network, Policy
 from ddhcp.dhcp import Message

@@ -239,7 +239,7 @@ def test_a_plain_claim_takes_no_sealed_block_in_mixed_mode() -> None:
     assert states(swarm, 0)[ours] == 4
     assert any(isinstance(effect, f.SendMulticast) for effect in effects)  # the claim is upheld
     swarm.feed(0, strangers_claim(theirs))
-    assert swarm.nodes[0]._components.ownership.owner_address(theirs) == swarm.addresses[1]
+    assert swarm.nodes[0]._components.authority.owner_address(theirs) == swarm.addresses[1]
     assert swarm.nodes[0].statistics()["swarm.drop.outweighed-claim"] == 1
     swarm.feed(0, strangers_claim(100))
     assert states(swarm, 0)[100] == 2  # of what nobody sealed a plain claim is believed

@@ -13,6 +13,7 @@ from ddhcp.core.policy import Policy
 from ddhcp.core.records import StoredBlock, StoredLease
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from ddhcp.swarm import SwarmCodec
 
 POOL = Pool(0x0A000000, 24, 32)
 SERVER = 0x0A000001
@@ -65,6 +66,16 @@ class InVirtualTime:
 
     def feed(self, event: e.Event) -> object:
         raise NotImplementedError
+
+    def meet_classic_node(self) -> None:
+        """Let a classic daemon announce the last block until the node knows it for one."""
+        pool = self.config.pool
+        claim = SwarmCodec(b"c" * 8, pool.prefix, pool.prefix_len, pool.block_size).update_claim(
+            [(pool.block_count - 1, 60)]
+        )
+        for _ in range(3):
+            self.feed(e.SwarmReceived(claim, b"\xfe\x80" + b"c" * 14, True))
+            self.pass_time(15)
 
     def pass_time(self, seconds: float) -> None:
         end = self.now + seconds

@@ -66,6 +66,12 @@ class VirtualSwarm:
         """Return a node's client link; in a mesh all have the same address."""
         return e.ClientLink("client0", 0x0A000001, 20, b"\x02\0\0\0\0\x01")
 
+    def add(self, node: Node) -> None:
+        """Connect another node, with an empty disk, without starting it."""
+        self.nodes.append(node)
+        self.disks.append(Disk())
+        self.addresses.append(b"\xfe\x80" + bytes(13) + bytes((len(self.nodes),)))
+
     def _boot(self, number: int, *, has_carrier: bool = True) -> None:
         self.feed(number, e.ClientLinkUp(self.client_link(number)))
         self.feed(number, self.disks[number].start_event())
