@@ -149,7 +149,7 @@ def test_of_a_block_that_was_taken_over_nothing_is_told_before_it_is_promised() 
     node, peer = swarm.nodes[0], swarm.nodes[0]._peers.get(swarm.addresses[1])
     node._components.own_blocks.take_over(BLOCK, swarm.now)
     node._context.effects.clear()
-    node._components.foreign_claims.on_wanted(peer, [BLOCK], swarm.now + 2)
+    node._components.own_blocks._announcer.tell_one([node._components.table.get(BLOCK)], peer, swarm.now + 2)
     assert not any(isinstance(effect, f.SendUnicast) for effect in node._context.effects)
 
 

@@ -111,12 +111,14 @@ def test_one_hardware_address_borrows_no_more_addresses_than_it_may_have():
     """Under however many client identifiers: the limit of each node holds for what it lends, too."""
     config = replace(CONFIG, pool=Pool(0x0A000000, 27, 16), policy=Policy(limits=Limits(identities_per_mac=3)))
     swarm = poor_and_rich(config=config)
+    counts = []
     for number in range(8):
         identifier = 0x7F000000 + number
         offers = [offer for offer in asks(swarm, 0, message(c.DISCOVER, 50, number, o61=identifier), 3) if offer[1]]
         for _, address, _ in offers[:1]:
             asks(swarm, 0, message(c.REQUEST, 50, number, o50=address, o54=SERVER_ID, o61=identifier), 0.5)
-    assert [lease.state for lease in swarm.nodes[1].leases() if lease.state != "released"] == ["leased"] * 3
+        counts.append(sum(lease.state == "leased" for lease in swarm.nodes[1].leases()))
+    assert max(counts) == 3
 
 
 def test_a_host_whose_reserved_address_another_node_is_claiming_is_not_lent_any_other():

@@ -233,7 +233,7 @@ def won_by_another() -> tuple[VirtualSwarm, int]:
     swarm.cut = lambda sender, receiver: receiver == 2
     winner = swarm.nodes[1]
     winner._components.own_blocks.take_over(index, swarm.now)
-    winner._components.announcer.announce_twice(swarm.now)
+    winner._components.own_blocks._announcer.announce_twice(swarm.now)
     for effect in winner._context.take_effects():
         swarm._perform(1, effect)
     swarm.run_for(1)

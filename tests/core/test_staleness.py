@@ -86,7 +86,7 @@ def test_an_address_that_was_given_back_a_moment_ago_may_have_been_granted_by_a_
     address = lease(swarm, 0)
     swarm.run_for(60)
     data = of_its_client(c.RELEASE, ciaddr=address).encode()
-    swarm.client_sends(1, message(c.REQUEST, xid=9, ciaddr=address))
+    swarm.client_sends(1, of_its_client(c.REQUEST, ciaddr=address))
     swarm.run_for(1)
     swarm.feed(0, e.DhcpReceived("client0", data, address, 0xFFFFFFFF, waited_s))
     swarm.run_for(2)
