@@ -37,6 +37,7 @@ from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.pair import SERVERS, DdhcpPair, Pair
 
 TIMEOUT_S = 180.0  # three times Kea's default max-response-delay
+WARM_UP_S = 10.0  # outages hit servers in steady state, not in their first seconds
 _SYNC_NET = "10.99.0"
 
 
@@ -104,7 +105,10 @@ def populate(pair: Pair, count: int) -> list[DhcpClient]:
     """Start both servers and return clients with full-length, replicated leases."""
     pair.start(*SERVERS)
     pair.settle()
-    return _add_clients(pair, count)
+    pair.run_until(lambda: all(map(pair.can_offer, SERVERS)), TIMEOUT_S)
+    clients = _add_clients(pair, count)
+    pair.run_until(lambda: False, WARM_UP_S)
+    return clients
 
 
 def _add_clients(pair: Pair, count: int) -> list[DhcpClient]:

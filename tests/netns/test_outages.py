@@ -25,6 +25,7 @@ TIMEOUT_S = 60
 @pytest.fixture
 def pair(make_mesh: Callable[[int], Mesh], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[DdhcpPair]:
     monkeypatch.setattr(outages, "TIMEOUT_S", TIMEOUT_S)
+    monkeypatch.setattr(outages, "WARM_UP_S", 0)
     quick = "claiming = { learning-phase = false, tentative-timeout = 2 }\n"
     with closing(DdhcpPair(make_mesh(2), tmp_path, quick)) as made:
         yield made

@@ -72,6 +72,10 @@ class Pair:
         """Return whether the server reports normal operation with its partner."""
         raise NotImplementedError
 
+    def can_offer(self, server: int) -> bool:
+        """Return whether the server is ready for its share of new clients."""
+        return self.is_synchronized(server)
+
     def close(self) -> None:
         """Kill the servers and discard their disks."""
         self.lan.close()
@@ -229,6 +233,10 @@ class DdhcpPair(Pair):
             return False
         redundancy = status["redundancy"]
         return [peer["state"] for peer in redundancy["peers"]] == ["up"] and not redundancy["unreplicated"]
+
+    def can_offer(self, server: int) -> bool:
+        """Return whether the server has free addresses of its own."""
+        return bool(self.status(server).get("leases", {}).get("free"))
 
     def declare_down(self, server: int) -> bool:
         """Send ``peer-down`` for a server to its partner; return whether that was accepted."""

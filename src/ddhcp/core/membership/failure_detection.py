@@ -121,8 +121,19 @@ class FailureDetector(Component):
     def on_beacon(self, data: bytes, now: float) -> None:
         """Note that a partner is alive on a client link."""
         peer = self._peers.partners.get(data[len(BEACON) :])
-        if peer is not None:
-            peer.beacon_at, peer.awaited_until = now, now + self._context.silence_s
+        if peer is None:
+            return
+        # Answer at once: the partner may notice a partition seconds before this node does, and could be told to
+        # declare it down meanwhile. The interval keeps answers from being answered forever.
+        if not peer.is_unreachable and now >= peer.beacon_at + self._context.config.heartbeat_s / 2:
+            self._send_beacon(peer)
+        peer.beacon_at, peer.awaited_until = now, now + self._context.silence_s
+
+    def _send_beacon(self, peer: Peer) -> None:
+        route = self._link_to(peer.partner_address)
+        if route is not None:
+            beacon = BEACON + self._context.address
+            self._context.effects.append(SendDhcp(route[0], beacon, route[1], peer.partner_address, SERVER_PORT, None))
 
     def watch(self, now: float) -> None:
         """Begin to send beacons, as a partner may have become unreachable."""
@@ -140,10 +151,7 @@ class FailureDetector(Component):
         missing = [peer for peer in self._peers.partners.values() if peer.is_unreachable]
         self._check_at = now + context.config.heartbeat_s if missing else math.inf
         for peer in missing:
-            route = self._link_to(peer.partner_address)
-            if route is not None:
-                beacon = BEACON + context.address
-                context.effects.append(SendDhcp(route[0], beacon, route[1], peer.partner_address, SERVER_PORT, None))
+            self._send_beacon(peer)
             if now > peer.gone_at + FORGOTTEN_AFTER_S:
                 self._served.pop(peer.address, None)
                 self._set_partner(peer, 0)
