@@ -229,7 +229,7 @@ def won_by_another() -> tuple[VirtualSwarm, int]:
     swarm = claimed(3, ALONE)
     address = lease(swarm, 0)
     index = POOL.index_of(address)
-    swarm.run_for(1)
+    swarm.run_for(30)
     swarm.cut = lambda sender, receiver: receiver == 2
     winner = swarm.nodes[1]
     winner._components.own_blocks.take_over(index, swarm.now)
@@ -246,7 +246,7 @@ def test_what_is_given_back_to_a_former_owner_reaches_the_new_one() -> None:
     swarm, address = won_by_another()
     swarm.client_sends(2, message(c.RELEASE, ciaddr=address, o54=SERVER_ID))
     swarm.run_for(1)
-    assert [stored.state for stored in swarm.nodes[1].leases() if stored.address == address] == ["kept"]
+    assert [stored.state for stored in swarm.nodes[1].leases() if stored.address == address] == ["released"]
 
 
 def test_a_question_to_a_former_owner_reaches_the_new_one() -> None:

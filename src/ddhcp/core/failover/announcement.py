@@ -87,13 +87,19 @@ class Announcement(Component):
         if not self._registry.stands(block.index, now):
             self._registry.take_from(block.index, block.owner_address, now)
             return now + RETRY_S / 4
-        self._context.log(
-            logging.INFO, "block-taken-over", block=block.index, leases=self._leases.usage(block.index)[1],
-            promised_seconds=max(0, int(block.expires_at - now)),
-        )  # fmt: skip
+        self._log(block, now, has_failed=former is not None and former.is_unreachable and not former.has_left)
         self._own_blocks.take_over(block.index, now)
         self._taken.append(block)
         return math.inf
+
+    def _log(self, block: Block, now: float, *, has_failed: bool) -> None:
+        context, leases = self._context, self._leases.usage(block.index)[1]
+        if has_failed:
+            context.count("swarm.blocks_adopted")
+            context.log(logging.WARNING, "block-adopted", block=block.index, leases=leases, held_seconds=0)
+        else:
+            left_s = max(0, int(block.expires_at - now))
+            context.log(logging.INFO, "block-taken-over", block=block.index, leases=leases, promised_seconds=left_s)
 
     def flush(self, now: float) -> None:
         """Announce the blocks that were taken over, in as few packets as possible."""
