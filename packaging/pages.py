@@ -30,12 +30,12 @@ from ddhcp.testbed.main import build_parser as testbed_parser
 # Program, its parser, and the manual's section: 8 for what an administrator runs, 1 for everybody's.
 PROGRAMS: tuple[tuple[str, Callable[[], argparse.ArgumentParser], int, str], ...] = (
     ("ddhcp", daemon_parser, 8, "distributed DHCP server"),
-    ("ddhcpctl", ctl_parser, 8, "look at a running ddhcp and change what it does"),
-    ("ddhcp-import", import_parser, 8, "go on where another DHCP server stopped"),
-    ("ddhcp-install", install_parser, 8, "make a service of a ddhcp that pip, pipx or uv installed"),
-    ("ddhcp-plan", plan_parser, 1, "work out how large a pool, its blocks and its times should be"),
-    ("ddhcp-sim", sim_parser, 1, "swarms of ddhcp nodes in virtual time, with faults and checks"),
-    ("network-test", testbed_parser, 1, "a mesh of realms in network namespaces, for trying ddhcp"),
+    ("ddhcpctl", ctl_parser, 8, "inspect and manage a running ddhcp swarm"),
+    ("ddhcp-import", import_parser, 8, "import another DHCP server's configuration and leases"),
+    ("ddhcp-install", install_parser, 8, "install the systemd unit after pip, pipx or uv"),
+    ("ddhcp-plan", plan_parser, 1, "recommend pool size, block size and timeouts"),
+    ("ddhcp-sim", sim_parser, 1, "simulate ddhcp swarms with fault injection"),
+    ("network-test", testbed_parser, 1, "try ddhcp in network namespaces"),
 )
 COMPLETIONS = {"bash": "bash/{}", "zsh": "zsh/_{}", "fish": "fish/{}.fish"}
 PATHS = ("PATH", "FILE")
@@ -44,8 +44,8 @@ SEE_ALSO = "ddhcp(8), ddhcpctl(8), ddhcp-import(8), ddhcp.toml(5), ddhcp-plan(1)
 
 
 SETTINGS_INTRODUCTION = (
-    "What ddhcp -F PATH reads, in the language TOML. Flags on the command line go before the file. Times are whole "
-    'seconds, or text such as "90s", "5m", "12h" or "1d". ddhcp --check-config PATH says what is wrong with a file.'
+    "The TOML configuration file read by ddhcp -F PATH. Command-line flags override it. Times are whole "
+    'seconds, or text such as "90s", "5m", "12h" or "1d". ddhcp --check-config PATH validates a file.'
 )
 SETTINGS_EXAMPLE = '''server-interface = "bat0"
 client-interfaces = ["br-client"]
@@ -89,19 +89,19 @@ def settings_page() -> str:
 
 def _setting_lines(setting: Setting[object]) -> list[str]:
     flags = f" Flags: {', '.join(setting.flags)}." if setting.flags else ""
-    reload = " Taken by a reload." if setting.reloadable else ""
+    reload = " Reloadable." if setting.reloadable else ""
     text = f"{setting.help}. Value: {setting.kind.describe()}. Default: {default_of(setting)}.{flags}{reload}"
     return [".TP", f".B {_roff(setting.name)}", _roff(text)]
 
 
 def _roff(text: str) -> str:
-    """Text in which nothing is a request to the formatter."""
+    """Escape text for roff."""
     escaped = text.replace("\\", r"\e").replace("-", r"\-")
     return "\n".join(rf"\&{line}" if line[:1] in (".", "'") else line for line in escaped.splitlines())
 
 
 def completing(parser: argparse.ArgumentParser) -> argparse.ArgumentParser:
-    """The parser, which now tells what the values of its options can be: files, or one of a few words."""
+    """Annotate the parser's options with file and keyword completions."""
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
             for each in action.choices.values():

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.missing import how_to_get
+from ddhcp.missing import install_hint
 
 ROOT = Path(__file__).resolve().parent.parent
 COMMANDS = sorted(tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["scripts"])
@@ -71,4 +71,4 @@ def test_a_missing_package_is_named_in_one_line(words: tuple[str, ...], package:
 
 def test_a_module_of_our_own_that_is_missing_is_a_fault() -> None:
     with pytest.raises(ModuleNotFoundError):
-        how_to_get(ModuleNotFoundError("no", name="ddhcp.core.nonsense"))
+        install_hint(ModuleNotFoundError("no", name="ddhcp.core.nonsense"))

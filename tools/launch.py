@@ -14,7 +14,7 @@ def main() -> int:
     """Run the command named by the first argument, and return its exit status."""
     name = sys.argv[1]
     sys.path.insert(0, str(ROOT / "src"))
-    from ddhcp.missing import how_to_get
+    from ddhcp.missing import install_hint
 
     scripts = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["scripts"]
     module, _, function = scripts[name].partition(":")
@@ -22,7 +22,7 @@ def main() -> int:
     try:
         status: int = getattr(importlib.import_module(module), function)()
     except ModuleNotFoundError as error:
-        print(f"{name}: {how_to_get(error)}, or run `make venv` in {ROOT}", file=sys.stderr)
+        print(f"{name}: {install_hint(error)}, or run `make venv` in {ROOT}", file=sys.stderr)
         return 2
     return status
 

@@ -8,7 +8,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "ddhcp on {{ $labels.instance }} is not there"
+          summary: "ddhcp on {{ $labels.instance }} is down"
           description: "Prometheus cannot reach it. Its clients keep their addresses only as long as their leases run, unless other nodes hold replicas."
       - alert: DdhcpPoolNearlyFull
         expr: 1 - ddhcp_pool_blocks{state="free"} / on (instance, job) group_left () sum by (instance, job) (ddhcp_pool_blocks) > 0.9
@@ -50,29 +50,29 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} hears no other node"
-          description: "Is the server interface the right one, and are pool and block size the same on every node? A node that is meant to be alone needs no such alert."
+          summary: "{{ $labels.instance }} has no peers"
+          description: "Check the server interface, firewall, key and block size. Disable this alert for a standalone node."
       - alert: DdhcpRegistryAway
         expr: ddhcp_problem{name="registry-away"} == 1
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "etcd does not answer {{ $labels.instance }}"
-          description: "The node leases from its own blocks for as long as they stand there, and claims no new ones. More than half of etcd's members have to hear each other."
+          description: "The node uses its blocks until their claims expire, and claims no new ones. Check that etcd is reachable and has a quorum."
       - alert: DdhcpDisputes
         expr: increase(ddhcp_swarm_events_total{event="blocks_lost"}[15m]) > 0
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} lost {{ $value | humanize }} blocks to other nodes"
-          description: "Once after two parts of a mesh met again this is expected. If it goes on, two nodes do not hear each other's claims."
+          description: "This is expected once after a partition heals. If it recurs, two nodes are not receiving each other's claims."
       - alert: DdhcpPromiseRunsOut
         expr: ddhcp_promise_margin_seconds < 15
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Claims of {{ $labels.instance }} end in {{ $value | humanizeDuration }}"
-          description: "Its refreshes do not leave. Once a claim has ended, nothing is leased from the block until it was claimed anew."
+          description: "The node cannot send claim refreshes, and may lose its blocks. Check the server link."
       - alert: DdhcpServerLinkDown
         expr: ddhcp_server_link_up == 0
         for: 2m
@@ -86,13 +86,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot write its leases"
-          description: "What is not on disk is not acknowledged, so clients get no answers. Look for a full or failing disk."
+          description: "The node acknowledges only leases that are on disk. Check for a full or failing disk."
       - alert: DdhcpEqualNodeIds
         expr: ddhcp_problem{name="equal-node-ids"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} hears several nodes under one id"
+          summary: "{{ $labels.instance }} sees duplicate node IDs"
           description: "Some classic builds never set their node id. Two of them may both believe that a block is theirs, and then two clients get one address. ddhcpctl peers names them; upgrade them."
       - alert: DdhcpPlansDiffer
         expr: ddhcp_problem{name="plans-differ"} == 1
@@ -100,18 +100,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} and other nodes reserve different addresses"
-          description: "Reservations or subnets are not the same on all nodes, so what one keeps for a host another gives to anyone. The log names the others (peer-plan-differs)."
+          description: "Reservations or subnets differ between nodes, so a reserved address may be leased to another client. The log names the peers (peer-plan-differs)."
       - alert: DdhcpAnswersWithheld
         expr: increase(ddhcp_daemon_events_total{event=~"answers_withheld|answers_dropped"}[10m]) > 0
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} withheld {{ $value | humanize }} answers"
-          description: "The disk failed, or is slower than the requests come."
+          description: "The disk failed, or cannot keep up with the request rate."
       - alert: DdhcpExceptions
         expr: increase(ddhcp_daemon_events_total{event="exceptions"}[1h]) > 0
         for: 0m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} met a bug"
+          summary: "{{ $labels.instance }} had an internal error"
           description: "Its log has an internal-error with a traceback; please report it."

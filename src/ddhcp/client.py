@@ -208,16 +208,16 @@ class LeaseClient(Generic[Source]):
         kind, state = message.message_type, self.state
         if kind == c.OFFER:
             if state is ClientState.SELECTING and self.is_awaited(message.xid):
-                self._take_offer(message, now, source)
+                self._handle_offer(message, now, source)
             return
         if message.xid != self.xid or state in (ClientState.OFF, ClientState.SELECTING, ClientState.BOUND):
             return
         if kind == c.ACK:
-            self._take_lease(message, now, source)
+            self._handle_ack(message, now, source)
         elif kind == c.NAK:
-            self._take_refusal(now, source)
+            self._handle_nak(now, source)
 
-    def _take_offer(self, message: Message, now: float, source: Source) -> None:
+    def _handle_offer(self, message: Message, now: float, source: Source) -> None:
         self.offered(source)
         self._offered = message.yiaddr
         self.server_id = message.server_identifier or 0
@@ -226,7 +226,7 @@ class LeaseClient(Generic[Source]):
         self.attempts = 0
         self.ask(now)
 
-    def _take_lease(self, message: Message, now: float, source: Source) -> None:
+    def _handle_ack(self, message: Message, now: float, source: Source) -> None:
         lease_s = message.lease_time_s or 0
         address = message.yiaddr or self.address
         if address != self.address:
@@ -240,7 +240,7 @@ class LeaseClient(Generic[Source]):
         self.wake_at(self._t1_at)
         self.bound(was, now, source)
 
-    def _take_refusal(self, now: float, source: Source) -> None:
+    def _handle_nak(self, now: float, source: Source) -> None:
         self.refused(now, source)
         if self.state is ClientState.REQUESTING:
             self._select(now + self.restart_after_nak_s)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 
-def how_to_get(error: ModuleNotFoundError) -> str:
+def install_hint(error: ModuleNotFoundError) -> str:
     """Return installation advice for a missing third-party package; re-raise other import errors."""
     package = (error.name or "").partition(".")[0]
     if package in ("", "ddhcp"):

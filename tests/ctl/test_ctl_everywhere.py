@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from test_ctl_commands import Daemon, Run, daemon, run  # noqa: F401 (fixtures)
 
-from ddhcp.control_protocol.client_search import COLUMNS, Ranking, matcher, with_maker, with_whereabouts
+from ddhcp.control_protocol.client_search import COLUMNS, Ranking, matcher, with_location, with_vendor
 from ddhcp.control_protocol.protocol import Request
-from ddhcp.control_protocol.vendors import maker_of
+from ddhcp.control_protocol.vendors import vendor_of
 
 PI = "B8:27:EB:00:00:01"
 
@@ -27,9 +27,9 @@ ROWS = [row("10.0.0.9", "phone"), row("10.0.0.10", None, "cellar", None), row("1
 
 
 def test_the_maker_of_a_device_is_known_unless_it_made_its_address_up() -> None:
-    assert maker_of(PI) == "Raspberry Pi"
-    assert maker_of("02:27:EB:00:00:01") is None
-    assert maker_of("00:00:00:00:00:00") == "XEROX"
+    assert vendor_of(PI) == "Raspberry Pi"
+    assert vendor_of("02:27:EB:00:00:01") is None
+    assert vendor_of("00:00:00:00:00:00") == "XEROX"
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_the_maker_of_a_device_is_known_unless_it_made_its_address_up() -> None:
 )  # fmt: skip
 def test_a_client_is_found_by_any_part_of_what_is_known(text: str, found: set[str | None]) -> None:
     matches = matcher(text)
-    assert {each["hostname"] for each in map(with_maker, ROWS) if matches(each)} == found
+    assert {each["hostname"] for each in map(with_vendor, ROWS) if matches(each)} == found
 
 
 @pytest.mark.parametrize("column", COLUMNS)
@@ -49,7 +49,7 @@ def test_clients_are_in_the_order_of_any_column(column: str, is_descending: bool
     def first(count: int | None) -> list[str]:
         ranking = Ranking(column, count, is_descending=is_descending)
         for each in ROWS:
-            ranking.add([with_maker(each)])
+            ranking.add([with_vendor(each)])
         assert ranking.total == 3
         return [each["address"] for each in ranking.rows()]
 
@@ -62,8 +62,8 @@ def test_clients_are_in_the_order_of_any_column(column: str, is_descending: bool
 
 def test_why_a_client_has_no_address_is_not_told_if_another_node_leased_it_one() -> None:
     explained = {"mac": PI, "because": ["asked", "nothing free"], "if_nowhere": ["nothing free"]}
-    assert with_whereabouts(explained, [])["because"] == ["asked", "nothing free"]
-    because = with_whereabouts(explained, [with_maker(ROWS[0])])["because"]
+    assert with_location(explained, [])["because"] == ["asked", "nothing free"]
+    because = with_location(explained, [with_vendor(ROWS[0])])["because"]
     assert because[0].startswith("phone (Raspberry Pi) has 10.0.0.9. It has been at roof")
     assert because[1:] == ["asked"]
 

@@ -8,7 +8,7 @@ import pytest
 
 from ddhcp.daemon.assemble import misfits, network_warnings, node_config
 from ddhcp.daemon.links.interfaces import Interface
-from ddhcp.daemon.links.ipv6 import lack_of_address
+from ddhcp.daemon.links.ipv6 import diagnose_link_local
 from ddhcp.daemon.main import main
 from ddhcp.settings import load, parse, tell
 from ddhcp.settings.document import effective, example
@@ -170,14 +170,14 @@ def test_the_example_with_all_settings_is_printed_as_a_valid_file(tmp_path, caps
 
 
 def test_why_an_interface_has_no_ipv6(tmp_path):
-    assert "IPv6 is disabled in the kernel" in lack_of_address("a", 1500, tmp_path / "none")
+    assert "IPv6 is disabled in the kernel" in diagnose_link_local("a", 1500, tmp_path / "none")
     (tmp_path / "a").mkdir()
-    assert "(yet)" in lack_of_address("a", 1500, tmp_path)
-    assert "MTU" in lack_of_address("a", 1279, tmp_path)
+    assert "(yet)" in diagnose_link_local("a", 1500, tmp_path)
+    assert "MTU" in diagnose_link_local("a", 1279, tmp_path)
     (tmp_path / "a" / "addr_gen_mode").write_text("1\n")
-    assert "ip link set a addrgenmode eui64" in lack_of_address("a", 1500, tmp_path)
+    assert "ip link set a addrgenmode eui64" in diagnose_link_local("a", 1500, tmp_path)
     (tmp_path / "a" / "disable_ipv6").write_text("1\n")
-    assert "sysctl -w net/ipv6/conf/a/disable_ipv6=0" in lack_of_address("a", 1500, tmp_path)
+    assert "sysctl -w net/ipv6/conf/a/disable_ipv6=0" in diagnose_link_local("a", 1500, tmp_path)
 
 
 @pytest.mark.parametrize(

@@ -66,9 +66,9 @@ def test_nothing_is_kept_for_longer_than_it_may_be(tmp_path: Path) -> None:
     path = tmp_path / "store"
     committed(path, seen(100), seen(200, is_end=True), seen(300, PRINTER, kept_since=250))
     assert [past.mac for past in read_past(path, ADDRESS, None)] == [PRINTER]
-    assert remembered(path).has_past
+    assert remembered(path).has_history
     committed(path, SavePast(None, math.inf))
-    assert not remembered(path).has_past
+    assert not remembered(path).has_history
 
 
 def test_it_gets_to_the_writing_process_as_it_is() -> None:
@@ -113,7 +113,7 @@ def test_a_client_that_renews_often_is_not_written_down_each_time(clock: Clock) 
     history = History(node(), saved.append, None, BackgroundTasks(lambda *_: None, lambda _: None), exchange())
     history.note(("lease", "10.0.3.7", "02:00:00:00:00:01"))
     assert saved == []
-    history.keep(3600, 0.0, has_past=False)
+    history.keep(3600, 0.0, has_history=False)
     for _ in range(10):
         history.note(("lease", "10.0.3.7", "02:00:00:00:00:01"))
         clock.now += WRITTEN_EVERY_S / 5
@@ -148,7 +148,7 @@ def test_a_store_of_the_released_version_is_taken_over(tmp_path: Path) -> None:
     store.commit([SaveHost(host), seen(100)])
     store.close()
     found = remembered(path)
-    assert (found.hosts, found.skipped, found.has_past) == ([host], 0, True)
+    assert (found.hosts, found.skipped, found.has_history) == ([host], 0, True)
     with closing(sqlite3.connect(path)) as db:
         assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (7,)
 

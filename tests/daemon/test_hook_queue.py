@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ddhcp.daemon.hooks.queue import ON_REQUEST, Call, HookQueue
+from ddhcp.daemon.hooks.queue import LOW_PRIORITY, Call, HookQueue
 
 ADDRESSES = ("10.0.0.5", "10.0.0.6")
 MACS = ("02:00:00:00:00:01", "02:00:00:00:00:02")
@@ -18,7 +18,7 @@ def call(event: str, *subjects: str) -> Call:
 
 def drained(queue: HookQueue) -> list[tuple[str, ...]]:
     found = []
-    while (each := queue.take(on_request=True)) is not None:
+    while (each := queue.take(low_priority=True)) is not None:
         found.append(each.arguments)
     return found
 
@@ -37,7 +37,7 @@ def test_without_repeats_a_script_ends_up_with_the_same(calls: list[tuple[str, s
         assert not queue.put(call(*arguments))
     told = drained(queue)
     for subject in (*ADDRESSES, *MACS):
-        for kinds in (ON_REQUEST, {"lease", "release"}):
+        for kinds in (LOW_PRIORITY, {"lease", "release"}):
             said, heard = (
                 [each for each in of if subject in each and each[0] in kinds] for of in (calls, told)
             )  # fmt: skip
@@ -61,7 +61,7 @@ def test_calls_are_numbered_and_a_gap_tells_of_lost_ones(monkeypatch: pytest.Mon
         for number, event in enumerate(("inform", "lease", "release", "lease", "release", "release", "inform", "lease"))
     ]
     assert given_up == [False, False, False, True, True, True, True, True]
-    taken = [queue.take(on_request=True) for _ in range(3)]
+    taken = [queue.take(low_priority=True) for _ in range(3)]
     assert [each.values["sequence"] for each in taken if each is not None] == ["3", "5", "6"]
     assert len(queue) == 0
 
@@ -69,7 +69,7 @@ def test_calls_are_numbered_and_a_gap_tells_of_lost_ones(monkeypatch: pytest.Mon
 def test_those_that_anybody_can_cause_wait_until_they_may() -> None:
     queue = HookQueue()
     queue.put(call("inform", ADDRESSES[0], MACS[0]))
-    assert queue.take(on_request=False) is None
+    assert queue.take(low_priority=False) is None
     queue.put(call("endlearning"))
-    assert queue.take(on_request=False) == Call(("endlearning",), {"sequence": "2"})
-    assert queue.take(on_request=True) is not None
+    assert queue.take(low_priority=False) == Call(("endlearning",), {"sequence": "2"})
+    assert queue.take(low_priority=True) is not None

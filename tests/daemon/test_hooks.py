@@ -14,7 +14,7 @@ import pytest
 
 from ddhcp.clock import boot_time
 from ddhcp.daemon.hooks import Hooks, parse_command
-from ddhcp.daemon.hooks.queue import MAX_ON_REQUEST, MAX_QUEUED
+from ddhcp.daemon.hooks.queue import MAX_LOW_PRIORITY, MAX_QUEUED
 from ddhcp.daemon.hooks.runner import MAX_RUN_S, MAX_RUNNING, MAX_RUNNING_AT_STOP
 from ddhcp.daemon.logs.catalogue import EVENTS as LOG_EVENTS
 from ddhcp.daemon.logs.event_log import EventLog
@@ -260,7 +260,7 @@ def test_a_flood_of_questions_keeps_no_other_client_from_its_hook(
     make_hooks: Callable[[str], Hooks], lines: Lines, tmp_path: Path
 ) -> None:
     hooks = make_hooks(f'echo "$1 $2" >> {tmp_path}/told')
-    for number in range(2 * MAX_ON_REQUEST):
+    for number in range(2 * MAX_LOW_PRIORITY):
         hooks.call(("inform", f"10.0.0.{number}", "02:00:00:00:00:66"))
     leased = [f"lease 10.0.1.{number}" for number in range(10)]
     for call in leased:

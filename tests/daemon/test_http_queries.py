@@ -29,7 +29,7 @@ class Loop(Bridge):
         else:
             self.waiting.append(lambda: done(self._answer(**arguments)))
 
-    def go_on(self) -> None:
+    def process_backlog(self) -> None:
         """Answer what waits, and hold nothing up any more."""
         waiting, self.waiting = self.waiting, None
         for answer in waiting or ():
@@ -75,7 +75,7 @@ def test_who_asks_again_before_there_is_an_answer_waits_for_the_same(monkeypatch
         asking = [asyncio.ensure_future(clients(queries, sort="mac")) for _ in range(2)]
         while not loop.waiting:
             await asyncio.sleep(0)
-        loop.go_on()
+        loop.process_backlog()
         found = await asyncio.gather(*asking)
         assert loop.told == CLIENTS + 1
         return found

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ddhcp.core.events import DhcpReceived
-from ddhcp.daemon.links.receive_queue import AT_ONCE, FEW_AT_ONCE, KNOWN_AT_ONCE, MAX_WAITING, SHARE, ReceiveQueue
+from ddhcp.daemon.links.receive_queue import AT_ONCE, FLOOD_BATCH, KNOWN_AT_ONCE, MAX_WAITING, SHARE, ReceiveQueue
 
 
 def message(client: int) -> DhcpReceived:
@@ -37,7 +37,7 @@ def test_a_crowd_of_known_clients_does_not_hold_up_everything_else() -> None:
 def test_strangers_wait_while_more_comes_than_can_be_read() -> None:
     intake = ReceiveQueue(is_known)
     intake.put(map(message, range(1000, 1100)), 0.0)
-    assert len(intake.take(0.0, is_flooded=True)) == FEW_AT_ONCE
+    assert len(intake.take(0.0, is_flooded=True)) == FLOOD_BATCH
 
 
 def test_who_sends_much_waits_behind_the_others() -> None:

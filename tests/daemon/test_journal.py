@@ -13,7 +13,7 @@ import pytest
 
 from ddhcp.daemon.logs import journal
 from ddhcp.daemon.logs.event_log import EventLog
-from ddhcp.daemon.logs.journal import JournalHandler, leads_to_journal
+from ddhcp.daemon.logs.journal import JournalHandler, is_journal_stream
 from ddhcp.daemon.logs.setup import EventFormatter, make_handler
 
 
@@ -96,7 +96,7 @@ def test_the_journal_is_used_where_standard_error_leads_there(
         monkeypatch.setattr(sys, "stderr", stream)
         assert not isinstance(make_handler(file=None, syslog=False, as_json=False), JournalHandler)
         monkeypatch.setenv("JOURNAL_STREAM", f"{status.st_dev}:{status.st_ino + 1}")
-        assert not leads_to_journal(stream)
+        assert not is_journal_stream(stream)
         monkeypatch.setenv("JOURNAL_STREAM", f"{status.st_dev}:{status.st_ino}")
-        assert leads_to_journal(stream)
+        assert is_journal_stream(stream)
         assert isinstance(make_handler(file=None, syslog=False, as_json=False), JournalHandler)

@@ -120,5 +120,5 @@ def test_a_clock_that_is_set_after_the_boot_does_not_show_that_the_machine_stood
         config=unstarted_manager(),
     )  # fmt: skip
     loop._wall_minus_boot -= 3600
-    loop._look_at_clocks(booted_s)
+    loop._detect_clock_jump(booted_s)
     assert [type(event) for event in node.told] == [e.ClockStoodStill] * is_told

@@ -138,7 +138,7 @@ class _Lines(logging.Handler):
 class _Links:
     """The interfaces of a daemon that has none."""
 
-    server_name, server_is_up, server_lack, client_names = "server0", True, "", ("client0",)
+    server_name, server_is_up, server_link_error, client_names = "server0", True, "", ("client0",)
 
     def clients_up(self) -> list[str]:
         return ["client0"]

@@ -12,11 +12,11 @@ from ipaddress import IPv4Address
 from typing import Any
 
 from ..durations import duration
-from .vendors import maker_of
+from .vendors import vendor_of
 
 Row = dict[str, Any]
 
-MAX_NAMESAKES = 5  # addresses listed for an ambiguous name
+MAX_AMBIGUOUS_LISTED = 5  # addresses listed for an ambiguous name
 
 _SEARCHED = ("address", "hostname", "mac", "maker", "node", "at", "lessor")
 
@@ -44,9 +44,9 @@ def is_in_order(column: str, *, is_descending: bool) -> bool:
     return column == "address" and not is_descending
 
 
-def with_maker(row: Row) -> Row:
+def with_vendor(row: Row) -> Row:
     """Add the vendor to a client row, and defaults for the location fields that older daemons omit."""
-    return {"node": None, "there_s": None, "heard_ago_s": None} | row | {"maker": maker_of(row["mac"])}
+    return {"node": None, "there_s": None, "heard_ago_s": None} | row | {"maker": vendor_of(row["mac"])}
 
 
 def matcher(text: str) -> Callable[[Row], bool]:
@@ -113,7 +113,7 @@ def only_address(explained: Row) -> str | None:
     return lease["address"] if lease.get("state") == "leased" else None
 
 
-def is_called(name: str) -> Callable[[Row], bool]:
+def name_filter(name: str) -> Callable[[Row], bool]:
     """Build a filter for clients with an active lease and this host name."""
     wanted = name.strip().lower()
     return lambda row: row["state"] == "leased" and (row["hostname"] or "").lower() == wanted
@@ -122,13 +122,13 @@ def is_called(name: str) -> Callable[[Row], bool]:
 def address_of(name: str, called: Sequence[Row]) -> str | None:
     """Return the address of the client named ``name``, or None. Raises ValueError if the name is ambiguous."""
     if len(called) > 1:
-        addresses = ", ".join(row["address"] for row in called[:MAX_NAMESAKES])
-        more = f" and {len(called) - MAX_NAMESAKES} more" if len(called) > MAX_NAMESAKES else ""
+        addresses = ", ".join(row["address"] for row in called[:MAX_AMBIGUOUS_LISTED])
+        more = f" and {len(called) - MAX_AMBIGUOUS_LISTED} more" if len(called) > MAX_AMBIGUOUS_LISTED else ""
         raise ValueError(f"several clients are called {name!r}: {addresses}{more}; give the address of one")
     return called[0]["address"] if called else None
 
 
-def with_whereabouts(explained: Row, clients: Iterable[Row]) -> Row:
+def with_location(explained: Row, clients: Iterable[Row]) -> Row:
     """Add the client's location in the swarm to an ``explain`` result."""
     found = [row for row in clients if row["node"] is not None or row.get("lessor")]
     told = []

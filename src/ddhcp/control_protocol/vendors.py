@@ -7,7 +7,7 @@ from functools import cache, lru_cache
 from pathlib import Path
 
 _PREFIX_CHARACTERS = 6  # hex digits of the OUI
-_CHOSEN_BY_ITSELF = 2  # bit in the first byte; set in randomized addresses
+_LOCALLY_ADMINISTERED = 2  # bit in the first byte; set in randomized addresses
 
 
 @cache
@@ -16,10 +16,10 @@ def _listing() -> mmap.mmap:
         return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
 
 
-def maker_of(mac: str) -> str | None:
+def vendor_of(mac: str) -> str | None:
     """Return the vendor of a MAC address such as 02:00:5E:10:00:01, or None."""
     digits = mac.replace(":", "")[:_PREFIX_CHARACTERS].upper()
-    return None if int(digits[:2] or "0", 16) & _CHOSEN_BY_ITSELF else _look_up(digits)
+    return None if int(digits[:2] or "0", 16) & _LOCALLY_ADMINISTERED else _look_up(digits)
 
 
 @lru_cache(maxsize=4096)

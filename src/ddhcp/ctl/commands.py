@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Any, NoReturn
 
 from .. import output
-from ..control_protocol.client_search import about, address_of, is_called, only_address, with_maker, with_whereabouts
+from ..control_protocol.client_search import about, address_of, name_filter, only_address, with_location, with_vendor
 from ..control_protocol.protocol import Command, Request
 from ..durations import duration
 from .connection import CtlError, find_socket
@@ -230,7 +230,7 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
             clients = iter(daemon.ask("leases", everywhere=True, after=address, limit=1)["leases"])
         else:
             clients = daemon.rows("leases", "leases", everywhere=True)
-        found = with_whereabouts(found, filter(about(found), map(with_maker, clients)))
+        found = with_location(found, filter(about(found), map(with_vendor, clients)))
         if nodes is not None and not found["clients"]:
             warn_missing(nodes)
     except ClassicDaemon:
@@ -247,7 +247,7 @@ def _explained(daemon: Daemon, subject: str) -> Object:
         raise
     except CtlError as refusal:
         ask_all_nodes(daemon)
-        called = list(filter(is_called(subject), daemon.rows("leases", "leases", everywhere=True)))
+        called = list(filter(name_filter(subject), daemon.rows("leases", "leases", everywhere=True)))
         try:
             address = address_of(subject, called)
         except ValueError as error:

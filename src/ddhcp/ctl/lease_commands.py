@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from ..control_protocol.client_search import Ranking, is_in_order, matcher, with_maker
+from ..control_protocol.client_search import Ranking, is_in_order, matcher, with_vendor
 from .daemon import ClassicDaemon, Daemon
 from .rows import show_rows
 
@@ -39,7 +39,7 @@ def leases_everywhere(daemon: Daemon, options: argparse.Namespace) -> Object | N
     matches = matcher(options.search or "")
     try:
         nodes = ask_all_nodes(daemon)
-        rows = map(with_maker, daemon.rows("leases", "leases", most if is_presorted else None, everywhere=True))
+        rows = map(with_vendor, daemon.rows("leases", "leases", most if is_presorted else None, everywhere=True))
         ranking.add(row for row in rows if matches(row) and options.state in (None, row["state"]))
     except ClassicDaemon:
         raise no_classic_leases() from None
@@ -66,7 +66,7 @@ def export_leases(daemon: Daemon, options: argparse.Namespace) -> None:
 
     is_local = options.here or options.copies
     nodes = {} if is_local else ask_all_nodes(daemon)
-    rows = map(with_maker, daemon.rows("leases", "leases", everywhere=not is_local, copies=options.copies))
+    rows = map(with_vendor, daemon.rows("leases", "leases", everywhere=not is_local, copies=options.copies))
     ranking, matches = Ranking(options.sort, None, is_descending=options.reverse), matcher(options.search or "")
     ranking.add(row for row in rows if matches(row) and options.state in (None, row["state"]))
     now, fields = time.time(), ("address", "mac", "hostname", "state", "node", "maker")

@@ -13,7 +13,7 @@ from .. import output
 from ..control_protocol.answers import Parser as AnswerParser
 from ..control_protocol.answers import parse_blocks, parse_options, parse_statistics
 from ..control_protocol.protocol import MAX_LOG_LEVEL, Command, Request, default_socket_path, lease_time_request
-from ..missing import how_to_get
+from ..missing import install_hint
 from .arguments import Parser, add_subcommands
 from .commands import EXIT_FAILURE, run
 from .connection import CLASSIC_SOCKET_PATH, CtlError, ask, collect, find_socket, printable
@@ -147,7 +147,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print(f"ddhcpctl: {error}", file=sys.stderr)
         return EXIT_FAILURE
     except ModuleNotFoundError as error:
-        print(f"ddhcpctl: {how_to_get(error)}", file=sys.stderr)
+        print(f"ddhcpctl: {install_hint(error)}", file=sys.stderr)
         return EXIT_FAILURE
     except BrokenPipeError:  # the reader closed the pipe
         output.discard()

@@ -178,7 +178,7 @@ def node_config(
 
 
 @dataclass(frozen=True, slots=True)
-class Misfit:
+class NetworkMismatch:
     """A mismatch between a client interface's network and the pool, as a log event and a message."""
 
     event: str
@@ -186,7 +186,7 @@ class Misfit:
     text: str
 
 
-def misfits(config: NodeConfig, clients: Sequence[Interface], interface_count: int) -> list[Misfit]:
+def misfits(config: NodeConfig, clients: Sequence[Interface], interface_count: int) -> list[NetworkMismatch]:
     """Those of ``clients`` on which clients get no address of their own network."""
     policy, found = config.policy, []
     pool = ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
@@ -200,9 +200,9 @@ def misfits(config: NodeConfig, clients: Sequence[Interface], interface_count: i
         has_range = any(ipaddress.IPv4Address(x.first) in each for x in policy.ranges for each in networks)
         if not network.overlaps(pool) and not policy.has_relays and not has_range:
             text = f"{interface.name} is in {network}, which has no address of the pool {pool}; add a [[subnet]] for it"
-            found.append(Misfit("pool-elsewhere", fields | {"pool": str(pool)}, text))
+            found.append(NetworkMismatch("pool-elsewhere", fields | {"pool": str(pool)}, text))
         elif network.overlaps(pool) and is_small and interface_count == 1:
             text = f"{interface.name} is in {network}, smaller than a block, so its clients get addresses of {pool}; "
             text += "add a [[subnet]] for it"
-            found.append(Misfit("network-too-small", fields | {"block_size": config.pool.block_size}, text))
+            found.append(NetworkMismatch("network-too-small", fields | {"block_size": config.pool.block_size}, text))
     return found

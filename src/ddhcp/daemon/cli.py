@@ -208,7 +208,7 @@ def parse(arguments: Sequence[str] | None) -> Invocation:
         if setting.key in given:
             value = given[setting.key]
             flags.put(setting, tuple(dict.fromkeys(value)) if isinstance(value, list) else value, setting.flags[0])
-    _take_others(given, flags)
+    _apply_special_flags(given, flags)
     check, config = given["check_config"], given["config"]
     if check is not None and given["print_config"]:
         raise StartError("--check-config and --print-config exclude each other; give one of them")
@@ -219,7 +219,7 @@ def parse(arguments: Sequence[str] | None) -> Invocation:
     return Invocation(action, flags, Path(path) if path else None, given["verbose"])
 
 
-def _take_others(given: dict[str, Any], flags: Settings) -> None:
+def _apply_special_flags(given: dict[str, Any], flags: Settings) -> None:
     """Apply the flags that do not map directly to one setting."""
     if given["no_clients"]:
         flags.put(schema.CLIENT_INTERFACES, (), "-S")

@@ -34,17 +34,26 @@ def check(settings: Settings) -> list[str]:
 
     Raises :class:`~.errors.SettingsError` with all errors that would prevent startup.
     """
-    clients, remarks = _look_at_interfaces(settings)
+    clients, remarks = _check_interfaces(settings)
     wrong: list[str] = []
-    for make in _parts(settings, clients):
+    for make in _startup_steps(settings, clients):
         try:
             make()
         except StartError as error:
             wrong += str(error).splitlines()
     if wrong:
         raise SettingsError(wrong)
-    remarks += _misfits(settings, clients)
-    return tell(settings, [*advice(settings), *remarks, *_lacking(settings), *_unread(settings), *_places(settings)])
+    remarks += _mismatch_warnings(settings, clients)
+    return tell(
+        settings,
+        [
+            *advice(settings),
+            *remarks,
+            *_missing_options(settings),
+            *_http_access_warnings(settings),
+            *_unwritable_paths(settings),
+        ],
+    )
 
 
 def client_networks(settings: Settings) -> list[NetworkView]:
@@ -59,7 +68,7 @@ def client_networks(settings: Settings) -> list[NetworkView]:
     return node.client_networks()
 
 
-def _parts(settings: Settings, clients: list[Interface]) -> Iterable[Callable[[], object]]:
+def _startup_steps(settings: Settings, clients: list[Interface]) -> Iterable[Callable[[], object]]:
     """Yield the startup steps to try; each raises StartError on failure."""
     yield lambda: hook_command(settings)
     yield lambda: names_config(settings)
@@ -97,7 +106,7 @@ def _require_directory(path: Path) -> None:
 # --- remarks ----------------------------------------------------------------------------------------
 
 
-def _places(settings: Settings) -> Iterable[Problem]:
+def _unwritable_paths(settings: Settings) -> Iterable[Problem]:
     """Warn about paths that the current user cannot write; the daemon may run as another user."""
     for setting in (schema.LOG_FILE, names.FILE, schema.PID_FILE, schema.STORE_PATH, schema.CONTROL_SOCKET):
         name = settings[setting]
@@ -114,7 +123,7 @@ def _places(settings: Settings) -> Iterable[Problem]:
             yield Problem(f"you may not write to {nearest}; the daemon needs write access", setting.place)
 
 
-def _look_at_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem]]:
+def _check_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem]]:
     """The client interfaces that have an address, and a warning for each of the others."""
     found, remarks = [], []
     for name in settings[schema.CLIENT_INTERFACES]:
@@ -127,7 +136,7 @@ def _look_at_interfaces(settings: Settings) -> tuple[list[Interface], list[Probl
     return found, remarks
 
 
-def _misfits(settings: Settings, clients: Sequence[Interface]) -> Iterable[Problem]:
+def _mismatch_warnings(settings: Settings, clients: Sequence[Interface]) -> Iterable[Problem]:
     """Warn about client interfaces whose network does not fit the pool."""
     config = node_config(settings, pool_network(settings, clients), clients)
     yield from network_warnings(settings, config, clients)
@@ -135,7 +144,7 @@ def _misfits(settings: Settings, clients: Sequence[Interface]) -> Iterable[Probl
         yield Problem(misfit.text, schema.NETWORK_SETTING.place)
 
 
-def _lacking(settings: Settings) -> Iterable[Problem]:
+def _missing_options(settings: Settings) -> Iterable[Problem]:
     """Warn about networks without a router or DNS option, unless it is explicitly empty."""
     for view in client_networks(settings) if settings.file else ():
         lacking = [option_name(code) for code in EXPECTED if code not in view.options]
@@ -144,7 +153,7 @@ def _lacking(settings: Settings) -> Iterable[Problem]:
             yield Problem(f'{reason}; set them, or set them to "" if this is intended', dhcp.OPTIONS_OF_ALL.place)
 
 
-def _unread(settings: Settings) -> Iterable[Problem]:
+def _http_access_warnings(settings: Settings) -> Iterable[Problem]:
     """Warn if HTTP listens on a public address but would deny every request."""
     listen = settings[schema.HTTP_LISTEN]
     readers = (schema.HTTP_OPEN, schema.HTTP_TOKEN_FILE, schema.HTTP_READ_TOKEN_FILE)

@@ -74,7 +74,7 @@ _COUNTERS = tuple(
 )
 
 
-def _leave_to_the_loop(number: int, frame: FrameType | None) -> None:
+def _ignore_signal(number: int, frame: FrameType | None) -> None:
     """Do nothing: the signal reaches the loop through the wakeup descriptor."""
 
 
@@ -121,7 +121,7 @@ class Loop:
         )
         self._links.feed = self._effect_runner.take
         self._reloads = Reloads(
-            reloader, log, self._service, watch=self._watch, unwatch=self._unwatch, apply=self._take
+            reloader, log, self._service, watch=self._watch, unwatch=self._unwatch, apply=self._apply_change
         )
         self._operator = ControlHandler(
             node,
@@ -196,9 +196,9 @@ class Loop:
             self._watch(self._bridge.fileno(), self._bridge.run)
         return self._bridge
 
-    def tell_sources(self, settings: Settings) -> None:
+    def report_option_sources(self, settings: Settings) -> None:
         """Pass the source (flag or file line) of each DHCP option to the API."""
-        self._operator.api.options_read(settings.option_source)
+        self._operator.api.set_option_sources(settings.option_source)
 
     def warn_about_networks(self, settings: Settings) -> None:
         """Log each doubtful router or interface of the configuration once."""
@@ -216,10 +216,10 @@ class Loop:
         """Serve on an interface whose sockets are open already."""
         self._links.adopt_client(sockets)
 
-    def take_signals(self) -> None:
+    def install_signal_handlers(self) -> None:
         """Route SIGTERM, SIGINT and SIGHUP through the event loop."""
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-            signal.signal(number, _leave_to_the_loop)
+            signal.signal(number, _ignore_signal)
         signal.set_wakeup_fd(self._signal_writer.fileno(), warn_on_full_buffer=False)
 
     def run(self, on_ready: Callable[[], None] = lambda: None) -> bool:
@@ -288,7 +288,7 @@ class Loop:
         self._links.announce_adopted(now)
         self._effect_runner.take(remembered.start_event(), now)
         migrate_hosts(remembered.hosts, self._config, self._effect_runner.store)
-        self._history.keep(self._history_s, now, has_past=remembered.has_past)
+        self._history.keep(self._history_s, now, has_history=remembered.has_history)
         self._links.look(now)
         self._effect_runner.flush()
         self._links.flush()
@@ -304,20 +304,20 @@ class Loop:
         ready = self._selector.select(0 if is_behind else None)
         if self._bridge is not None:
             self._bridge.is_alone = len(ready) == 1
-        self._guard.run(self._look_at_clocks, boot_time())
+        self._guard.run(self._detect_clock_jump, boot_time())
         for key, _ in ready:
             # An earlier callback may have closed the descriptor, and its number may have been reused.
             if watched.get(key.fd) == key:
                 self._guard.run(key.data, boot_time())
         if is_behind:
-            self._guard.run(self._links.go_on, boot_time())
+            self._guard.run(self._links.process_backlog, boot_time())
         self._effect_runner.flush()
         self._links.flush()
         if self._hooks is not None:
             self._guard.run(self._start_hooks, boot_time())
         self._service.alive(boot_time())
 
-    def _look_at_clocks(self, now: float) -> None:
+    def _detect_clock_jump(self, now: float) -> None:
         """Report a forward jump of the wall clock to the node, since a VM pause also stops the boot clock."""
         before, self._wall_minus_boot = self._wall_minus_boot, wall_minus_boot()
         ahead_s = self._wall_minus_boot - before
@@ -398,11 +398,11 @@ class Loop:
 
     def _reconfigure(self, settings: Settings, config: NodeConfig, now: float) -> None:
         if config.options != self._node.config.options:
-            self.tell_sources(settings)
+            self.report_option_sources(settings)
         self._effect_runner.feed(e.Reconfigure(config), now)
         self.warn_about_networks(settings)
 
-    def _take(self, change: Change, now: float) -> None:
+    def _apply_change(self, change: Change, now: float) -> None:
         """Apply a reloaded configuration."""
         if schema.HISTORY.key in change.applied:
             self._history.keep(change.settings[schema.HISTORY], now)

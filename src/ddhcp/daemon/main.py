@@ -35,7 +35,7 @@ from .logs.event_log import EventLog
 from .logs.setup import make_handler
 from .loop import Loop
 from .process.daemonize import Background, PidFile
-from .process.privileges import Identity, drop, find_identity, give_directories
+from .process.privileges import Identity, create_directories, drop, find_identity
 from .process.sd_notify import ServiceManager
 from .reload import Reloader, level_number
 from .shared_config.manager import ConfigManager
@@ -114,11 +114,11 @@ def _run(
     registry = _registry(settings, config.pool, store)
     with contextlib.ExitStack() as stack:
         if identity is not None:  # before the PID file creates one of these directories as root
-            give_directories([path.parent for path in (control, store) if path is not None], identity)
+            create_directories([path.parent for path in (control, store) if path is not None], identity)
         if settings[schema.DAEMONIZE] or settings[schema.PID_FILE] is not None:
             stack.callback(PidFile(_pid_path(settings)).remove)
         if identity is not None:
-            _import_rest(settings)
+            _preload_modules(settings)
             drop(identity)  # before there are threads
         reloader = _reloader(invocation, settings, shared)
         loop = _make_loop(shared, config, store, hook, log, service, reloader, registry)
@@ -126,7 +126,7 @@ def _run(
         if store is not None and not settings[schema.STORE_PATH]:
             pin_store(store, _store_name(settings))
         loop.warn_about_networks(shared.effective.settings)
-        loop.tell_sources(shared.effective.settings)
+        loop.report_option_sources(shared.effective.settings)
         loop.open_control(control)
         open_http(loop)
         open_names(loop, store)
@@ -141,7 +141,7 @@ def _run(
             print(f"ddhcp: warning: client interface {name!r} is not ready yet; {_interfaces_here()}", file=sys.stderr)
         for interface in clients:
             loop.adopt_client(open_at_start(interface))
-        loop.take_signals()
+        loop.install_signal_handlers()
         log.write(
             logging.INFO,
             "started",
@@ -151,7 +151,7 @@ def _run(
     return 0 if is_sound else 1
 
 
-def _import_rest(settings: Settings) -> None:
+def _preload_modules(settings: Settings) -> None:
     """Preload lazily imported modules, which may be unreadable after dropping privileges."""
     if settings[schema.HOOK] is not None:
         import subprocess  # noqa: F401
@@ -169,10 +169,10 @@ def _on_ready(background: Background | None, service: ServiceManager) -> None:
     if background is not None:
         background.ready()
     service.ready()
-    _collect_rarely()
+    _tune_gc()
 
 
-def _collect_rarely() -> None:
+def _tune_gc() -> None:
     """Freeze existing objects and raise the garbage collector's thresholds.
 
     Packet handling creates no cycles, but its allocations trigger collections that would scan every lease.

@@ -72,7 +72,7 @@ class Reloader:
         tables = [entries for entries in schema.ENTRIES if _values(old, entries) != _values(new, entries)]
         applied = [setting.key for setting in changed if setting.reloadable]
         applied_tables = [entries.name for entries in tables if entries.reloadable]
-        settings = old.with_those_of(new, [s.key for s in schema.SETTINGS if s.reloadable], applied_tables)
+        settings = old.with_values_from(new, [s.key for s in schema.SETTINGS if s.reloadable], applied_tables)
         settings.file, settings.lines = new.file, new.lines
         has_other_log = any(key in _LOG_KEYS and key != schema.LOG_LEVEL.key for key in applied)
         return Change(

@@ -85,7 +85,7 @@ OWN_OPTIONS: Setting[Mapping[int, bytes]] = Setting(
     example={"dns-servers": ["10.0.0.3"]}, reloadable=True,
 )  # fmt: skip
 
-_EVERYONE = tuple(setting.within("dhcp") for setting in PROFILE)
+_GLOBAL_PROFILE = tuple(setting.within("dhcp") for setting in PROFILE)
 LEASE_TIME_OF_ALL = LEASE_TIME.within("dhcp")
 OPTIONS_OF_ALL: Setting[Mapping[int, bytes]] = Setting(
     "options", OPTIONS, {},
@@ -191,8 +191,8 @@ LIMITS: dict[str, Setting[float]] = {
 }  # fmt: skip
 
 SETTINGS: tuple[Setting[object], ...] = (
-    RANGES, *_EVERYONE, IGNORE_CLIENT_ID, ECHO_CLIENT_ID, AUTHORITATIVE, RAPID_COMMIT, DENY, RELAYS, SUBNET_SELECTION,
-    RELAY_INTERFACES, LEASEQUERY_SOURCES,
+    RANGES, *_GLOBAL_PROFILE, IGNORE_CLIENT_ID, ECHO_CLIENT_ID, AUTHORITATIVE, RAPID_COMMIT, DENY, RELAYS,
+    SUBNET_SELECTION, RELAY_INTERFACES, LEASEQUERY_SOURCES,
     OPTIONS_OF_ALL, PROBE, PROBE_TIMEOUT, PROBATION, DECLINES_PER_CLIENT, MAX_DECLINED_SHARE, *LIMITS.values(),
 )  # fmt: skip
 

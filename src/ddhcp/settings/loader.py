@@ -50,7 +50,7 @@ class _Reader:
     def table(self, table: Mapping[str, object], place: tuple[str, ...] = ()) -> None:
         """Read a table and its subtables."""
         for name, value in table.items():
-            if self._has_enough():
+            if self._error_limit_reached():
                 return
             at = (*place, name)
             key = ".".join(at)
@@ -65,7 +65,7 @@ class _Reader:
             else:
                 self.problems.append(Problem(f"{shown(value)} is not a table; write [{key}]", at))
 
-    def _has_enough(self) -> bool:
+    def _error_limit_reached(self) -> bool:
         """Return whether the error limit is reached, and report that as a final error."""
         if len(self.problems) == MAX_FOUND:
             self.problems.append(Problem(f"more than {MAX_FOUND} errors; the rest was not checked"))
@@ -101,7 +101,7 @@ class _Reader:
             return
         read = []
         for position, item in enumerate(value):
-            if self._has_enough():
+            if self._error_limit_reached():
                 return
             read.append(self._entry(entries, item, (*place, position)))
         self.settings.entries[entries.name] = tuple(read)
@@ -149,7 +149,7 @@ def parse(data: bytes, source: str) -> Settings:
     reader = _Reader(source, lines)
     reader.table(table)
     if reader.problems:
-        raise SettingsError(_told(reader.problems, source, lines))
+        raise SettingsError(_format_problems(reader.problems, source, lines))
     reader.settings.lines = lines
     reader.settings.file = source
     return reader.settings
@@ -192,7 +192,7 @@ def tell(settings: Settings, problems: Iterable[Problem]) -> list[str]:
             by_flag.append(f"{source}: {problem}")
         else:
             in_file.append(problem)
-    return by_flag + _told(in_file, settings.file, settings.lines)
+    return by_flag + _format_problems(in_file, settings.file, settings.lines)
 
 
 def _syntax(error: Exception, source: str, text: str) -> str:
@@ -213,7 +213,7 @@ def _one_line(text: str) -> str:
     return "".join(char if char.isprintable() else "?" for char in text)[:200]
 
 
-def _told(problems: Iterable[Problem], source: str, lines: Mapping[Place, int]) -> list[str]:
+def _format_problems(problems: Iterable[Problem], source: str, lines: Mapping[Place, int]) -> list[str]:
     placed = [(line_of(lines, problem.place) or 0, problem) for problem in problems]
     placed.sort(key=lambda each: each[0])
     told = []

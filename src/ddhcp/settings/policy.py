@@ -59,12 +59,12 @@ def _read(settings: Settings) -> tuple[core.Policy | None, list[Problem]]:
     assigned = {name for host in reservations for name in host.classes}
     classes = all_of(dhcp.CLASS, lambda entry: _class(entry, assigned))
     subnets = all_of(dhcp.SUBNET, _subnet)
-    problems += _given_twice(settings) + _overlapping(settings) + _unknown_classes(settings)
+    problems += _duplicates(settings) + _overlapping(settings) + _unknown_classes(settings)
     if problems:
         return None, problems
     try:
         return core.Policy(
-            everyone=_everyone(settings),
+            everyone=_global_profile(settings),
             reservations=reservations,
             classes=classes,
             subnets=subnets,
@@ -91,7 +91,7 @@ def _read(settings: Settings) -> tuple[core.Policy | None, list[Problem]]:
         return None, [Problem(str(error), ("dhcp",))]
 
 
-def _given_twice(settings: Settings) -> list[Problem]:
+def _duplicates(settings: Settings) -> list[Problem]:
     """Find duplicate class and subnet names, and duplicate reservation keys within a subnet."""
     problems: list[Problem] = []
     networks = [network for entry in settings.all_of(dhcp.SUBNET) if (network := entry.get(dhcp.SUBNET_NETWORK))]
@@ -166,7 +166,7 @@ def _profile(entry: Entry) -> core.Profile:
     return _make_profile(lambda setting: entry.get(setting), lease_s, entry.get(dhcp.OWN_OPTIONS))
 
 
-def _everyone(settings: Settings) -> core.Profile:
+def _global_profile(settings: Settings) -> core.Profile:
     """Build the global profile, without lease time and options, which NodeConfig holds separately."""
     by_name = {setting.name: setting for setting in dhcp.SETTINGS if setting.table == "dhcp"}
 

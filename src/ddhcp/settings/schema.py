@@ -383,7 +383,7 @@ def _pool(settings: Settings) -> list[Problem]:
     return []
 
 
-def _missing_half(settings: Settings) -> list[Problem]:
+def _missing_prerequisites(settings: Settings) -> list[Problem]:
     """Find settings that have no effect without another one."""
     problems = []
     if settings.is_given(KEY_MODE) and settings[KEY_FILE] is None:
@@ -418,4 +418,4 @@ def _registry(settings: Settings) -> list[Problem]:
     return problems
 
 
-CHECKS: tuple[Check, ...] = (_timeouts, _pool, _missing_half, _registry, policy_problems)
+CHECKS: tuple[Check, ...] = (_timeouts, _pool, _missing_prerequisites, _registry, policy_problems)

@@ -142,7 +142,7 @@ class Settings:
                 together.sources[setting.key] = f"{self.sources[setting.key]}, {other.sources[setting.key]}"
         return together
 
-    def with_those_of(self, other: Settings, keys: Iterable[str], tables: Iterable[str]) -> Settings:
+    def with_values_from(self, other: Settings, keys: Iterable[str], tables: Iterable[str]) -> Settings:
         """Return a copy with ``keys`` and ``tables`` taken from ``other``, even where it leaves them unset."""
         given, sources, entries = dict(self.given), dict(self.sources), dict(self.entries)
         for key in keys:

@@ -9,7 +9,7 @@ from .kinds import near
 from .schema import ENTRIES, SETTINGS, TABLES
 
 # The equivalent keys of other DHCP servers.
-_ELSEWHERE_CALLED = {
+_FOREIGN_KEY_NAMES = {
     "broadcast-flag": "broadcast",
     "dhcp-range": "ranges",
     "filename": "boot-file",
@@ -39,7 +39,7 @@ def unknown(name: str, table: str) -> str:
     """Return the error message for an unknown key in ``table`` ("" for the top level), with a suggestion."""
     siblings = _keys_of(table)
     spelled = name.strip().lower().replace("_", "-")
-    other = _ELSEWHERE_CALLED.get(spelled, "")
+    other = _FOREIGN_KEY_NAMES.get(spelled, "")
     option = _option(spelled)
     if table == "subnet" and option == "routers":
         other = "routers"

@@ -45,7 +45,7 @@ def _quotes(line: str) -> str:
 
 
 # Common syntax mistakes and their fixes; the first matching pattern wins.
-_CURES: tuple[tuple[str, str | Callable[[str], str]], ...] = (
+_SYNTAX_HINTS: tuple[tuple[str, str | Callable[[str], str]], ...] = (
     (r".*[“”„‘’«»]", 'use plain quotes: "..."'),
     (r"\s*(;|//|--)", "a comment begins with #"),
     (r"\s*(```|~~~)", "delete this line"),
@@ -74,7 +74,7 @@ def cure(reason: str, line: str, repeatable: Collection[str]) -> str:
         return "write text with a backslash in single quotes"
     if reason.startswith("Found invalid character"):
         return ""
-    for pattern, text in _CURES:
+    for pattern, text in _SYNTAX_HINTS:
         if re.match(pattern, line):
             return text if isinstance(text, str) else text(line)
     return ""

@@ -37,7 +37,7 @@ from ..core.records import (
     StoredPeer,
     StoredReplicaSet,
 )
-from .history import write_past
+from .history import write_history
 from .pool_change import BlockKeys
 
 ROWS_AT_ONCE: Final = 64  # per statement; limited by the prepared statement cache
@@ -165,7 +165,7 @@ class Changes:
         saved = self.saved_leases()
         for start in range(0, len(saved), ROWS_AT_ONCE):
             insert_leases(db, saved[start : start + ROWS_AT_ONCE], to_wall)
-        write_past(db, self._history)
+        write_history(db, self._history)
 
 
 def _write_row(db: sqlite3.Connection, effect: StoreEffect, keys: BlockKeys, to_wall: float) -> None:

@@ -78,7 +78,7 @@ class StoreContents:
     """What the store held when it was opened.
 
     ``skipped``: the number of invalid rows. ``set_aside``: where a corrupt file was moved, if there was one.
-    ``has_past``: the lease history is not empty.
+    ``has_history``: the lease history is not empty.
     """
 
     blocks: list[StoredBlock] = field(default_factory=list)
@@ -88,7 +88,7 @@ class StoreContents:
     hosts: list[StoredHost] = field(default_factory=list)
     replica_sets: list[StoredReplicaSet] = field(default_factory=list)
     node: StoredNode | None = None
-    has_past: bool = False
+    has_history: bool = False
     skipped: int = 0
     set_aside: Path | None = None
 
@@ -130,7 +130,7 @@ def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> St
     found.replica_sets = _read_replica_sets(db, keys, to_boot)
     for address, node_id, sequence, has_partner in db.execute(_VALID_NODE):
         found.node = StoredNode(address, node_id, sequence, bool(has_partner))
-    found.has_past = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
+    found.has_history = bool(db.execute("select exists (select 1 from past)").fetchone()[0])
     rows = sum(db.execute(f"select count(*) from {table}").fetchone()[0] for table in _COUNTED_TABLES)
     valid = len(found.blocks) + len(found.leases) + len(found.claims) + len(found.peers) + len(found.hosts)
     found.skipped = rows - valid - len(found.replica_sets) - (found.node is not None) - (read_clock(db) is not None)

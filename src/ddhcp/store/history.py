@@ -35,7 +35,7 @@ class HistoryRow:
     ended_at: float | None
 
 
-def write_past(db: sqlite3.Connection, changes: Iterable[SavePast]) -> None:
+def write_history(db: sqlite3.Connection, changes: Iterable[SavePast]) -> None:
     """Record history entries and prune old ones, within the caller's transaction."""
     kept_since = 0.0
     for change in changes:

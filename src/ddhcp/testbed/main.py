@@ -6,7 +6,7 @@ import argparse
 import sys
 from collections.abc import Sequence
 
-from ..missing import how_to_get
+from ..missing import install_hint
 from . import programs
 
 _EPILOG = """\
@@ -71,7 +71,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     try:
         from .commands import execute
     except ModuleNotFoundError as error:
-        print(f"network-test: {how_to_get(error)}", file=sys.stderr)
+        print(f"network-test: {install_hint(error)}", file=sys.stderr)
         return 2
     return execute(arguments)
 

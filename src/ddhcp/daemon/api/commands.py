@@ -398,7 +398,7 @@ class Api:
     def _source(self, code: int) -> str:
         return "set while running" if code in self._set_here else self._option_source(code) or "configured"
 
-    def options_read(self, option_source: Callable[[int], str]) -> None:
+    def set_option_sources(self, option_source: Callable[[int], str]) -> None:
         """Record the sources of DHCP options after the configuration was loaded."""
         self._option_source = option_source
         self._set_here.clear()

@@ -45,8 +45,9 @@ class Problem:
 class Facts:
     """The daemon's input to the health checks. Error fields are None while there is no error.
 
-    ``clients_missing``: unusable client interfaces. ``server_lack``: why the server link is down. ``hooks_dropped``:
-    total dropped hook calls, or 0 if none was dropped recently. ``ddns_backlog``: names awaiting a DNS update.
+    ``clients_missing``: unusable client interfaces. ``server_link_error``: why the server link is down.
+    ``hooks_dropped``: total dropped hook calls, or 0 if none was dropped recently.
+    ``ddns_backlog``: names awaiting a DNS update.
     """
 
     server_interface: str
@@ -56,7 +57,7 @@ class Facts:
     store: str
     store_error: str | None
     uptime_s: float
-    server_lack: str = ""
+    server_link_error: str = ""
     hooks_dropped: int = 0
     hook_error: str | None = None
     names_error: str | None = None
@@ -99,7 +100,7 @@ def problems(
 
 def _links(facts: Facts) -> Iterable[Problem]:
     if not facts.server_link_up:
-        why = facts.server_lack or "check `ip link` and its IPv6 address"
+        why = facts.server_link_error or "check `ip link` and its IPv6 address"
         yield Problem(
             "server-link-down", FAILING,
             f"The server interface {facts.server_interface} carries no packets: {why}. Meanwhile no block can be "

@@ -52,11 +52,11 @@ class History:
         self._written: dict[str, tuple[str, float]] = {}  # address -> MAC address and time of the last write
         self._forget_at = math.inf
 
-    def keep(self, kept_s: int, now: float, *, has_past: bool = True) -> None:
-        """Set the retention time. ``has_past``: the store may have rows to prune."""
+    def keep(self, kept_s: int, now: float, *, has_history: bool = True) -> None:
+        """Set the retention time. ``has_history``: the store may have rows to prune."""
         self.kept_s = kept_s
         self._forget_at = now + FORGET_EVERY_S if kept_s else math.inf
-        if has_past:
+        if has_history:
             self._forget_old()
 
     def _forget_old(self) -> None:

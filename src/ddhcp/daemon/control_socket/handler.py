@@ -112,7 +112,7 @@ class ControlHandler:
         return Facts(
             server_interface=self._links.server_name,
             server_link_up=self._links.server_is_up,
-            server_lack=self._links.server_lack,
+            server_link_error=self._links.server_link_error,
             client_interfaces=tuple(up),
             clients_missing=tuple(name for name in self._links.client_names if name not in up),
             store="sqlite" if self._is_durable else "memory",

@@ -16,7 +16,7 @@ from ..runtime.deferred import Deferred
 
 MAX_CONNECTIONS = 32  # idle connections are evicted beyond this
 MAX_CONNECTION_S = 5.0  # from accept to the last byte of the answer
-MAX_LATER_S = 120.0  # timeout of deferred responses, such as a large reload
+MAX_DEFERRED_S = 120.0  # timeout of deferred responses, such as a large reload
 ACCEPT_PAUSE_S = 1.0  # back-off after a failed accept, because the listener stays readable
 _CONNECT_TIMEOUT_S = 1.0
 _READ_BYTES = 1 << 18
@@ -81,7 +81,7 @@ class ControlSocket:
         )
 
     def _accept(self, now: float) -> None:
-        if len(self._connections) >= MAX_CONNECTIONS and not self._make_room():
+        if len(self._connections) >= MAX_CONNECTIONS and not self._evict_idle():
             self._selector.unregister(self._listener)  # accept again when a connection ends
             return
         while len(self._connections) < MAX_CONNECTIONS:
@@ -97,7 +97,7 @@ class ControlSocket:
             self._connections[sock] = _Connection(now + MAX_CONNECTION_S)
             self._selector.register(sock, selectors.EVENT_READ, partial(self._progress, sock))
 
-    def _make_room(self) -> bool:
+    def _evict_idle(self) -> bool:
         """Close the oldest idle connection; return whether there was one."""
         idle = next((sock for sock in self._connections if self._is_idle(sock)), None)
         if idle is not None:
@@ -127,7 +127,7 @@ class ControlSocket:
                     return
                 answer = self._respond(bytes(connection.received))
                 if isinstance(answer, Deferred):
-                    connection.until = now + MAX_LATER_S
+                    connection.until = now + MAX_DEFERRED_S
                     self._selector.unregister(sock)  # a half-closed socket is always readable
                     answer.then(partial(self._on_answer, sock))
                     return

@@ -48,11 +48,11 @@ def vector(command: list[str]) -> list[str]:
     first_line = head.partition(b"\n")[0]
     if is_executable and (first_line.startswith(b"#!") or b"\0" in head):
         return command
-    if b"\0" in head or (first_line.startswith(b"#!") and not _names_a_shell(first_line)):
+    if b"\0" in head or (first_line.startswith(b"#!") and not _has_shell_shebang(first_line)):
         raise StartError(f"hook command {program!r} is not an executable file; chmod 755 it")
     return [*SHELL, *command]
 
 
-def _names_a_shell(first_line: bytes) -> bool:
+def _has_shell_shebang(first_line: bytes) -> bool:
     """Return whether a shebang line names an sh-compatible shell."""
     return any(word.rpartition(b"/")[2] in (b"sh", b"ash", b"dash", b"bash", b"ksh") for word in first_line[2:].split())

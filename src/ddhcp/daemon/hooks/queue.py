@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 MAX_QUEUED = 16384  # enough for a burst of clients after a power cut
-MAX_ON_REQUEST = 1024  # limit for calls that any host can trigger
-ON_REQUEST = frozenset({"inform", "conflict"})
-TOLD_AGAIN = frozenset({"lease"})  # repeated at the next renewal, so safer to drop
+MAX_LOW_PRIORITY = 1024  # limit for calls that any host can trigger
+LOW_PRIORITY = frozenset({"inform", "conflict"})
+RECURRING = frozenset({"lease"})  # repeated at the next renewal, so safer to drop
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,15 +30,15 @@ class Call:
 
 
 class HookQueue:
-    """A FIFO of hook calls in which ON_REQUEST calls have the lowest priority.
+    """A FIFO of hook calls in which LOW_PRIORITY calls have the lowest priority.
 
-    On overflow it drops the oldest ON_REQUEST call, else the oldest TOLD_AGAIN call, else the oldest of the rest.
+    On overflow it drops the oldest LOW_PRIORITY call, else the oldest RECURRING call, else the oldest of the rest.
     """
 
     def __init__(self) -> None:
         self._number = 0  # latest sequence number
         self._by_worth = tuple(OrderedDict[int, Call]() for _ in range(3))
-        # (is ON_REQUEST, IP or MAC address) -> sequence number of the latest queued call.
+        # (is LOW_PRIORITY, IP or MAC address) -> sequence number of the latest queued call.
         self._latest: dict[tuple[bool, str], int] = {}
 
     def __len__(self) -> int:
@@ -49,34 +49,34 @@ class HookQueue:
 
         A duplicate of the client's latest queued call is skipped.
         """
-        subjects = _subjects(call)
+        subjects = _dedup_keys(call)
         latest = {self._latest.get(subject, 0) for subject in subjects}
         if len(latest) == 1:
-            waiting = self._by_worth[_worth(call)].get(latest.pop())
+            waiting = self._by_worth[_priority(call)].get(latest.pop())
             if waiting is not None and waiting.arguments == call.arguments:
                 return False
         self._number += 1
-        room = self._room(call)
+        room = self._eviction_candidates(call)
         if room is not None and not room:
             return True
         if room is not None:
             self._remove(next(iter(room)))
         numbered = Call(call.arguments, {**call.values, "sequence": str(self._number)}, call.document)
-        self._by_worth[_worth(call)][self._number] = numbered
+        self._by_worth[_priority(call)][self._number] = numbered
         self._latest.update(dict.fromkeys(subjects, self._number))
         return room is not None
 
-    def take(self, *, on_request: bool) -> Call | None:
-        """Pop the next call, or return None. ``on_request``: ON_REQUEST calls are eligible."""
+    def take(self, *, low_priority: bool) -> Call | None:
+        """Pop the next call, or return None. ``low_priority``: LOW_PRIORITY calls are eligible."""
         heads = [next(iter(calls)) for calls in self._by_worth[1:] if calls]
         if heads:
             return self._remove(min(heads))
-        return self._remove(next(iter(self._by_worth[0]))) if on_request and self._by_worth[0] else None
+        return self._remove(next(iter(self._by_worth[0]))) if low_priority and self._by_worth[0] else None
 
-    def _room(self, call: Call) -> OrderedDict[int, Call] | None:
+    def _eviction_candidates(self, call: Call) -> OrderedDict[int, Call] | None:
         """Return the calls to evict from: None if there is room, empty if ``call`` itself should be dropped."""
-        worth, least = _worth(call), self._by_worth[0]
-        if worth == 0 and len(least) >= MAX_ON_REQUEST:
+        worth, least = _priority(call), self._by_worth[0]
+        if worth == 0 and len(least) >= MAX_LOW_PRIORITY:
             return least
         if len(self) < MAX_QUEUED:
             return None
@@ -84,16 +84,16 @@ class HookQueue:
 
     def _remove(self, number: int) -> Call:
         call = next(calls for calls in self._by_worth if number in calls).pop(number)
-        for subject in _subjects(call):
+        for subject in _dedup_keys(call):
             if self._latest.get(subject) == number:
                 del self._latest[subject]
         return call
 
 
-def _subjects(call: Call) -> list[tuple[bool, str]]:
+def _dedup_keys(call: Call) -> list[tuple[bool, str]]:
     """Return a call's deduplication keys. Calls with a document are never duplicates."""
-    return [(call.event in ON_REQUEST, each) for each in call.arguments[1:]] if call.document is None else []
+    return [(call.event in LOW_PRIORITY, each) for each in call.arguments[1:]] if call.document is None else []
 
 
-def _worth(call: Call) -> int:
-    return 0 if call.event in ON_REQUEST else 1 if call.event in TOLD_AGAIN else 2
+def _priority(call: Call) -> int:
+    return 0 if call.event in LOW_PRIORITY else 1 if call.event in RECURRING else 2

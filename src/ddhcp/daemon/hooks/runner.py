@@ -19,13 +19,13 @@ from ...errors import StartError
 from ...settings.hook_events import EVENTS
 from ..logs.event_log import EventLog
 from .command import vector
-from .queue import ON_REQUEST, Call, HookQueue
+from .queue import LOW_PRIORITY, Call, HookQueue
 
 if TYPE_CHECKING:
     import subprocess
 
 MAX_RUNNING = 8  # hooks at once
-MAX_RUNNING_ON_REQUEST = 2  # limit for calls that any host can trigger
+MAX_RUNNING_LOW_PRIORITY = 2  # limit for calls that any host can trigger
 MAX_RUNNING_AT_STOP = 16  # hooks may fork, and the systemd unit allows 64 tasks
 MAX_RUN_S = 30.0  # a hook that runs longer is killed
 MAX_VARIABLE = 100_000  # characters; execve(2) rejects strings of 128 KiB (MAX_ARG_STRLEN)
@@ -58,7 +58,7 @@ class Hooks:
         self._running: dict[int, _Running] = {}  # by process descriptor
         self.dropped = 0
         self._dropped_at = -RECENTLY_S
-        self._most, self._most_on_request = MAX_RUNNING, MAX_RUNNING_ON_REQUEST
+        self._most, self._most_on_request = MAX_RUNNING, MAX_RUNNING_LOW_PRIORITY
         self.error: str | None = None
 
     def call(self, arguments: tuple[str, ...]) -> None:
@@ -96,12 +96,12 @@ class Hooks:
         if self.command is None:
             self._queue = HookQueue()
             return started
-        on_request = sum(each.is_on_request for each in self._running.values())
+        low_priority = sum(each.is_on_request for each in self._running.values())
         while len(self._running) < self._most:
-            call = self._queue.take(on_request=on_request < self._most_on_request)
+            call = self._queue.take(low_priority=low_priority < self._most_on_request)
             if call is None:
                 break
-            on_request += call.event in ON_REQUEST
+            low_priority += call.event in LOW_PRIORITY
             descriptor = self._start(self.command, call)
             if descriptor is not None:
                 started.append(descriptor)
@@ -128,7 +128,7 @@ class Hooks:
             process.wait()
             self._failed(command, error)
             return None
-        self._running[descriptor] = _Running(process, boot_time() + MAX_RUN_S, call.event in ON_REQUEST)
+        self._running[descriptor] = _Running(process, boot_time() + MAX_RUN_S, call.event in LOW_PRIORITY)
         self.error = None
         return descriptor
 

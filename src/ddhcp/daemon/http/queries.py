@@ -14,12 +14,12 @@ from ...control_protocol.client_search import (
     Ranking,
     about,
     address_of,
-    is_called,
     is_in_order,
     matcher,
+    name_filter,
     only_address,
-    with_maker,
-    with_whereabouts,
+    with_location,
+    with_vendor,
 )
 from ..api.arguments import RequestError
 from ..api.bridge import Bridge, Busy
@@ -242,7 +242,7 @@ class Queries:
                 break
         for _ in range(MAX_STEPS):
             answer = await self.command("leases", everywhere=True, limit=ROWS_PER_STEP, after=after)
-            yield answer | {"leases": [with_maker(row) for row in answer["leases"]]}
+            yield answer | {"leases": [with_vendor(row) for row in answer["leases"]]}
             after = answer["next"]
             if after is None:
                 return
@@ -261,13 +261,13 @@ class Queries:
             found = await self.command("explain", subject=address)
         if (address := only_address(found)) is not None:
             answer = await self.command("leases", everywhere=True, after=address, limit=1)
-            clients = list(filter(about(found), map(with_maker, answer["leases"])))
+            clients = list(filter(about(found), map(with_vendor, answer["leases"])))
         else:
             clients = await self._find_clients(about(found))
-        return with_whereabouts(found, clients)
+        return with_location(found, clients)
 
     async def _address_of(self, name: str) -> str | None:
-        called = await self._find_clients(is_called(name))
+        called = await self._find_clients(name_filter(name))
         try:
             return address_of(name, called)
         except ValueError as error:

@@ -13,7 +13,7 @@ from ...core.effects import SendDhcp
 from ...core.events import ClientLink, DhcpReceived
 from ...dhcp import constants, udp_frame
 from ...errors import StartError
-from .datagrams import HEADER, STAMP, SendQueue, Slots, ask_for_times, waited_s
+from .datagrams import HEADER, STAMP, SendQueue, Slots, enable_timestamps, waited_s
 from .interfaces import Interface
 from .server_port import bind_server_port
 
@@ -59,7 +59,7 @@ class ClientSockets:
             self.udp.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
             self._enlarge_buffer()
             self.udp.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
-            ask_for_times(self.udp)
+            enable_timestamps(self.udp)
             self.shares_port = bind_server_port(self.udp)
             # Protocol 0: this socket only sends, so the kernel queues nothing for it.
             self.raw = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)

@@ -23,7 +23,7 @@ STAMP: Final = struct.Struct(f"@{HEADER.size}sll")  # cmsghdr, then struct times
 _STAMP_HEADER: Final = HEADER.pack(STAMP.size, int(socket.SOL_SOCKET), SO_TIMESTAMPNS)
 
 
-def ask_for_times(sock: socket.socket) -> None:
+def enable_timestamps(sock: socket.socket) -> None:
     """Enable receive timestamps.
 
     Where they are unsupported, as in some sandboxes, queueing delays read as 0. Raises OSError for a broken socket.

@@ -10,7 +10,7 @@ _MIN_MTU: Final = 1280  # RFC 8200 5; Linux disables IPv6 below this
 _NO_ADDRESS: Final = 1  # addr_gen_mode "none"
 
 
-def lack_of_address(name: str, mtu: int, settings: Path = _SETTINGS) -> str:
+def diagnose_link_local(name: str, mtu: int, settings: Path = _SETTINGS) -> str:
     """Explain why interface ``name`` has no link-local address, and how to fix it."""
     if not settings.is_dir():
         return "IPv6 is disabled in the kernel, but peer traffic needs it; boot without ipv6.disable=1"

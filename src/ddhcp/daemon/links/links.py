@@ -23,16 +23,16 @@ from ..runtime.exception_guard import Callback
 from .client_link import BATCH, ClientSockets, explain
 from .icmp_probe import IcmpProber
 from .interfaces import ChangeMonitor, Interface, look
-from .ipv6 import lack_of_address
+from .ipv6 import diagnose_link_local
 from .prober import Prober
 from .receive_queue import ReceiveQueue
-from .routed_link import RoutedLink, look_at_address
+from .routed_link import RoutedLink, interface_for_address
 from .routed_replies import RoutedReplies
 from .routes import RouteLookup
 from .server_link import ServerLink
 
-RELOOK_S = 2.0  # polling interval for missing interfaces, in addition to netlink
-LOOK_AROUND_S = 60.0  # polling interval for the host's gateway and DNS servers
+RESCAN_S = 2.0  # polling interval for missing interfaces, in addition to netlink
+DETECT_DEFAULTS_S = 60.0  # polling interval for the host's gateway and DNS servers
 # Send errors that mean the link is down, which is reported separately.
 _LINK_ERRORS = (errno.ENETDOWN, errno.ENETUNREACH, errno.ENODEV, errno.ENXIO, errno.EADDRNOTAVAIL)
 _NO_RELAY = bytes(4)
@@ -92,7 +92,7 @@ class Links:
         self._is_routed = is_routed
         self._routed: RoutedReplies | None = None
         self._icmp: IcmpProber | None = None
-        self._look_around = look_around
+        self._detect_defaults = look_around
         self._on_network = on_network
         self._selector = selector
         self._log = log
@@ -107,7 +107,7 @@ class Links:
         self._routes = RouteLookup()
         self._queues: dict[str, ReceiveQueue] = {}  # backlog per overloaded interface
         self._states: dict[str, str] = {}
-        self._relook_at: float | None = None
+        self._rescan_at: float | None = None
         self._probers: dict[str, Prober] = {}
         self._registry = registry
         if registry is not None:
@@ -122,7 +122,7 @@ class Links:
         return self._server is not None
 
     @property
-    def server_lack(self) -> str:
+    def server_link_error(self) -> str:
         """The reason why the server link is down, or ""."""
         return "" if self._server is not None else self._states.get(self.server_name, "")
 
@@ -153,7 +153,7 @@ class Links:
 
     def deadline(self) -> float | None:
         """Return when :meth:`look` is next due, or None."""
-        return self._relook_at
+        return self._rescan_at
 
     def _probe(self, effect: f.ProbeAddress, now: float) -> None:
         """Send an ARP probe or an ICMP echo request. Raises OSError."""
@@ -244,7 +244,7 @@ class Links:
             elif isinstance(effect, f.AskRegistry) and self._registry is not None:
                 self._registry.ask(effect)
         except OSError as error:
-            self._note(error)
+            self._record_send_error(error)
             if isinstance(effect, f.SendMulticast):
                 self.feed(e.SendFailed(), now)
 
@@ -263,15 +263,15 @@ class Links:
         """Send all queued replies, probes and peer messages."""
         if self._server is not None:
             for error in self._server.flush():
-                self._note(error)
+                self._record_send_error(error)
         for sockets in self._clients.values():
             for error in sockets.flush():
-                self._note(error)
+                self._record_send_error(error)
         for prober in self._probers.values():
             for error in prober.flush():
-                self._note(error)
+                self._record_send_error(error)
 
-    def _note(self, error: OSError) -> None:
+    def _record_send_error(self, error: OSError) -> None:
         """Record a send error."""
         self._counters["daemon.send_errors"] += 1
         if error.errno not in _LINK_ERRORS:
@@ -304,7 +304,7 @@ class Links:
         events = self._receive(sockets)
         name = sockets.interface.name
         if len(events) == BATCH or name in self._queues:
-            events = self._sort(name, sockets, events, now)
+            events = self._prioritize(name, sockets, events, now)
         feed = self.feed
         for event in events:
             giaddr = event.data[24:28]
@@ -323,7 +323,7 @@ class Links:
         self._counters["daemon.oversized"] += sockets.oversized - oversized
         return events
 
-    def _sort(
+    def _prioritize(
         self, name: str, sockets: ClientSockets, events: list[e.DhcpReceived], now: float
     ) -> list[e.DhcpReceived]:
         """Drain an overloaded socket into the priority queue, and return the messages to handle first."""
@@ -344,10 +344,10 @@ class Links:
 
     @property
     def is_behind(self) -> bool:
-        """Whether client messages are queued for :meth:`go_on`."""
+        """Whether client messages are queued for :meth:`process_backlog`."""
         return bool(self._queues)
 
-    def go_on(self, now: float) -> None:
+    def process_backlog(self, now: float) -> None:
         """Handle the next batch of queued client messages."""
         for name in list(self._queues):
             sockets = self._clients.get(name)
@@ -370,11 +370,11 @@ class Links:
 
     def look(self, now: float) -> None:
         """Open and close sockets to match the current state of the interfaces."""
-        self._relook_at = now + RELOOK_S  # retry time if the query fails
-        are_up = [self._look_at_server(now)]
-        are_up += [self._look_at_client(name, now) for name in self.client_names]
+        self._rescan_at = now + RESCAN_S  # retry time if the query fails
+        are_up = [self._refresh_server(now)]
+        are_up += [self._refresh_client(name, now) for name in self.client_names]
         if all(are_up):
-            self._relook_at = now + LOOK_AROUND_S if self._look_around is not None and self._clients else None
+            self._rescan_at = now + DETECT_DEFAULTS_S if self._detect_defaults is not None and self._clients else None
 
     def _log_state(self, kind: str, name: str, state: str) -> None:
         """Log a link's state if it changed."""
@@ -386,7 +386,7 @@ class Links:
         else:
             self._log.write(logging.WARNING, f"{kind}-link-down", {"interface": name, "because": state})
 
-    def _look_at_server(self, now: float) -> bool:
+    def _refresh_server(self, now: float) -> bool:
         name = self.server_name
         if self._registry is None:
             interface = look(name)
@@ -396,7 +396,7 @@ class Links:
             interface, lack = None, self._registry.address_problem
         else:
             name = self.server_name = address_text(self._registry.address)
-            interface = look_at_address(self._registry.address)
+            interface = interface_for_address(self._registry.address)
             lack = None if interface is not None else "this machine does not have that address"
         if interface is None or interface.link_local is None or lack is not None:
             if self._server is not None:
@@ -432,7 +432,7 @@ class Links:
         self._server.close()
         self._server = None
 
-    def _look_at_client(self, name: str, now: float) -> bool:
+    def _refresh_client(self, name: str, now: float) -> bool:
         interface = look(name)
         sockets = self._clients.get(name)
         lack = _fault(interface) or _client_fault(interface)
@@ -461,8 +461,8 @@ class Links:
     def _report_client(self, sockets: ClientSockets, now: float) -> None:
         """Report a client link to the core if it changed."""
         link = sockets.link()
-        if self._look_around is not None:
-            link = replace(link, surroundings=self._look_around(sockets.interface))
+        if self._detect_defaults is not None:
+            link = replace(link, surroundings=self._detect_defaults(sockets.interface))
         before = self._reported.get(link.name)
         if before != link:
             self._reported[link.name] = link
@@ -490,7 +490,7 @@ def _server_fault(interface: Interface | None) -> str | None:
     assert interface is not None
     if not interface.mac:
         return "it has no Ethernet address"
-    return None if interface.link_local else lack_of_address(interface.name, interface.mtu)
+    return None if interface.link_local else diagnose_link_local(interface.name, interface.mtu)
 
 
 def _client_fault(interface: Interface | None) -> str | None:

@@ -15,7 +15,7 @@ MAX_WAITING: Final = 8192  # per queue, about 5 MB; further messages are dropped
 # Messages handled between socket reads. They share one commit.
 AT_ONCE: Final = 64
 KNOWN_AT_ONCE: Final = 256
-FEW_AT_ONCE: Final = 8  # batch size for non-renewals during a flood, so that the socket does not overflow
+FLOOD_BATCH: Final = 8  # batch size for non-renewals during a flood, so that the socket does not overflow
 SHARE: Final = 4  # prioritised messages per client and type; allows for retransmissions
 
 _NO_ADDRESS = bytes(4)
@@ -63,8 +63,8 @@ class ReceiveQueue:
     def take(self, now: float, *, is_flooded: bool = False) -> list[DhcpReceived]:
         """Pop the next batch of messages. ``is_flooded``: the socket could not be drained."""
         events: list[DhcpReceived] = []
-        others = FEW_AT_ONCE if is_flooded else AT_ONCE
-        known = FEW_AT_ONCE if is_flooded else KNOWN_AT_ONCE
+        others = FLOOD_BATCH if is_flooded else AT_ONCE
+        known = FLOOD_BATCH if is_flooded else KNOWN_AT_ONCE
         for queue, most in (
             (self._renewing, KNOWN_AT_ONCE),
             (self._known, known),

@@ -44,7 +44,7 @@ class RoutedLink(ServerLink):
             self._outgoing.add(effect.data, socket_name(destination, MULTICAST_PORT))
 
 
-def look_at_address(address: bytes) -> Interface | None:
+def interface_for_address(address: bytes) -> Interface | None:
     """Return a pseudo-interface for ``address`` (16 bytes) if it is local, else None."""
     text = str(IPv6Address(address))
     with socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as sock:

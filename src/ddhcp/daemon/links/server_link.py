@@ -12,7 +12,7 @@ from ...core.effects import SendMulticast, SendUnicast
 from ...core.events import SwarmReceived
 from ...errors import StartError
 from ...swarm import DDHCP_GROUP, MAX_DATAGRAM, MULTICAST_GROUP, MULTICAST_PORT, UNICAST_PORT
-from .datagrams import STAMP, SendQueue, Slots, ask_for_times, waited_s
+from .datagrams import STAMP, SendQueue, Slots, enable_timestamps, waited_s
 from .interfaces import Interface
 
 BATCH = 64  # datagrams read per socket and loop iteration
@@ -27,7 +27,7 @@ def open_socket(interface: str | None) -> socket.socket:
     sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, interface is not None)
     # Without SO_REUSEADDR a second node on this interface is refused instead of taking our datagrams.
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER_BYTES)
-    ask_for_times(sock)
+    enable_timestamps(sock)
     if interface is not None:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
     return sock

@@ -18,7 +18,7 @@ _PRIORITIES = ((logging.ERROR, 3), (logging.WARNING, 4), (logging.INFO, 6))
 _DEBUG_PRIORITY = 7
 
 
-def leads_to_journal(stream: TextIO, environment: Mapping[str, str] = os.environ) -> bool:
+def is_journal_stream(stream: TextIO, environment: Mapping[str, str] = os.environ) -> bool:
     """Return whether ``stream`` is connected to the journal, according to JOURNAL_STREAM."""
     device, _, inode = environment.get("JOURNAL_STREAM", "").partition(":")
     try:

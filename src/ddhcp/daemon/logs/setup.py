@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import TextIO
 
 from .escaping import escape, printable
-from .journal import JournalHandler, leads_to_journal
+from .journal import JournalHandler, is_journal_stream
 
 _OWN_KEYS = ("time", "level", "event", "traceback")  # reserved JSON keys; colliding fields get a "_"
 _COLOURS = {logging.WARNING: "\033[33m", logging.ERROR: "\033[31m", logging.CRITICAL: "\033[31m"}
@@ -70,7 +70,7 @@ def make_handler(*, file: str | None, syslog: bool, as_json: bool) -> logging.Ha
 
         handler = SyslogHandler("/dev/log")
         handler.setFormatter(EventFormatter(as_json=as_json, with_time=False))
-    elif leads_to_journal(sys.stderr) and not as_json:
+    elif is_journal_stream(sys.stderr) and not as_json:
         handler = JournalHandler()
         handler.setFormatter(EventFormatter(with_time=False))
     else:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from ...errors import StartError
 from ...settings import Settings, blaming, names
-from ..process.secret_files import how_to_make, read_secret
+from ..process.secret_files import creation_hint, read_secret
 from .ddns.reconciler import Updates
 from .ddns.tsig_key import TsigKey, parse_key
 from .hosts_file import HostsFile
@@ -53,4 +53,4 @@ def _read_key(path: str) -> TsigKey:
     try:
         return parse_key(content.decode("utf-8-sig", "replace"))
     except ValueError as error:
-        raise StartError(f"TSIG key file {path}: {error}; {how_to_make(_MAKE_KEY, path)}") from None
+        raise StartError(f"TSIG key file {path}: {error}; {creation_hint(_MAKE_KEY, path)}") from None

@@ -39,13 +39,13 @@ class Background:
             os.dup2(null, descriptor)
         if null > 2:
             os.close(null)
-        self._tell(_READY)
+        self._notify_parent(_READY)
 
     def fail(self, message: str) -> None:
         """Report a startup error to the parent. Does nothing after :meth:`ready`."""
-        self._tell(message.encode(errors="replace")[:_MAX_MESSAGE_BYTES])
+        self._notify_parent(message.encode(errors="replace")[:_MAX_MESSAGE_BYTES])
 
-    def _tell(self, message: bytes) -> None:
+    def _notify_parent(self, message: bytes) -> None:
         if self._writer < 0:
             return
         with contextlib.suppress(BrokenPipeError):  # the parent has exited

@@ -52,7 +52,7 @@ def find_identity(user: str | None, group: str | None) -> Identity | None:
     return Identity(user, entry.pw_uid, gid)
 
 
-def give_directories(paths: Iterable[Path], identity: Identity) -> None:
+def create_directories(paths: Iterable[Path], identity: Identity) -> None:
     """Create missing directories owned by ``identity``; leave existing ones unchanged. Raises OSError."""
     for path in paths:
         if not path.exists():

@@ -23,15 +23,15 @@ class ServiceManager:
 
     def ready(self) -> None:
         """Report that startup or a reload has finished."""
-        self._tell("READY=1")
+        self._notify("READY=1")
 
     def reloading(self) -> None:
         """Report that a reload has begun; :meth:`ready` ends it."""
-        self._tell(f"RELOADING=1\nMONOTONIC_USEC={time.monotonic_ns() // 1000}")
+        self._notify(f"RELOADING=1\nMONOTONIC_USEC={time.monotonic_ns() // 1000}")
 
     def stopping(self) -> None:
         """Report that shutdown has begun."""
-        self._tell("STOPPING=1")
+        self._notify("STOPPING=1")
 
     def deadline(self) -> float | None:
         """Return when the next watchdog ping is due, or None without a watchdog."""
@@ -41,9 +41,9 @@ class ServiceManager:
         """Send a watchdog ping if one is due."""
         if self._period_s is not None and (self._alive_at is None or now >= self._alive_at):
             self._alive_at = now + self._period_s
-            self._tell("WATCHDOG=1")
+            self._notify("WATCHDOG=1")
 
-    def _tell(self, state: str) -> None:
+    def _notify(self, state: str) -> None:
         if not self._address:
             return
         with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sock:

@@ -18,9 +18,9 @@ def read_secret(path: Path, what: str, make: str, most: int) -> tuple[bytes, os.
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except FileNotFoundError:
-        raise StartError(f"{what} {path} does not exist; {how_to_make(make, str(path))}") from None
+        raise StartError(f"{what} {path} does not exist; {creation_hint(make, str(path))}") from None
     except PermissionError as error:
-        raise StartError(f"{what} {path}: {error.strerror}; {_how_to_share(str(path))}") from None
+        raise StartError(f"{what} {path}: {error.strerror}; {_permission_hint(str(path))}") from None
     except OSError as error:
         raise StartError(f"{what} {path}: {error.strerror}") from None
     with os.fdopen(descriptor, "rb") as file:
@@ -29,21 +29,21 @@ def read_secret(path: Path, what: str, make: str, most: int) -> tuple[bytes, os.
             raise StartError(f"{what} {path} is not a regular file")
         if status.st_mode & stat.S_IRWXO:
             mode = stat.filemode(status.st_mode)
-            raise StartError(f"{what} {path} is open to others (mode {mode}); chmod {_closed_mode(status)} {path}")
+            raise StartError(f"{what} {path} is open to others (mode {mode}); chmod {_safe_mode(status)} {path}")
         return file.read(most + 1), status
 
 
-def how_to_make(command: str, path: str = "FILE") -> str:
+def creation_hint(command: str, path: str = "FILE") -> str:
     """Return advice on creating a secret file with safe permissions."""
     share = f"; chgrp {_group()} {path}" if os.getegid() != 0 else ""
     return f"make one with: (umask 027; {command} > {path}){share}"
 
 
-def _how_to_share(path: str) -> str:
+def _permission_hint(path: str) -> str:
     return f"let the daemon's group read it: chgrp {_group()} {path}; chmod 640 {path}"
 
 
-def _closed_mode(status: os.stat_result) -> str:
+def _safe_mode(status: os.stat_result) -> str:
     """Return a file mode that admits the daemon but not other users."""
     return "600" if status.st_uid == os.geteuid() else "640"
 

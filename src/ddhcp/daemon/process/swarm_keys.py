@@ -9,7 +9,7 @@ from pathlib import Path
 
 from ...errors import StartError
 from ...swarm import MIN_KEY_BYTES, Key, KeyRing
-from .secret_files import how_to_make, read_secret
+from .secret_files import creation_hint, read_secret
 
 MAX_KEYS = 16  # rotation needs two; more keys do not slow verification
 MAX_KEY_FILE_BYTES = 4096  # a larger file is probably not a key
@@ -39,7 +39,7 @@ def _names(path: Path) -> list[Path]:
     except OSError as error:
         raise StartError(f"key directory {path}: {error.strerror}; check its owner and permissions") from None
     if not names:
-        raise StartError(f"key directory {path} holds no key; {how_to_make(_MAKE, str(path / '1'))}")
+        raise StartError(f"key directory {path} holds no key; {creation_hint(_MAKE, str(path / '1'))}")
     if len(names) > MAX_KEYS:
         raise StartError(f"key directory {path} holds {len(names)} files, more than {MAX_KEYS}; remove old keys")
     return names
@@ -54,9 +54,11 @@ def _read(path: Path) -> Key:
         raise StartError(f"key file {path} belongs to another user (id {status.st_uid}); chown it to root")
     material = content.strip()
     if len(material) > MAX_KEY_FILE_BYTES:
-        raise StartError(f"key file {path} has more than {MAX_KEY_FILE_BYTES} bytes; is it a key? {how_to_make(_MAKE)}")
+        raise StartError(
+            f"key file {path} has more than {MAX_KEY_FILE_BYTES} bytes; is it a key? {creation_hint(_MAKE)}"
+        )
     if len(material) < MIN_KEY_BYTES:
         raise StartError(
-            f"key file {path} holds {len(material)} bytes, a key has {MIN_KEY_BYTES} or more; {how_to_make(_MAKE)}"
+            f"key file {path} holds {len(material)} bytes, a key has {MIN_KEY_BYTES} or more; {creation_hint(_MAKE)}"
         )
     return Key.derive(material)

@@ -10,14 +10,14 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from ...errors import StartError
-from ...missing import how_to_get
+from ...missing import install_hint
 
 try:
     from etcd3gw import Etcd3Client
     from requests import PreparedRequest, Response, Session
     from requests.adapters import HTTPAdapter
 except ModuleNotFoundError as error:
-    raise StartError(f"to use etcd: {how_to_get(error)}") from None
+    raise StartError(f"to use etcd: {install_hint(error)}") from None
 
 TIMEOUT_S: Final = 3.0
 _MAX_RESPONSE_BYTES: Final = 64 << 20  # enough for the addresses of hundreds of thousands of nodes

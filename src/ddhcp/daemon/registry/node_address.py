@@ -9,7 +9,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from ...core.state.peers import address_text
-from ..links.routed_link import look_at_address
+from ..links.routed_link import interface_for_address
 from .endpoint import EtcdError
 from .etcd import Etcd
 
@@ -30,7 +30,7 @@ def saved_address(file: Path | None) -> bytes | None:
     if file is not None:
         with contextlib.suppress(OSError, ValueError):
             address = parse_address(file.read_text().strip())
-            return address if look_at_address(address) is not None else None
+            return address if interface_for_address(address) is not None else None
     return None
 
 
