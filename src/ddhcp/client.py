@@ -67,7 +67,7 @@ class LeaseClient(Generic[Source]):
         """Whether the client has a lease and is being served normally."""
         return self.state in SERVED
 
-    # --- what the deriving class does ---------------------------------------------------------------
+    # --- subclass hooks -----------------------------------------------------------------------------
 
     def send(self, message: Message, *, is_unicast: bool) -> None:
         """Unicast a message to the lease's server, or broadcast it."""
@@ -97,7 +97,7 @@ class LeaseClient(Generic[Source]):
     def expired(self, now: float) -> None:
         """Called when the lease expires, before the address is dropped."""
 
-    # --- what its user wants ------------------------------------------------------------------------
+    # --- user actions -------------------------------------------------------------------------------
 
     def begin(self, state: ClientState, now: float) -> None:
         """Enter ``state`` and send its first message."""
@@ -144,7 +144,7 @@ class LeaseClient(Generic[Source]):
         self.attempts = 0
         self.wake_at(at)
 
-    # --- asking -------------------------------------------------------------------------------------
+    # --- requests -----------------------------------------------------------------------------------
 
     def ask(self, now: float) -> None:
         """Send or retransmit the current state's message."""
@@ -197,7 +197,7 @@ class LeaseClient(Generic[Source]):
             flags=c.FLAG_BROADCAST if self.wants_broadcasts and not ciaddr else 0, options=options,
         )  # fmt: skip
 
-    # --- answers ------------------------------------------------------------------------------------
+    # --- replies ------------------------------------------------------------------------------------
 
     def is_awaited(self, xid: int) -> bool:
         """Whether an offer with this transaction id answers the client's last DISCOVER."""

@@ -44,7 +44,6 @@ NOT_RUN = {
     "./network-test lifecycle": "it takes two minutes; the page that tells of it runs it for less",
     "python -m bench.failover": f"{HOURS}tests/bench/test_failover.py",
     "python -m bench.outages": f"{HOURS}tests/netns/test_outages.py",
-    "ddhcpctl peer-down NODE": "it needs a dead partner; tests/netns/test_outages.py runs it",
     "python -m bench.sites": f"{HOURS}tests/bench/test_sites_bench.py",
     "python -m bench.subnets": "tests/bench/test_subnets_bench.py",
     "python -m bench.seal": "tests/bench/test_seal.py",

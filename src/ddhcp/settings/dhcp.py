@@ -25,7 +25,7 @@ _Names = tuple[bytes, ...]
 
 _conflicts, _limits, _policy = policy.Conflicts(), policy.Limits(), policy.Policy()
 
-# --- a profile: what a group of clients gets ------------------------------------------------------------
+# --- profile settings -----------------------------------------------------------------------------------
 # These are global in [dhcp], and can be overridden in reservations, classes and subnets.
 
 LEASE_TIME = Setting(
@@ -98,7 +98,7 @@ OPTIONS_OF_ALL: Setting[Mapping[int, bytes]] = Setting(
     reloadable=True, merges=True,
 )  # fmt: skip
 
-# --- everyone ---------------------------------------------------------------------------------------
+# --- global policy ----------------------------------------------------------------------------------
 
 IGNORE_CLIENT_ID = Setting(
     "dhcp.ignore-client-id", SWITCH, _policy.ignore_client_id,

@@ -152,7 +152,7 @@ def _short(text: str) -> str:
     return text
 
 
-# --- what is in force -------------------------------------------------------------------------------
+# --- effective settings -----------------------------------------------------------------------------
 
 
 def effective(settings: Settings, networks: Iterable[NetworkView] = ()) -> str:

@@ -17,7 +17,7 @@ class _PeerDownTimer:
     metavar = "TIME"
 
     def read(self, value: object) -> int | str:
-        """See :class:`~.kinds.Kind`."""
+        """Validate and convert a TOML value."""
         if isinstance(value, str) and (word := value.strip().lower()) in _KEYWORDS:
             return word
         try:
@@ -26,11 +26,11 @@ class _PeerDownTimer:
             raise BadValue(f'{error}, or "auto" or "never"') from None
 
     def parse(self, text: str) -> int | str:
-        """See :class:`~.kinds.Kind`."""
+        """Parse a command-line argument."""
         return self.read(text)
 
     def describe(self) -> str:
-        """See :class:`~.kinds.Kind`."""
+        """Describe the accepted values."""
         return f'"auto", "never", {_TIMER.describe()}'
 
 

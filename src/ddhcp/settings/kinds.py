@@ -114,7 +114,7 @@ class Whole:
         self.low, self.high, self.metavar = low, high, metavar
 
     def read(self, value: object) -> int:
-        """See :class:`Kind`."""
+        """Validate and convert a TOML value."""
         if isinstance(value, str):
             return self.parse(value)
         if isinstance(value, bool) or not isinstance(value, int | float) or value != value // 1:
@@ -122,7 +122,7 @@ class Whole:
         return self._checked(int(value))
 
     def parse(self, text: str) -> int:
-        """See :class:`Kind`."""
+        """Parse a command-line argument."""
         number = whole_number(text)
         if number is None:
             raise BadValue(f"{shown(text)} is not a whole number; {self._range()}")
@@ -137,7 +137,7 @@ class Whole:
         return f"give {self.low} to {self.high}"
 
     def describe(self) -> str:
-        """See :class:`Kind`."""
+        """Describe the accepted values."""
         return f"{self.low} to {self.high}"
 
 
@@ -154,7 +154,7 @@ class Number:
         self.low, self.high = low, high
 
     def read(self, value: object) -> float:
-        """See :class:`Kind`."""
+        """Validate and convert a TOML value."""
         if isinstance(value, str):
             return self.parse(value)
         if isinstance(value, bool) or not isinstance(value, int | float):
@@ -164,13 +164,13 @@ class Number:
         return float(value)
 
     def parse(self, text: str) -> float:
-        """See :class:`Kind`."""
+        """Parse a command-line argument."""
         if not _NUMBER.fullmatch(text.strip()):
             raise BadValue(f"{shown(text)} is not a number; give {_plain(self.low)} to {_plain(self.high)}")
         return self.read(float(text))
 
     def describe(self) -> str:
-        """See :class:`Kind`."""
+        """Describe the accepted values."""
         return f"{_plain(self.low)} to {_plain(self.high)}"
 
 
@@ -183,7 +183,7 @@ class Text:
         self._what, self.metavar, self._check, self._empty = what, metavar, check, empty
 
     def read(self, value: object) -> str:
-        """See :class:`Kind`."""
+        """Validate and convert a TOML value."""
         if isinstance(value, int) and not isinstance(value, bool):
             value = str(value)  # a port, or a name of digits
         if not isinstance(value, str):
@@ -191,7 +191,7 @@ class Text:
         return self.parse(value)
 
     def parse(self, text: str) -> str:
-        """See :class:`Kind`."""
+        """Parse a command-line argument."""
         if not text and not self._empty:
             raise BadValue("is empty; leave it out instead")
         if len(text) > MAX_TEXT or "\0" in text:
@@ -201,7 +201,7 @@ class Text:
         return text
 
     def describe(self) -> str:
-        """See :class:`Kind`."""
+        """Describe the accepted values."""
         return self._what
 
 
@@ -213,20 +213,20 @@ class Choice:
         self.metavar = "|".join(words)
 
     def read(self, value: object) -> str:
-        """See :class:`Kind`."""
+        """Validate and convert a TOML value."""
         if not isinstance(value, str):
             raise BadValue(f"{shown(value)} is not one of {', '.join(self.words)}")
         return self.parse(value)
 
     def parse(self, text: str) -> str:
-        """See :class:`Kind`."""
+        """Parse a command-line argument."""
         word = text.strip().lower().replace("_", "-")
         if word not in self.words:
             raise BadValue(f"{shown(text)} is not one of {', '.join(self.words)}{near(text, self.words)}")
         return word
 
     def describe(self) -> str:
-        """See :class:`Kind`."""
+        """Describe the accepted values."""
         return ", ".join(self.words[:-1]) + f" or {self.words[-1]}"
 
 
@@ -238,7 +238,7 @@ class ListOf(Generic[T]):
         self.metavar = item.metavar
 
     def read(self, value: object) -> tuple[T, ...]:
-        """See :class:`Kind`."""
+        """Validate and convert a TOML value."""
         if not isinstance(value, list):
             return self._read_text(value) if isinstance(value, str) else (self.item.read(value),)
         if len(value) > self.most:
@@ -269,7 +269,7 @@ class ListOf(Generic[T]):
         return (self.item.parse(text),)
 
     def describe(self) -> str:
-        """See :class:`Kind`."""
+        """Describe the accepted values."""
         return f"a list, each {self.item.describe()}"
 
 
@@ -277,7 +277,7 @@ class OneOrMore(ListOf[T]):
     """A list that is documented as usually having a single value."""
 
     def describe(self) -> str:
-        """See :class:`Kind`."""
+        """Describe the accepted values."""
         return f"{self.item.describe()}, or a list of these"
 
 

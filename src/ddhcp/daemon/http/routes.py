@@ -154,6 +154,6 @@ ENDPOINTS = (
         "POST", f"{CONFIG}/rollback", "config-rollback", "Restore the previous shared configuration", responses.CHANGE,
         body=with_optional(record(), dry_run=_DRY_RUN) | _NO_OTHER_KEYS, errors=(404, 409),
     ),
-    Endpoint("POST", "/drain", "drain", "Hand over all blocks, then stop", responses.DRAINING),
+    Endpoint("POST", "/drain", "drain", "Flush leases to replicas, then stop", responses.DRAINING),
     Endpoint("POST", "/reload", "reload", "Reload the configuration file", responses.response(), errors=(409,)),
 )  # fmt: skip
