@@ -15,6 +15,7 @@ from ddhcp.histogram import COMMIT_BOUNDS_S, Histogram
 from ddhcp.settings import failover
 from ddhcp.settings.kinds import BadValue
 from support.segment import discover, request
+from support.virtual_lan import VirtualLan
 from support.virtual_swarm import VirtualSwarm
 
 PEER = "fe80::2"
@@ -102,3 +103,13 @@ def test_the_peer_down_timer_is_a_keyword_or_a_duration(given: object, seconds: 
 def test_a_bad_timer_is_refused_with_the_alternatives(given: object) -> None:
     with pytest.raises(BadValue, match='"auto" or "never"'):
         failover.PEER_DOWN_AFTER.kind.read(given)
+
+
+def test_peer_down_is_refused_before_the_partner_has_noticed_a_partition() -> None:
+    lan = VirtualLan()
+    lan.partition(splits_lan=False)
+    lan.arrive(1, at=0)
+    lan.run_for(10)
+    assert [node.inspect.redundancy(lan.now).peers[0].state for node in lan.nodes] == ["unreachable", "up"]
+    with pytest.raises(RequestError, match="still heard on the client link"):
+        Host(lan, 0).ask("peer-down", node=PEER)

@@ -16,7 +16,7 @@ from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.pair import SERVERS, DdhcpPair
 
-pytestmark = pytest.mark.netns
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 60

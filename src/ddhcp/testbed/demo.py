@@ -207,7 +207,7 @@ class Story:
             raise DemoFailed(f"the client should have kept {address}, but its events were {lost} and {event}")
         self._note(
             f"After {took_s:.1f} s its DHCP program reports {event.reason}: it still has [bold cyan]{address}[/]. "
-            f"Node {realm} asked the block's owner and acknowledged."
+            f"Node {realm} renewed it from its replica."
         )
 
     def _show_tables(self, address: str) -> None:
@@ -216,8 +216,8 @@ class Story:
             self._console.print()
             self._note(f"$ ddhcpctl {' '.join(command)}        (realm {realm})")
             ctl.main(["-C", str(self._nodes[realm].socket), *command])
-        if not any(node.statistics().get("direct.send_leaseack", 0) for node in self._nodes):
-            raise DemoFailed(f"no node confirmed {address} to a peer, so nothing was renewed through its owner")
+        if not all(node.statistics().get("swarm.replica_leases", 0) for node in self._nodes[1:]):
+            raise DemoFailed(f"the lease of {address} was not replicated to both other nodes")
 
     def _check_cleanup(self) -> None:
         self._say("Cleaning up.")
