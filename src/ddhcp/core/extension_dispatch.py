@@ -10,22 +10,19 @@ from ..swarm import (
     DecodeError,
     Extension,
     Found,
-    HandoverAck,
-    HandoverMessage,
     Hearsay,
     Hello,
     Locate,
     LookupMessage,
     Memo,
     Redirect,
-    Replicate,
-    ReplicateAck,
     Subnets,
     Surrender,
     SurrenderAck,
     read_extension,
 )
 from ..swarm.sync import Sync
+from .compat.older_versions import RETIRED_MESSAGES
 from .effects import HeardMemo
 from .pool_migration import rebase_extension
 from .state.peers import Peer
@@ -41,12 +38,8 @@ class ExtensionDispatcher:
         self._context = components.context
         self._unauthenticated = unauthenticated
         self._handlers: dict[type, Callable[..., object]] = {
-            HandoverMessage: self._on_earlier,
-            HandoverAck: self._on_earlier,
             LookupMessage: components.lookup.on_lookup,
             Found: components.lookup.on_found,
-            Replicate: self._on_earlier,
-            ReplicateAck: self._on_earlier,
             Sync: components.sync_receiver.on_sync,
             Redirect: self._on_redirect,
             Surrender: components.surrenders.on_surrender,
@@ -56,6 +49,7 @@ class ExtensionDispatcher:
             Memo: self._on_memo,
             Subnets: self._on_subnets,
         }
+        self._handlers.update(dict.fromkeys(RETIRED_MESSAGES, self._on_retired))
         components.context.authenticator.on_trusted = self._on_trusted
 
     def on_message(self, extension: Extension, peer: Peer, now: float, *, is_to_all: bool, is_stale: bool) -> None:
@@ -123,7 +117,7 @@ class ExtensionDispatcher:
             self._components.discovery.greet(peer, now)
         self._components.foreign_claims.on_hearsay(message, peer, now)
 
-    def _on_earlier(self, message: object, peer: Peer, now: float) -> None:
+    def _on_retired(self, message: object, peer: Peer, now: float) -> None:
         """Drop a replication message of version 0.1 or 0.2."""
         self._context.count("swarm.drop.earlier-version")
 

@@ -10,8 +10,6 @@ from dataclasses import replace
 from typing import Final, TypeVar
 
 from ..swarm import (
-    CAN_REPLICATE,
-    CAN_SYNC,
     RELEASE,
     Found,
     Hearsay,
@@ -23,6 +21,7 @@ from ..swarm import (
     is_sealed,
 )
 from ..swarm.sync import Sync
+from .compat.older_versions import STORES_REPLICAS
 from .state.blocks import BlockState
 from .state.component import Component
 from .state.peers import Peer
@@ -73,7 +72,7 @@ class UnauthenticatedPeers(Component):
             return replace(message, claims=tuple(told))
         if isinstance(message, Hello):
             # It gets neither this node's blocks nor copies of its leases, and no address is kept from clients for it.
-            can = message.capabilities & ~(CAN_SYNC | CAN_REPLICATE)
+            can = message.capabilities & ~STORES_REPLICAS
             return replace(message, capabilities=can, served=())
         is_about_protected = (
             isinstance(message, (Found, Surrender))

@@ -13,15 +13,13 @@ All integers are big-endian; times are durations in seconds, never instants, bec
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable
 from functools import lru_cache
 from typing import Final
 
 from . import constants as c
 from ._errors import DecodeError
 from ._extensions import (
-    MAX_HOSTNAME_BYTES,
-    MAX_IDENTITY_BYTES,
     MAX_NAME_BYTES,
     MAX_SERVED,
     MAX_SOFTWARE_BYTES,
@@ -31,26 +29,29 @@ from ._extensions import (
     Challenge,
     ExtensionMessage,
     Found,
-    HandoverAck,
-    HandoverMessage,
     HeardClaim,
     Hearsay,
     Hello,
-    LeaseRecord,
     Locate,
     LookupMessage,
     Memo,
-    Progress,
     Redirect,
-    Replicate,
-    ReplicateAck,
-    Section,
     ServedLink,
     Surrender,
     SurrenderAck,
     WantedClient,
 )
+from ._fields import (
+    FIELD_HEAD,
+    Encoded,
+    Fields,
+    all_fields,
+    checked_identity,
+    one_field,
+    read_fields,
+)
 from ._messages import Extension
+from ._older_versions import RETIRED_READERS, RETIRED_WRITERS
 from ._subnets import SUBNETS_FIXED, Subnets, read_subnets, write_subnets
 from .sync import SYNC_HEAD, Sync, read_block_section, write_block_section
 
@@ -58,7 +59,8 @@ REMEMBERED: Final = 64  # messages to all, of at most 1.4 kB, that are not read 
 _ADDRESS_SIZE = 16
 
 # Field types.
-_SOFTWARE, _LEASE, _IDENTITY, _SECTION, _PROGRESS, _CLIENT, _CLAIM, _PLAN, _BLOCKS, _NEAR, _SERVED = range(1, 12)
+_SOFTWARE, _IDENTITY = 1, 3
+_CLIENT, _CLAIM, _PLAN, _BLOCKS, _NEAR, _SERVED = range(6, 12)
 
 _BLOCK_SECTION = 32
 _NAME, _MEMO, _WANTED, _SUBNETS = 13, 14, 15, 16
@@ -69,32 +71,22 @@ _IS_LEAVING = 2  # HELLO
 _OWNS_NOTHING = 4  # HELLO
 _ARE_OWNED = 8  # HELLO
 _ARE_DOUBTED = 16  # HELLO
-_IS_GIFT = 1  # HANDOVER: the block becomes the receiver's
 _IS_PROMISE = 1  # HEARSAY
 _HOLDS_IT = 1  # FOUND
 _IS_NOTE = 1  # LOOKUP
 _WANTS_ANY = 1  # LOCATE
 _DECLINED = 1  # SURRENDER
-_RESET, _MORE, _DROP, _YOURS, _LOST = 1, 2, 4, 8, 16  # a section of REPLICATE
-_UNKNOWN, _REFUSED, _PROLONGED = 1, 2, 4  # a block in REPLICATE-ACK
 
 _HEAD: Final = struct.Struct("!BB")
-_FIELD: Final = struct.Struct("!BH")
 _HELLO: Final = struct.Struct("!BBI8s")
-_HANDOVER: Final = struct.Struct("!IHBB")
 _INDEX: Final = struct.Struct("!I")
 _CLIENT_KEY: Final = struct.Struct("!II16s")
 _FOUND: Final = struct.Struct("!II16sI")
 _REDIRECT: Final = struct.Struct("!II16s16s")
 _ASKED_CLIENT: Final = struct.Struct("!I16s")
 _CHALLENGE: Final = struct.Struct("!16s16sQ")
-_BLOCK: Final = struct.Struct("!IIIB")
-_LEASE_HEAD: Final = struct.Struct("!IBIII16s")
-_SIZE: Final = struct.Struct("!H")
 _HEARD_CLAIM: Final = struct.Struct("!II8s16s")
 _SERVED_LINK: Final = struct.Struct("!IB8s")
-
-Fields = Iterable[tuple[int, bytes]]
 
 
 def write_extension(message: ExtensionMessage) -> tuple[int, int, bytes]:
@@ -103,7 +95,7 @@ def write_extension(message: ExtensionMessage) -> tuple[int, int, bytes]:
     parts = [_HEAD.pack(VERSION, flags), fixed]
     count = 0
     for kind, value in fields:
-        parts += (_FIELD.pack(kind, len(value)), value)
+        parts += (FIELD_HEAD.pack(kind, len(value)), value)
         count += 1
     if count > c.MAX_FIELDS:
         raise ValueError(f"{count} fields do not fit into one message ({c.MAX_FIELDS})")
@@ -138,118 +130,22 @@ def _read(command: int, count: int, payload: bytes) -> ExtensionMessage:
     start = _HEAD.size + layout.size
     if len(payload) < start:
         raise DecodeError("extension-too-short")
-    fields = _read_fields(payload, start, count)
+    fields = read_fields(payload, start, count)
     try:
         return read(flags, layout.unpack_from(payload, _HEAD.size), fields)
     except (struct.error, IndexError):
         raise DecodeError("extension-malformed") from None
 
 
-def record_size(record: LeaseRecord) -> int:
-    """How many bytes a lease takes in a message, its field's head included."""
-    return _FIELD.size + _LEASE_HEAD.size + _SIZE.size + len(record.identity) + 1 + len(record.hostname)
-
-
 def client_size(client: WantedClient) -> int:
     """How many bytes a client takes in a LOCATE, its field's head included."""
-    return _FIELD.size + _ASKED_CLIENT.size + len(client.identity)
+    return FIELD_HEAD.size + _ASKED_CLIENT.size + len(client.identity)
 
 
-HEARD_CLAIM_SIZE = _FIELD.size + _HEARD_CLAIM.size  # of one block in a HEARSAY
-PROGRESS_SIZE = _FIELD.size + _BLOCK.size  # and in a REPLICATE-ACK
-SECTION_OVERHEAD = _FIELD.size + _BLOCK.size + 1  # bytes of a section beside its leases
+HEARD_CLAIM_SIZE = FIELD_HEAD.size + _HEARD_CLAIM.size  # of one block in a HEARSAY
 
 
 # --- fields -------------------------------------------------------------------------------------
-
-
-def _read_fields(data: bytes, position: int, count: int) -> list[tuple[int, bytes]]:
-    """The ``count`` fields that fill ``data`` from ``position`` exactly."""
-    fields = []
-    for _ in range(count):
-        if position + _FIELD.size > len(data):
-            raise DecodeError("extension-too-short")
-        kind, size = _FIELD.unpack_from(data, position)
-        position += _FIELD.size
-        if position + size > len(data):
-            raise DecodeError("extension-too-short")
-        fields.append((kind, data[position : position + size]))
-        position += size
-    if position != len(data):
-        raise DecodeError("extension-malformed")
-    return fields
-
-
-def _only(fields: Fields, kind: int) -> bytes:
-    """The value of the one field of that type."""
-    values = [value for found, value in fields if found == kind]
-    if len(values) != 1:
-        raise DecodeError("extension-malformed")
-    return values[0]
-
-
-def _all(fields: Fields, kind: int) -> Iterator[bytes]:
-    return (value for found, value in fields if found == kind)
-
-
-def _identity(value: bytes) -> bytes:
-    if not 0 < len(value) <= MAX_IDENTITY_BYTES:
-        raise DecodeError("extension-malformed")
-    return value
-
-
-def _write_lease(lease: LeaseRecord) -> bytes:
-    head = _LEASE_HEAD.pack(lease.address, lease.state, lease.remaining_s, lease.age_s, lease.kept_s, lease.chaddr)
-    identity, hostname = lease.identity, lease.hostname
-    if not identity or len(identity) > MAX_IDENTITY_BYTES or len(hostname) > MAX_HOSTNAME_BYTES:
-        raise ValueError("an identity or host name is too long for a message")
-    return b"".join((head, _SIZE.pack(len(identity)), identity, bytes((len(hostname),)), hostname))
-
-
-def _read_lease(value: bytes) -> LeaseRecord:
-    address, state, remaining_s, age_s, kept_s, chaddr = _LEASE_HEAD.unpack_from(value)
-    position = _LEASE_HEAD.size
-    (size,) = _SIZE.unpack_from(value, position)
-    position += _SIZE.size
-    identity = _identity(value[position : position + size])
-    position += size
-    end = position + 1 + value[position]
-    if end > len(value):
-        raise DecodeError("extension-malformed")
-    return LeaseRecord(address, state, remaining_s, age_s, kept_s, chaddr, identity, value[position + 1 : end])
-
-
-def _read_leases(fields: Fields) -> tuple[LeaseRecord, ...]:
-    return tuple(_read_lease(value) for value in _all(fields, _LEASE))
-
-
-def _write_section(section: Section) -> bytes:
-    flags = _RESET * section.is_reset | _MORE * section.has_more | _DROP * section.is_dropped
-    flags |= _YOURS * section.is_yours | _LOST * section.is_lost
-    parts = [_BLOCK.pack(section.index, section.stream, section.sequence, flags), bytes((len(section.leases),))]
-    for lease in section.leases:
-        value = _write_lease(lease)
-        parts += (_FIELD.pack(_LEASE, len(value)), value)
-    return b"".join(parts)
-
-
-def _read_section(value: bytes) -> Section:
-    index, stream, sequence, flags = _BLOCK.unpack_from(value)
-    fields = _read_fields(value, _BLOCK.size + 1, value[_BLOCK.size])
-    return Section(
-        index, stream, sequence, _read_leases(fields), bool(flags & _RESET), bool(flags & _MORE), bool(flags & _DROP),
-        bool(flags & _YOURS), bool(flags & _LOST),
-    )  # fmt: skip
-
-
-def _write_progress(block: Progress) -> bytes:
-    flags = _UNKNOWN * block.is_unknown | _REFUSED * block.is_refused | _PROLONGED * block.has_prolonged
-    return _BLOCK.pack(block.index, block.stream, block.sequence, flags)
-
-
-def _read_progress(value: bytes) -> Progress:
-    index, stream, sequence, flags = _BLOCK.unpack_from(value)
-    return Progress(index, stream, sequence, bool(flags & _UNKNOWN), bool(flags & _REFUSED), bool(flags & _PROLONGED))
 
 
 def _write_heard_claim(claim: HeardClaim) -> bytes:
@@ -258,21 +154,19 @@ def _write_heard_claim(claim: HeardClaim) -> bytes:
 
 def _read_client(value: bytes) -> WantedClient:
     xid, chaddr = _ASKED_CLIENT.unpack_from(value)
-    return WantedClient(xid, chaddr, _identity(value[_ASKED_CLIENT.size :]))
+    return WantedClient(xid, chaddr, checked_identity(value[_ASKED_CLIENT.size :]))
 
 
 def _read_text(fields: Fields, kind: int, longest: int) -> str:
     """Text from outside that people will read: what is not printable is replaced."""
-    value = next(_all(fields, kind), b"")[:longest]
+    value = next(all_fields(fields, kind), b"")[:longest]
     return "".join(chr(x) if 32 <= x < 127 else "?" for x in value)
 
 
 # --- messages -----------------------------------------------------------------------------------
 
-_Written = tuple[int, int, bytes, Fields]
 
-
-def _write_hello(m: Hello) -> _Written:
+def _write_hello(m: Hello) -> Encoded:
     fixed = _HELLO.pack(m.lowest, m.highest, m.capabilities, m.incarnation)
     software = m.software.encode("ascii", "replace")[:MAX_SOFTWARE_BYTES]
     plan = [(_PLAN, m.plan)] if m.plan else []
@@ -286,50 +180,42 @@ def _write_hello(m: Hello) -> _Written:
     return c.HELLO, flags, fixed, [(_SOFTWARE, software), *plan, *blocks, *served, *name, *wanted, *subnets]
 
 
-def _write_handover(m: HandoverMessage) -> _Written:
-    fixed = _HANDOVER.pack(m.index, m.promised_s, m.part, m.parts)
-    return c.HANDOVER, _IS_GIFT * m.is_gift, fixed, [(_LEASE, _write_lease(lease)) for lease in m.leases]
-
-
-def _write_lookup(m: LookupMessage) -> _Written:
+def _write_lookup(m: LookupMessage) -> Encoded:
     return c.LOOKUP, _IS_NOTE * m.is_note, _CLIENT_KEY.pack(m.address, m.xid, m.chaddr), [(_IDENTITY, m.identity)]
 
 
-def _write_found(m: Found) -> _Written:
+def _write_found(m: Found) -> Encoded:
     return c.FOUND, _HOLDS_IT * m.holds_it, _FOUND.pack(m.address, m.xid, m.chaddr, m.remaining_s), ()
 
 
-def _write_locate(m: Locate) -> _Written:
+def _write_locate(m: Locate) -> Encoded:
     clients = [(_CLIENT, _ASKED_CLIENT.pack(x.xid, x.chaddr) + x.identity) for x in m.clients]
     near = [(_NEAR, _INDEX.pack(m.near))] if m.near else []
     return c.LOCATE, _WANTS_ANY * m.wants_any, b"", [*clients, *near]
 
 
-def _write_surrender(m: Surrender) -> _Written:
+def _write_surrender(m: Surrender) -> Encoded:
     fixed = _CLIENT_KEY.pack(m.address, m.xid, m.chaddr)
     return c.SURRENDER, _DECLINED * m.is_declined, fixed, [(_IDENTITY, m.identity)]
 
 
-def _write_sync(m: Sync) -> _Written:
+def _write_sync(m: Sync) -> Encoded:
     fixed = SYNC_HEAD.pack(m.incarnation, m.addressee, m.number, m.base, m.acknowledged, m.sequence, m.seen)
     return c.SYNC, 0, fixed, [(_BLOCK_SECTION, write_block_section(section)) for section in m.sections]
 
 
 def _read_sync(flags: int, fixed: tuple[bytes, bytes, int, int, int, int, int], fields: Fields) -> Sync:
-    return Sync(*fixed, [read_block_section(value) for value in _all(fields, _BLOCK_SECTION)])
+    return Sync(*fixed, [read_block_section(value) for value in all_fields(fields, _BLOCK_SECTION)])
 
 
-_WRITERS: dict[type, Callable[..., _Written]] = {
+_WRITERS: dict[type, Callable[..., Encoded]] = {
+    **RETIRED_WRITERS,
     Hello: _write_hello,
     Sync: _write_sync,
     Subnets: write_subnets,
-    HandoverMessage: _write_handover,
-    HandoverAck: lambda m: (c.HANDOVER_ACK, 0, _INDEX.pack(m.index), ()),
     LookupMessage: _write_lookup,
     Found: _write_found,
     Locate: _write_locate,
-    Replicate: lambda m: (c.REPLICATE, 0, b"", [(_SECTION, _write_section(section)) for section in m.sections]),
-    ReplicateAck: lambda m: (c.REPLICATE_ACK, 0, b"", [(_PROGRESS, _write_progress(block)) for block in m.blocks]),
     Redirect: lambda m: (c.REDIRECT, 0, _REDIRECT.pack(m.address, m.xid, m.chaddr, m.owner), ()),
     Surrender: _write_surrender,
     Challenge: lambda m: (c.CHALLENGE, 0, _CHALLENGE.pack(m.nonce, m.answer, m.floor), ()),
@@ -346,80 +232,65 @@ _WRITERS: dict[type, Callable[..., _Written]] = {
 
 def _read_hello(flags: int, fixed: tuple[int, int, int, bytes], fields: Fields) -> Hello:
     lowest, highest, capabilities, incarnation = fixed
-    plan = next(_all(fields, _PLAN), b"")[:PLAN_SIZE]
+    plan = next(all_fields(fields, _PLAN), b"")[:PLAN_SIZE]
     if plan and len(plan) != PLAN_SIZE:
         raise DecodeError("extension-malformed")
     wants_answer, is_leaving = bool(flags & _WANTS_ANSWER), bool(flags & _IS_LEAVING)
     owns_nothing, are_owned = bool(flags & _OWNS_NOTHING), bool(flags & _ARE_OWNED)
-    named = next(_all(fields, _BLOCKS), b"")
+    named = next(all_fields(fields, _BLOCKS), b"")
     blocks = struct.unpack(f"!{len(named) // _INDEX.size}I", named)
     software = _read_text(fields, _SOFTWARE, MAX_SOFTWARE_BYTES)
-    asked = next(_all(fields, _WANTED), b"")
+    asked = next(all_fields(fields, _WANTED), b"")
     wanted = tuple(asked[at : at + _ADDRESS_SIZE] for at in range(0, len(asked) - _ADDRESS_SIZE + 1, _ADDRESS_SIZE))
     return Hello(
         wants_answer, capabilities, incarnation, software, lowest, highest, plan, blocks, is_leaving, owns_nothing,
         are_owned, bool(flags & _ARE_DOUBTED), _read_served(fields), _read_text(fields, _NAME, MAX_NAME_BYTES),
-        wanted, next(_all(fields, _SUBNETS), b"")[:PLAN_SIZE],
+        wanted, next(all_fields(fields, _SUBNETS), b"")[:PLAN_SIZE],
     )  # fmt: skip
 
 
 def _read_served(fields: Fields) -> tuple[ServedLink, ...]:
-    served = tuple(ServedLink(*_SERVED_LINK.unpack_from(value)) for value in _all(fields, _SERVED))[:MAX_SERVED]
+    served = tuple(ServedLink(*_SERVED_LINK.unpack_from(value)) for value in all_fields(fields, _SERVED))[:MAX_SERVED]
     if any(link.prefix_len > 32 for link in served):
         raise DecodeError("extension-malformed")
     return served
 
 
-def _read_handover(flags: int, fixed: tuple[int, int, int, int], fields: Fields) -> HandoverMessage:
-    index, promised_s, part, parts = fixed
-    if not part < parts:
-        raise DecodeError("extension-malformed")
-    return HandoverMessage(index, promised_s, part, parts, _read_leases(fields), bool(flags & _IS_GIFT))
-
-
 def _read_surrender(flags: int, fixed: tuple[int, int, bytes], fields: Fields) -> Surrender:
     address, xid, chaddr = fixed
-    return Surrender(address, xid, chaddr, _identity(_only(fields, _IDENTITY)), bool(flags & _DECLINED))
+    return Surrender(address, xid, chaddr, checked_identity(one_field(fields, _IDENTITY)), bool(flags & _DECLINED))
 
 
 def _read_locate(flags: int, fixed: tuple[()], fields: Fields) -> Locate:
-    clients = tuple(_read_client(value) for value in _all(fields, _CLIENT))
-    near = next(_all(fields, _NEAR), bytes(_INDEX.size))
+    clients = tuple(_read_client(value) for value in all_fields(fields, _CLIENT))
+    near = next(all_fields(fields, _NEAR), bytes(_INDEX.size))
     return Locate(clients, bool(flags & _WANTS_ANY), _INDEX.unpack_from(near)[0])
 
 
 _NOTHING: Final = struct.Struct("")
 _READERS: dict[int, tuple[struct.Struct, Callable[..., ExtensionMessage]]] = {
+    **RETIRED_READERS,
     c.SYNC: (SYNC_HEAD, _read_sync),
     c.HELLO: (_HELLO, _read_hello),
     c.SUBNETS: (SUBNETS_FIXED, read_subnets),
-    c.HANDOVER: (_HANDOVER, _read_handover),
-    c.HANDOVER_ACK: (_INDEX, lambda flags, f, fields: HandoverAck(f[0])),
     c.LOOKUP: (
         _CLIENT_KEY,
         lambda flags, f, fields: LookupMessage(
-            f[0], f[1], f[2], _identity(_only(fields, _IDENTITY)), bool(flags & _IS_NOTE)
+            f[0], f[1], f[2], checked_identity(one_field(fields, _IDENTITY)), bool(flags & _IS_NOTE)
         ),
     ),
     c.FOUND: (_FOUND, lambda flags, f, fields: Found(bool(flags & _HOLDS_IT), *f)),
     c.LOCATE: (_NOTHING, _read_locate),
-    c.REPLICATE: (
-        _NOTHING,
-        lambda flags, f, fields: Replicate(tuple(_read_section(v) for v in _all(fields, _SECTION))),
-    ),
-    c.REPLICATE_ACK: (
-        _NOTHING,
-        lambda flags, f, fields: ReplicateAck(tuple(_read_progress(v) for v in _all(fields, _PROGRESS))),
-    ),
     c.REDIRECT: (_REDIRECT, lambda flags, f, fields: Redirect(*f)),
     c.SURRENDER: (_CLIENT_KEY, _read_surrender),
     c.CHALLENGE: (_CHALLENGE, lambda flags, f, fields: Challenge(*f)),
     c.SURRENDER_ACK: (_CLIENT_KEY, lambda flags, f, fields: SurrenderAck(*f)),
-    c.MEMO: (_NOTHING, lambda flags, f, fields: Memo(_only(fields, _MEMO))),
+    c.MEMO: (_NOTHING, lambda flags, f, fields: Memo(one_field(fields, _MEMO))),
     c.HEARSAY: (
         _NOTHING,
         lambda flags, f, fields: Hearsay(
-            tuple(HeardClaim(*_HEARD_CLAIM.unpack_from(v)) for v in _all(fields, _CLAIM)), bool(flags & _IS_PROMISE)
+            tuple(HeardClaim(*_HEARD_CLAIM.unpack_from(v)) for v in all_fields(fields, _CLAIM)),
+            bool(flags & _IS_PROMISE),
         ),
     ),
 }

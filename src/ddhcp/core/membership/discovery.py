@@ -85,11 +85,6 @@ class PeerDiscovery(Component):
         if self._context.link_up:
             self._tell_all(replace(self._hello(wants_answer=False), is_leaving=True), now)
 
-    @staticmethod
-    def has_greeted(peer: Peer) -> bool:
-        """Whether the kind of a peer is known, or was asked for often enough to go by its silence."""
-        return peer.is_ours or peer.hello_count >= GREETINGS
-
     def greet(self, peer: Peer, now: float) -> None:
         """Ask for a peer that did not tell whether it is one of ours, ever less often. All that are there told when
         this node came up, or when they did; but that gets lost."""

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from ...swarm import CAN_HEARSAY, HEARD_CLAIM_SIZE, MAX_EXTENSION_TARGET, HeardClaim, Hearsay
+from ..compat.classic import CLASSIC_NEWCOMER_FACTOR
 from ..effects import SaveBlock
 from ..membership.discovery import PeerDiscovery
 from ..membership.reply_jitter import spread_s
@@ -23,7 +24,6 @@ from ..state.context import Context
 from ..state.limits import RateLimiter
 from ..state.peers import Peer
 from .claim_lifetime import (  # fmt: skip
-    CLASSIC_NEWCOMER_FACTOR,
     LOST_REFRESHES_TOLERATED,
     PROMISE,
     PROMISE_MARGIN_S,

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from ..compat.classic import CLASSIC_NEWCOMER_FACTOR
 from ..remedies import Remedy
 from ..state.blocks import MAX_TIMEOUT_S
 from ..state.context import Context
@@ -15,7 +16,6 @@ PROMISE_MARGIN_S: Final = 5.0  # between the end of a lease and the end of the p
 EMPTY_PERIODS = 10  # of T, for which a block without leases is announced at most while free blocks abound
 ABUNDANCE = 2  # free blocks abound while they are at least one in this many
 REFRESH_JITTER = 0.3  # a refresh comes at 70-100 % of its period, so that a swarm never falls into step
-CLASSIC_NEWCOMER_FACTOR = 2.4  # refreshes in T while classic nodes, which learn for T and no longer, are about
 
 
 def full_timeout_s(context: Context) -> int:

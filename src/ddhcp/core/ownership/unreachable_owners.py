@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import math
 
+from ..compat.classic import CLASSIC_NEWCOMER_FACTOR
 from ..remedies import Remedy
 from ..state.blocks import Block, BlockState
 from ..state.component import Component
 from ..state.peers import MISSING_AFTER, Peers
-from .claim_lifetime import CLASSIC_NEWCOMER_FACTOR, PROMISE_MARGIN_S
+from .claim_lifetime import PROMISE_MARGIN_S
 
 
 class UnreachableOwners(Component):

@@ -8,9 +8,7 @@ from typing import Final
 
 from ...dhcp import Message
 from ...swarm import (
-    CAN_REPLICATE,
     CAN_SUBNETS,
-    CAN_SYNC,
     LEASEACK,
     LEASENAK,
     RELEASE,
@@ -21,6 +19,8 @@ from ...swarm import (
     read_address,
     write_address,
 )
+from ..compat.classic import classic_lease_s, guess_byte_order
+from ..compat.older_versions import STORES_REPLICAS
 from ..membership.learning import Learning
 from ..membership.placement import MAX_STAND_INS, Placement
 from ..ownership.authority import Authority
@@ -32,10 +32,8 @@ from .pending_requests import PendingRequests
 
 # After each of the askings; then the client's own retransmission is awaited.
 RETRY_DELAYS_S = (0.25, 0.25, 0.5, 1.0, 2.0)
-ASKING_S = sum(RETRY_DELAYS_S)  # within this an answer is taken
 MAX_VAIN_ATTEMPTS = 2  # askings for an address whose owner is not known: as a rule it has none
 OWN_WORD_AT_ATTEMPT = 3  # half a second has passed: whoever has a copy of the lease may speak for a silent owner
-CLASSIC_LEASE_S = 300  # a classic owner keeps an address for so long and 10 s, unless told otherwise
 MAX_FORWARDS = 1024  # requests under way at once; each is a client that will ask again if it gets no answer
 MAX_REDIRECTS = 2  # of one question: two nodes that take each other for the owner must not play ball with it
 
@@ -92,7 +90,7 @@ class Forwarding(Component):
         latest announcements were not heard. False if there are none to ask."""
         if not self._context.is_replicated or not self._context.has(Remedy.GUARDIAN) or self._learning.is_under_way:
             return False
-        if not any(peer.can(CAN_SYNC | CAN_REPLICATE) and not peer.has_left for peer in self._peers):
+        if not any(peer.can(STORES_REPLICAS) and not peer.has_left for peer in self._peers):
             return False
         self.ask(request, link, address, lease_s, b"", now)
         return True
@@ -110,8 +108,7 @@ class Forwarding(Component):
         if (peer is not None and peer.can(CAN_SUBNETS)) or not pool.is_home(pool.index_of(address)):
             order = AddressOrder.LITTLE
         elif order is None:
-            is_misread_outside = int.from_bytes(address.to_bytes(4, "little"), "big") not in self._context.pool
-            order = AddressOrder.LITTLE if attempt % 2 or not is_misread_outside else AddressOrder.BIG
+            order = guess_byte_order(address, pool, attempt)
         field = write_address(address, order)
         data = self._context.codec.lease_message(command, field, request.xid, lease_s, request.chaddr)
         self._context.unicast(data, to, NAMES[command])
@@ -159,8 +156,8 @@ class Forwarding(Component):
         if reading is not None and reading[2]:
             peer.order = reading[1]  # the field comes back as it was sent: the peer understood it in this order
         lease_s = forward.lease_s
-        if not peer.is_ours:  # it echoes whatever it was asked for
-            lease_s = min(lease_s, self._context.lease_time_s, CLASSIC_LEASE_S)
+        if not peer.is_ours:
+            lease_s = classic_lease_s(lease_s, self._context.lease_time_s)
         if message.lease_time_s:
             lease_s = min(lease_s, message.lease_time_s)
         self._answered(forward, lease_s if message.command == LEASEACK else 0)

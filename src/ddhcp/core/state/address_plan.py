@@ -8,12 +8,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp.constants import OPT_ROUTER
-from ...digests import blake2b
 from ..address_set import AddressSet, Span
+from ..compat.older_versions import plan_digest
 from ..policy import AddressRange, Network, Policy, Reservation, Subnet, finder
 from ..pool import Pool
-
-DIGEST_SIZE: Final = 8  # bytes; enough to detect mistakes, not forgeries
 
 _BYTE: Final = 0xFF
 _HOST: Final = 32  # prefix length of a single address
@@ -67,7 +65,7 @@ class AddressPlan:
         self._dynamic = AddressSet([span for spans in self._dynamic_spans for span in spans])
         self._sizes = self._count_sizes()
         self._longer = self._longer_leases()
-        self.digest = self._digest()
+        self.digest = plan_digest(policy)
 
     def _encloses_prefix(self, network: Network) -> bool:
         is_larger = network.prefix_len < self.prefix.prefix_len
@@ -178,18 +176,6 @@ class AddressPlan:
                 if address in self._dynamic and not self._is_edge(address):
                     sizes[self.zone_at(address) or 0] -= 1
         return sizes
-
-    def _digest(self) -> bytes:
-        """Hash reservations, subnets and ranges as version 0.2 does. Options, names, relays and order are ignored."""
-        made = blake2b(digest_size=DIGEST_SIZE)
-        for _, host in sorted(self._reserved.items()):
-            if not host.is_shared:  # those are replicated to all nodes anyway
-                made.update(host.fingerprint())
-        for subnet in sorted(self._policy.subnets, key=lambda each: each.network.prefix):
-            made.update(repr((str(subnet.network), sorted(map(str, subnet.ranges)))).encode())
-        for ranges in sorted(sorted(map(str, each.ranges)) for each in self._policy.classes if each.ranges):
-            made.update(repr(ranges).encode())
-        return made.digest()
 
     def reserved_otherwise(self, before: AddressPlan) -> set[int] | None:
         """The addresses that only one of the two plans reserves; None if the plans differ in more than that."""

@@ -15,23 +15,13 @@ from ...swarm import (
     SwarmCodec,
 )
 from ..address_set import AddressSet
+from ..compat.classic import CLASSIC_COUNTERS
 from ..config import NEVER, NodeConfig
 from ..effects import Effect, Log, SendMulticast, SendUnicast
 from ..policy import LONGEST_GRANT_S
 from ..remedies import Remedy
 from .authentication import Authenticator
 from .blocks import UNKNOWN_ADDRESS, ZERO_ID
-
-# In the order in which the classic control tool prints them.
-CLASSIC_COUNTERS = (
-    *(f"mcast.{n}" for n in ("recv_pkg", "send_pkg", "recv_byte", "send_byte", "send_updateclaim", "recv_updateclaim")),
-    *(f"mcast.{n}" for n in ("send_inquire", "recv_inquire")),
-    *(f"direct.{n}" for n in ("recv_pkg", "send_pkg", "recv_byte", "send_byte")),
-    *(f"direct.{d}_{n}" for n in ("renewlease", "leaseack", "leasenak", "release") for d in ("recv", "send")),
-    *(f"dhcp.{n}" for n in ("recv_pkg", "send_pkg", "recv_byte", "send_byte", "recv_discover", "send_offer")),
-    *(f"dhcp.{n}" for n in ("recv_request", "send_ack", "send_nak", "recv_release")),
-)
-
 
 PROMISE_SLACK_S = 100  # a block with leases is announced for 2 L + this, which leaves (L + slack) / 3 between refreshes
 

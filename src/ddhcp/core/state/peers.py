@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv6Address
 
-from ...swarm import CAN_KEEP, CAN_SUBNETS, CAN_SYNC, AddressOrder
+from ...swarm import CAN_SUBNETS, AddressOrder
 from ..address_set import AddressSet
+from ..compat.classic import ClassicPresence
+from ..compat.older_versions import lacks_keepers, lacks_replica_sets
 from ..pool import Pool
 
 GREETINGS = 4  # HELLOs to a peer of unknown kind; one that answers none is taken for classic
-UNKNOWN_COUNTS_S = 120.0  # a peer of unknown kind is taken for classic for this long: until it must have answered
-CLASSIC_COUNTS_S = 3600.0  # after a classic peer was last heard, others like it may still come
 MISSING_AFTER = 1.5  # refresh periods without a word: one refresh was lost, or the peer is missing
 KNOWN_FOR_S = 600.0  # a peer without blocks is reckoned with for this long after it was heard, or for a promise
 LOOK_AGAIN_S = 5.0  # at least, between two looks at who is to be reckoned with no more
@@ -162,8 +162,7 @@ class Peers:
         self._looked_at = -math.inf
         self._is_one_forgotten = False
         self._turned_out_ours: dict[bytes, Peer] = {}  # since this was asked last
-        self._unknown: dict[bytes, float] = {}  # when peers of unknown kind were heard, the latest last
-        self._classic_at = -math.inf
+        self._classic = ClassicPresence()
         self._earlier: tuple[float, list[Peer]] = (-math.inf, [])  # until when that holds, and who they are
         self._none_missing = (-math.inf, math.inf)  # from when to when certainly no peer is missing
         self._older: tuple[float, bool] = (-math.inf, False)  # until when the answer holds, and the answer
@@ -185,11 +184,7 @@ class Peers:
         peer.node_id, peer.has_left, peer.gone_at = node_id, False, math.inf
         peer.heard_at = max(peer.heard_at, now)
         if not peer.is_ours:
-            self._unknown.pop(address, None)
-            if peer.hello_count < GREETINGS:
-                self._unknown[address] = now
-            else:
-                self._classic_at = now
+            self._classic.note_message(address, peer.hello_count >= GREETINGS, now)
         self._share_with(peer)
         return peer
 
@@ -225,7 +220,7 @@ class Peers:
                 break
             peer.queued_at = peer.heard_at
             self._peers[address] = peer
-        self._unknown.pop(address, None)
+        self._classic.forget(address)
         self._turned_out_ours.pop(address, None)
         self.call(peer, "")
         self.set_home(peer, None)
@@ -309,7 +304,7 @@ class Peers:
     def earlier(self, now: float) -> list[Peer]:
         """The ddhcp nodes of versions that know neither keepers nor registrars, and may be at work."""
         if not 0.0 <= self._earlier[0] - now <= LOOK_AGAIN_S:
-            ours = (peer for peer in self._peers.values() if peer.is_ours and not peer.can(CAN_KEEP))
+            ours = (peer for peer in self._peers.values() if peer.is_ours and lacks_keepers(peer.capabilities))
             found = [peer for peer in ours if self.at_work_until(peer, self._promise_s()) > now]
             self._earlier = (now + LOOK_AGAIN_S, found)
         return self._earlier[1]
@@ -317,7 +312,7 @@ class Peers:
     def has_older(self, now: float) -> bool:
         """Return whether a ddhcp node without replica sets may be running."""
         if not 0.0 <= self._older[0] - now <= LOOK_AGAIN_S:
-            older = (peer for peer in self._peers.values() if peer.is_ours and not peer.can(CAN_SYNC))
+            older = (peer for peer in self._peers.values() if peer.is_ours and lacks_replica_sets(peer.capabilities))
             self._older = (now + LOOK_AGAIN_S, any(self.at_work_until(x, self._promise_s()) > now for x in older))
         return self._older[1]
 
@@ -326,11 +321,11 @@ class Peers:
         heard unless another one is."""
         self._earlier, self._older = (-math.inf, []), (-math.inf, False)
         self._turned_out_ours[peer.address] = peer
-        self._unknown.pop(peer.address, None)
-        if self._classic_at == -math.inf:
+        self._classic.forget(peer.address)
+        if self._classic.seen_at == -math.inf:
             return
         if all(peer.is_ours or peer.hello_count < GREETINGS for peer in self._peers.values()):
-            self._classic_at = -math.inf
+            self._classic.seen_at = -math.inf
 
     def __iter__(self) -> Iterator[Peer]:
         return iter(self._peers.values())
@@ -372,8 +367,7 @@ class Peers:
 
     def has_classic(self, now: float) -> bool:
         """Whether classic nodes, or nodes that may be, were heard lately."""
-        unknown_at = next(reversed(self._unknown.values()), -math.inf)
-        return now - self._classic_at < CLASSIC_COUNTS_S or now - unknown_at < UNKNOWN_COUNTS_S
+        return self._classic.is_present(now)
 
     @staticmethod
     def is_missing(peer: Peer, now: float) -> bool:

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Address
 
+from ddhcp.core.compat.classic import CLASSIC_COUNTERS
 from ddhcp.core.state.blocks import BlockState
-from ddhcp.core.state.context import CLASSIC_COUNTERS
 from ddhcp.core.views import BlockView, NodeView
 
 CLASSIC_STATISTICS = (*CLASSIC_COUNTERS, *(f"ddhcp.blocks.{state}" for state in ("free", "tentative", "claimed")))

@@ -1,0 +1,1 @@
+"""Interoperate with the C daemon ddhcpd and with older ddhcp releases."""

@@ -1,0 +1,50 @@
+"""Parse the type-length-value fields of extension messages."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from ._errors import DecodeError
+
+MAX_IDENTITY_BYTES = 256  # a mark of kind and a client identifier of at most 255 bytes
+MAX_HOSTNAME_BYTES = 255
+FIELD_HEAD: Final = struct.Struct("!BH")
+Fields = Iterable[tuple[int, bytes]]
+Encoded = tuple[int, int, bytes, Fields]
+
+
+def read_fields(data: bytes, position: int, count: int) -> list[tuple[int, bytes]]:
+    """The ``count`` fields that fill ``data`` from ``position`` exactly."""
+    fields = []
+    for _ in range(count):
+        if position + FIELD_HEAD.size > len(data):
+            raise DecodeError("extension-too-short")
+        kind, size = FIELD_HEAD.unpack_from(data, position)
+        position += FIELD_HEAD.size
+        if position + size > len(data):
+            raise DecodeError("extension-too-short")
+        fields.append((kind, data[position : position + size]))
+        position += size
+    if position != len(data):
+        raise DecodeError("extension-malformed")
+    return fields
+
+
+def one_field(fields: Fields, kind: int) -> bytes:
+    """The value of the one field of that type."""
+    values = [value for found, value in fields if found == kind]
+    if len(values) != 1:
+        raise DecodeError("extension-malformed")
+    return values[0]
+
+
+def all_fields(fields: Fields, kind: int) -> Iterator[bytes]:
+    return (value for found, value in fields if found == kind)
+
+
+def checked_identity(value: bytes) -> bytes:
+    if not 0 < len(value) <= MAX_IDENTITY_BYTES:
+        raise DecodeError("extension-malformed")
+    return value

@@ -1,0 +1,216 @@
+"""The replication messages of ddhcp 0.1 and 0.2, with their encoding. Current nodes decode and drop them."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+from . import constants as c
+from ._errors import DecodeError
+from ._fields import (
+    FIELD_HEAD,
+    MAX_HOSTNAME_BYTES,
+    MAX_IDENTITY_BYTES,
+    Encoded,
+    Fields,
+    all_fields,
+    checked_identity,
+    read_fields,
+)
+
+_LEASE, _SECTION, _PROGRESS = 2, 4, 5  # field types
+_INDEX: Final = struct.Struct("!I")
+_NOTHING: Final = struct.Struct("")
+_IS_GIFT = 1  # HANDOVER: the block becomes the receiver's
+_RESET, _MORE, _DROP, _YOURS, _LOST = 1, 2, 4, 8, 16  # a section of REPLICATE
+_UNKNOWN, _REFUSED, _PROLONGED = 1, 2, 4  # a block in REPLICATE-ACK
+_HANDOVER: Final = struct.Struct("!IHBB")
+_BLOCK: Final = struct.Struct("!IIIB")
+_LEASE_HEAD: Final = struct.Struct("!IBIII16s")
+_SIZE: Final = struct.Struct("!H")
+PROGRESS_SIZE = FIELD_HEAD.size + _BLOCK.size  # and in a REPLICATE-ACK
+SECTION_OVERHEAD = FIELD_HEAD.size + _BLOCK.size + 1  # bytes of a section beside its leases
+
+
+@dataclass(slots=True)
+class LeaseRecord:
+    """A binding as one node tells it to another.
+
+    ``state``: one of the ``LEASE_…`` numbers. ``remaining_s``: until it ends, or a declined address's probation does.
+    ``age_s``: since this client got this address, 0 if unknown. ``kept_s``: for how long the address is kept for this
+    client after the lease. ``chaddr``: 16 bytes. ``identity``: the client's key, at most 256 bytes. ``hostname``: at
+    most 255 bytes, b"" if the client sent none.
+    """
+
+    address: int
+    state: int
+    remaining_s: int
+    age_s: int
+    kept_s: int
+    chaddr: bytes
+    identity: bytes
+    hostname: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class HandoverMessage:
+    """HANDOVER, of version 0.1 alone: part ``part`` of ``parts`` of the leases of block ``index``, promised for
+    ``promised_s`` more seconds.
+
+    ``is_gift``: the block itself is handed over; otherwise the receiver owns it already, having won it in a dispute.
+    """
+
+    index: int
+    promised_s: int
+    part: int
+    parts: int
+    leases: tuple[LeaseRecord, ...]
+    is_gift: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class HandoverAck:
+    """HANDOVER-ACK: the receiver has the leases of block ``index``, durably."""
+
+    index: int
+
+
+@dataclass(slots=True)
+class Section:
+    """The news of one block in a REPLICATE. ``stream``: drawn anew with each reset. ``sequence``: one more than the
+    last section's of the stream, from 1. ``is_reset``: forget what you have of this block first. ``has_more``: the
+    sender has more to tell, so the replica is not complete yet. ``is_dropped``: forget the block, it is kept elsewhere.
+    ``is_yours``: the sender stops, and the block is the receiver's. ``is_lost``: the receiver has won the block from
+    the sender, which had these leases in it.
+    """
+
+    index: int
+    stream: int
+    sequence: int
+    leases: tuple[LeaseRecord, ...] = ()
+    is_reset: bool = False
+    has_more: bool = False
+    is_dropped: bool = False
+    is_yours: bool = False
+    is_lost: bool = False
+
+
+@dataclass(slots=True)
+class Replicate:
+    """REPLICATE: the owner tells a replica what changed in its blocks."""
+
+    sections: tuple[Section, ...]
+
+
+@dataclass(slots=True)
+class Progress:
+    """How far a replica is with one block. ``is_unknown``: it has no such stream and needs a reset. ``is_refused``: it
+    will not keep this block. ``has_prolonged``: it prolonged a lease that was said to have ended."""
+
+    index: int
+    stream: int
+    sequence: int
+    is_unknown: bool = False
+    is_refused: bool = False
+    has_prolonged: bool = False
+
+
+@dataclass(slots=True)
+class ReplicateAck:
+    """REPLICATE-ACK: the answer to one REPLICATE."""
+
+    blocks: tuple[Progress, ...]
+
+
+def record_size(record: LeaseRecord) -> int:
+    """How many bytes a lease takes in a message, its field's head included."""
+    return FIELD_HEAD.size + _LEASE_HEAD.size + _SIZE.size + len(record.identity) + 1 + len(record.hostname)
+
+
+def _write_lease(lease: LeaseRecord) -> bytes:
+    head = _LEASE_HEAD.pack(lease.address, lease.state, lease.remaining_s, lease.age_s, lease.kept_s, lease.chaddr)
+    identity, hostname = lease.identity, lease.hostname
+    if not identity or len(identity) > MAX_IDENTITY_BYTES or len(hostname) > MAX_HOSTNAME_BYTES:
+        raise ValueError("an identity or host name is too long for a message")
+    return b"".join((head, _SIZE.pack(len(identity)), identity, bytes((len(hostname),)), hostname))
+
+
+def _read_lease(value: bytes) -> LeaseRecord:
+    address, state, remaining_s, age_s, kept_s, chaddr = _LEASE_HEAD.unpack_from(value)
+    position = _LEASE_HEAD.size
+    (size,) = _SIZE.unpack_from(value, position)
+    position += _SIZE.size
+    identity = checked_identity(value[position : position + size])
+    position += size
+    end = position + 1 + value[position]
+    if end > len(value):
+        raise DecodeError("extension-malformed")
+    return LeaseRecord(address, state, remaining_s, age_s, kept_s, chaddr, identity, value[position + 1 : end])
+
+
+def _read_leases(fields: Fields) -> tuple[LeaseRecord, ...]:
+    return tuple(_read_lease(value) for value in all_fields(fields, _LEASE))
+
+
+def _write_section(section: Section) -> bytes:
+    flags = _RESET * section.is_reset | _MORE * section.has_more | _DROP * section.is_dropped
+    flags |= _YOURS * section.is_yours | _LOST * section.is_lost
+    parts = [_BLOCK.pack(section.index, section.stream, section.sequence, flags), bytes((len(section.leases),))]
+    for lease in section.leases:
+        value = _write_lease(lease)
+        parts += (FIELD_HEAD.pack(_LEASE, len(value)), value)
+    return b"".join(parts)
+
+
+def _read_section(value: bytes) -> Section:
+    index, stream, sequence, flags = _BLOCK.unpack_from(value)
+    fields = read_fields(value, _BLOCK.size + 1, value[_BLOCK.size])
+    return Section(
+        index, stream, sequence, _read_leases(fields), bool(flags & _RESET), bool(flags & _MORE), bool(flags & _DROP),
+        bool(flags & _YOURS), bool(flags & _LOST),
+    )  # fmt: skip
+
+
+def _write_progress(block: Progress) -> bytes:
+    flags = _UNKNOWN * block.is_unknown | _REFUSED * block.is_refused | _PROLONGED * block.has_prolonged
+    return _BLOCK.pack(block.index, block.stream, block.sequence, flags)
+
+
+def _read_progress(value: bytes) -> Progress:
+    index, stream, sequence, flags = _BLOCK.unpack_from(value)
+    return Progress(index, stream, sequence, bool(flags & _UNKNOWN), bool(flags & _REFUSED), bool(flags & _PROLONGED))
+
+
+def _write_handover(m: HandoverMessage) -> Encoded:
+    fixed = _HANDOVER.pack(m.index, m.promised_s, m.part, m.parts)
+    return c.HANDOVER, _IS_GIFT * m.is_gift, fixed, [(_LEASE, _write_lease(lease)) for lease in m.leases]
+
+
+def _read_handover(flags: int, fixed: tuple[int, int, int, int], fields: Fields) -> HandoverMessage:
+    index, promised_s, part, parts = fixed
+    if not part < parts:
+        raise DecodeError("extension-malformed")
+    return HandoverMessage(index, promised_s, part, parts, _read_leases(fields), bool(flags & _IS_GIFT))
+
+
+RetiredMessage = HandoverMessage | HandoverAck | Replicate | ReplicateAck
+RETIRED_WRITERS: dict[type, Callable[..., Encoded]] = {
+    HandoverMessage: _write_handover,
+    HandoverAck: lambda m: (c.HANDOVER_ACK, 0, _INDEX.pack(m.index), ()),
+    Replicate: lambda m: (c.REPLICATE, 0, b"", [(_SECTION, _write_section(section)) for section in m.sections]),
+    ReplicateAck: lambda m: (c.REPLICATE_ACK, 0, b"", [(_PROGRESS, _write_progress(block)) for block in m.blocks]),
+}
+RETIRED_READERS: dict[int, tuple[struct.Struct, Callable[..., RetiredMessage]]] = {
+    c.HANDOVER: (_HANDOVER, _read_handover),
+    c.HANDOVER_ACK: (_INDEX, lambda flags, f, fields: HandoverAck(f[0])),
+    c.REPLICATE: (
+        _NOTHING,
+        lambda flags, f, fields: Replicate(tuple(_read_section(v) for v in all_fields(fields, _SECTION))),
+    ),
+    c.REPLICATE_ACK: (
+        _NOTHING,
+        lambda flags, f, fields: ReplicateAck(tuple(_read_progress(v) for v in all_fields(fields, _PROGRESS))),
+    ),
+}
