@@ -1,4 +1,4 @@
-"""The address field of lease messages, whose byte order tells on the sender's machine."""
+"""Encode and decode the address in lease messages, which ddhcpd sends in host byte order."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final
 
 
 class AddressOrder(enum.Enum):
-    """LITTLE: as little-endian classic nodes write 10.0.161.160, ``a0 a1 00 0a``; BIG: ``0a 00 a1 a0``."""
+    """The byte order of an address field: 10.0.161.160 is ``a0 a1 00 0a`` in LITTLE, ``0a 00 a1 a0`` in BIG."""
 
     LITTLE = "little"
     BIG = "big"
@@ -18,19 +18,17 @@ _BIG: Final = AddressOrder.BIG
 
 
 def write_address(address: int, order: AddressOrder) -> bytes:
-    """The 4 bytes of ``address`` in ``order``."""
+    """Encode an IPv4 address in the given byte order."""
     return address.to_bytes(4, "little" if order is _LITTLE else "big")
 
 
 def read_address(
     field: bytes, prefix: int, prefix_len: int, known: AddressOrder | None
 ) -> tuple[int, AddressOrder, bool] | None:
-    """Read an address field of 4 bytes: ``(address, order, unambiguous)``, or None if neither order gives an
-    address in the pool.
+    """Decode an address field in the byte order that yields an address in the prefix.
 
-    The reading that lies in the pool is meant; where both do, ``known`` (the order this peer was last seen to
-    use unambiguously) decides, else little-endian. A palindrome reads the same both ways and tells nothing of
-    the peer.
+    Returns ``(address, order, unambiguous)``, or None if neither order does. If both do, the peer's ``known`` order
+    decides, else little-endian.
     """
     shift = 32 - prefix_len
     little, big = int.from_bytes(field, "little"), int.from_bytes(field, "big")

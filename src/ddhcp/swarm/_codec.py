@@ -1,4 +1,4 @@
-"""Bytes to messages and back."""
+"""Encode and decode the common header and the messages of the classic protocol."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ Message = UpdateClaim | Inquire | LeaseMessage | Extension
 
 
 class SwarmCodec:
-    """Reads and writes the messages of one swarm on behalf of one node.
+    """Encodes and decodes peer messages for one node.
 
-    ``node_id``: 8 bytes. ``prefix`` (integer), ``prefix_len`` in bits and ``block_size`` in addresses name
-    the swarm; a packet that differs in any of them belongs to another one. The writers raise
-    :class:`ValueError` for more than one packet holds, :class:`struct.error` for a number outside its field.
+    ``node_id`` has 8 bytes. ``prefix``, ``prefix_len`` and ``block_size`` identify the swarm; packets with other values
+    are rejected. Encoding raises :class:`ValueError` if a message exceeds one packet, and :class:`struct.error` if a
+    number exceeds its field.
     """
 
     def __init__(self, node_id: bytes, prefix: int, prefix_len: int, block_size: int) -> None:
@@ -41,7 +41,7 @@ class SwarmCodec:
         self._head = node_id + self._swarm
 
     def update_claim(self, claims: Sequence[tuple[int, int]]) -> bytes:
-        """UPDATECLAIM of (block index, timeout in s) pairs, at most ``MAX_CLAIMS_PER_PACKET``."""
+        """Encode an UPDATECLAIM of at most ``MAX_CLAIMS_PER_PACKET`` (block index, timeout in s) pairs."""
         if len(claims) > c.MAX_CLAIMS_PER_PACKET:
             raise ValueError(f"{len(claims)} claims do not fit into one packet ({c.MAX_CLAIMS_PER_PACKET})")
         parts = [self._head, _HEADER_TAIL.pack(c.UPDATECLAIM, len(claims))]
@@ -49,13 +49,13 @@ class SwarmCodec:
         return b"".join(parts)
 
     def inquire(self, indices: Sequence[int]) -> bytes:
-        """INQUIRE for blocks, at most ``MAX_INQUIRIES_PER_PACKET``; with none, an empty but valid packet."""
+        """Encode an INQUIRE for zero to ``MAX_INQUIRIES_PER_PACKET`` blocks."""
         if len(indices) > c.MAX_INQUIRIES_PER_PACKET:
             raise ValueError(f"{len(indices)} inquiries do not fit into one packet ({c.MAX_INQUIRIES_PER_PACKET})")
         return self._head + _HEADER_TAIL.pack(c.INQUIRE, len(indices)) + struct.pack(f"!{len(indices)}I", *indices)
 
     def lease_message(self, command: int, address_field: bytes, xid: int, lease_time_s: int, chaddr: bytes) -> bytes:
-        """RENEWLEASE, LEASEACK, LEASENAK or RELEASE, with count 0 as classic nodes send it."""
+        """Encode a RENEWLEASE, LEASEACK, LEASENAK or RELEASE, with count 0 as ddhcpd sends it."""
         return (
             self._head
             + _HEADER_TAIL.pack(command, 0)
@@ -63,7 +63,7 @@ class SwarmCodec:
         )
 
     def extension(self, command: int, payload: bytes, count: int = 0) -> bytes:
-        """A command of ours (32..48); the payload is at most ``MAX_EXTENSION_PAYLOAD`` bytes."""
+        """Encode an extension command (32..48) with at most ``MAX_EXTENSION_PAYLOAD`` bytes of payload."""
         if not c.FIRST_EXTENSION <= command <= c.LAST_EXTENSION:
             raise ValueError(f"command {command} is not an extension")
         if len(payload) > c.MAX_EXTENSION_PAYLOAD:
@@ -71,12 +71,12 @@ class SwarmCodec:
         return self._head + _HEADER_TAIL.pack(command, count) + payload
 
     def write(self, message: ExtensionMessage) -> bytes:
-        """A message of ours. Raises ValueError or struct.error for what does not fit."""
+        """Encode an extension message. Raises ValueError or struct.error if it does not fit."""
         command, count, payload = write_extension(message)
         return self.extension(command, payload, count)
 
     def decode(self, data: bytes) -> tuple[bytes, Message]:
-        """The sender's node id (8 bytes) and the message. Raises :class:`DecodeError`."""
+        """Decode a datagram of this swarm into the sender's node id and the message. Raises :class:`DecodeError`."""
         _check_size(data)
         if data[8:14] != self._swarm:
             raise DecodeError("foreign-swarm")
@@ -86,15 +86,14 @@ class SwarmCodec:
 
 
 def decode(data: bytes) -> tuple[Header, Message]:
-    """Read a message of any swarm. Raises :class:`DecodeError`. A node uses :meth:`SwarmCodec.decode`, which
-    refuses other swarms."""
+    """Decode a datagram of any swarm, unlike :meth:`SwarmCodec.decode`. Raises :class:`DecodeError`."""
     _check_size(data)
     header = Header(*_HEADER.unpack_from(data))
     return header, _decode_body(header.command, header.count, data[c.HEADER_SIZE :])
 
 
 def encode(header: Header, message: Message) -> bytes:
-    """The inverse of :func:`decode`: the header as it stands, whatever its count says, then the body."""
+    """Encode a header and a message, without checking the header's count. The inverse of :func:`decode`."""
     head = _HEADER.pack(
         header.node_id, header.prefix, header.prefix_len, header.block_size, header.command, header.count
     )
@@ -118,7 +117,7 @@ def _check_size(data: bytes) -> None:
 
 
 def _decode_body(command: int, count: int, body: bytes) -> Message:
-    """What follows the header. Raises :class:`DecodeError` unless its length fits exactly."""
+    """Decode a message body. Raises :class:`DecodeError` unless its length matches exactly."""
     if command == c.UPDATECLAIM:
         _check_length(body, count * _CLAIM.size)
         return _update_claim(body)
@@ -139,8 +138,7 @@ def _read(data: bytes) -> tuple[bytes, Message]:
 
 @lru_cache(maxsize=REMEMBERED)
 def _read_again(data: bytes) -> tuple[bytes, Message]:
-    """The same of what is said to all: a node says it again and again, and where several nodes run in one process (the
-    simulator) each of them is given the same bytes. So the message that comes of it is not to be changed by anybody."""
+    """Decode a multicast message through a cache, as these repeat often. Callers must not modify the result."""
     return _read(data)
 
 

@@ -1,12 +1,15 @@
-"""How the readers of this package refuse."""
+"""The exception that the peer protocol's decoders raise."""
 
 from __future__ import annotations
 
 
 class DecodeError(ValueError):
-    """A datagram that is not for us or not well formed; ``reason`` is a stable name to count it under:
-    ``too-short``, ``too-long``, ``foreign-swarm``, ``unknown-command`` or ``length-mismatch``; for an extension
-    ``unknown-extension``, ``extension-too-new``, ``extension-too-short`` or ``extension-malformed``."""
+    """A datagram is malformed or belongs to another swarm.
+
+    ``reason`` is a stable counter name: ``too-short``, ``too-long``, ``foreign-swarm``, ``unknown-command`` or
+    ``length-mismatch``; for extensions ``unknown-extension``, ``extension-too-new``, ``extension-too-short`` or
+    ``extension-malformed``.
+    """
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)

@@ -1,13 +1,9 @@
-"""The bytes of what only our nodes say to each other.
+"""Encode and decode ddhcp's extension messages.
 
-A message begins with the common header (16 bytes), the version that a reader must know (1 byte) and flags (1 byte).
-The fixed part of its command follows, then the fields. The header's count says how many there are. Each has a type (1
-byte), a length (2 bytes) and a value.
-
-A reader skips a field whose type it does not know. Within a value it skips what follows the part that it knows. So a
-later version may add to any message.
-
-All integers are big-endian; times are durations in seconds, never instants, because no two clocks agree.
+The 16-byte header is followed by the minimum version (1 byte), flags (1 byte), a fixed part that depends on the
+command, and as many fields as the header's count. A field has a type (1 byte), a length (2 bytes) and a value. Decoders
+skip unknown fields and trailing bytes in a value, so later versions can extend any message. Integers are big-endian.
+Times are durations in seconds, because clocks are not synchronised.
 """
 
 from __future__ import annotations
@@ -55,7 +51,7 @@ from ._older_versions import RETIRED_READERS, RETIRED_WRITERS
 from ._subnets import SUBNETS_FIXED, Subnets, read_subnets, write_subnets
 from .sync import SYNC_HEAD, Sync, read_block_section, write_block_section
 
-REMEMBERED: Final = 64  # messages to all, of at most 1.4 kB, that are not read anew when they are heard again
+REMEMBERED: Final = 64  # cached multicast messages, of at most 1.4 kB each
 _ADDRESS_SIZE = 16
 
 # Field types.
@@ -90,7 +86,7 @@ _SERVED_LINK: Final = struct.Struct("!IB8s")
 
 
 def write_extension(message: ExtensionMessage) -> tuple[int, int, bytes]:
-    """``(command, count, payload)`` of a message. Raises ValueError or struct.error for what does not fit its field."""
+    """Encode a message as ``(command, count, payload)``. Raises ValueError or struct.error if it does not fit."""
     command, flags, fixed, fields = _WRITERS[type(message)](message)
     parts = [_HEAD.pack(VERSION, flags), fixed]
     count = 0
@@ -103,8 +99,7 @@ def write_extension(message: ExtensionMessage) -> tuple[int, int, bytes]:
 
 
 def read_extension(extension: Extension) -> ExtensionMessage:
-    """The message in an extension's payload. Raises :class:`DecodeError` with the reason ``unknown-extension``,
-    ``extension-too-new``, ``extension-too-short`` or ``extension-malformed``."""
+    """Decode the payload of an extension message. Raises :class:`DecodeError`."""
     if extension.command == c.LOCATE or extension.command == c.HELLO:
         return _read_again(extension.command, extension.count, extension.payload)
     return _read(extension.command, extension.count, extension.payload)
@@ -112,8 +107,7 @@ def read_extension(extension: Extension) -> ExtensionMessage:
 
 @lru_cache(maxsize=REMEMBERED)
 def _read_again(command: int, count: int, payload: bytes) -> ExtensionMessage:
-    """The same of what is said to all: where several nodes run in one process (the simulator), it is read once for all
-    of them. The messages that come of it cannot be changed."""
+    """Decode a multicast extension through a cache, which simulated nodes share. The results are immutable."""
     return _read(command, count, payload)
 
 
@@ -138,7 +132,7 @@ def _read(command: int, count: int, payload: bytes) -> ExtensionMessage:
 
 
 def client_size(client: WantedClient) -> int:
-    """How many bytes a client takes in a LOCATE, its field's head included."""
+    """Return the encoded size of one client in a LOCATE, including the field header."""
     return FIELD_HEAD.size + _ASKED_CLIENT.size + len(client.identity)
 
 
@@ -158,7 +152,7 @@ def _read_client(value: bytes) -> WantedClient:
 
 
 def _read_text(fields: Fields, kind: int, longest: int) -> str:
-    """Text from outside that people will read: what is not printable is replaced."""
+    """Decode a text field from a peer, replacing unprintable characters."""
     value = next(all_fields(fields, kind), b"")[:longest]
     return "".join(chr(x) if 32 <= x < 127 else "?" for x in value)
 

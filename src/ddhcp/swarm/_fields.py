@@ -8,7 +8,7 @@ from typing import Final
 
 from ._errors import DecodeError
 
-MAX_IDENTITY_BYTES = 256  # a mark of kind and a client identifier of at most 255 bytes
+MAX_IDENTITY_BYTES = 256  # a type byte and a client identifier of at most 255 bytes
 MAX_HOSTNAME_BYTES = 255
 FIELD_HEAD: Final = struct.Struct("!BH")
 Fields = Iterable[tuple[int, bytes]]
@@ -16,7 +16,7 @@ Encoded = tuple[int, int, bytes, Fields]
 
 
 def read_fields(data: bytes, position: int, count: int) -> list[tuple[int, bytes]]:
-    """The ``count`` fields that fill ``data`` from ``position`` exactly."""
+    """Parse ``count`` fields that must exactly fill ``data`` from ``position`` on."""
     fields = []
     for _ in range(count):
         if position + FIELD_HEAD.size > len(data):
@@ -33,7 +33,7 @@ def read_fields(data: bytes, position: int, count: int) -> list[tuple[int, bytes
 
 
 def one_field(fields: Fields, kind: int) -> bytes:
-    """The value of the one field of that type."""
+    """Return the value of a field that must occur exactly once."""
     values = [value for found, value in fields if found == kind]
     if len(values) != 1:
         raise DecodeError("extension-malformed")

@@ -1,4 +1,4 @@
-"""The messages as values."""
+"""The message types of the classic protocol."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from dataclasses import dataclass
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Header:
-    """The first 16 bytes of every message, for readers that are not bound to one swarm.
+    """The 16-byte header of every peer message.
 
-    ``node_id``: the sender's, 8 bytes. ``prefix`` (integer), ``prefix_len`` in bits and ``block_size`` in
-    addresses name its swarm. ``command`` and ``count`` say how to read the rest.
+    ``node_id``: the sender's, 8 bytes. ``prefix``, ``prefix_len`` and ``block_size`` identify its swarm. ``command``
+    and ``count`` determine the body.
     """
 
     node_id: bytes
@@ -23,7 +23,7 @@ class Header:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Claim:
-    """One claimed block: its index, for how many seconds (0-65535; 0 gives it up), and the reserved byte."""
+    """A block's index and claim lifetime in seconds (up to 65535; 0 releases the block)."""
 
     index: int
     timeout_s: int
@@ -32,25 +32,24 @@ class Claim:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class UpdateClaim:
-    """The sender owns (or, with timeout 0, gives up) these blocks."""
+    """UPDATECLAIM: announces or releases the sender's blocks."""
 
     claims: tuple[Claim, ...]
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Inquire:
-    """The sender wants these blocks; an empty one is valid and asks for nothing."""
+    """INQUIRE: declares the intent to claim blocks. An empty one asks ddhcp nodes to announce their claims."""
 
     indices: tuple[int, ...]
 
 
 @dataclass(slots=True, init=False)
 class LeaseMessage:
-    """RENEWLEASE, LEASEACK, LEASENAK or RELEASE (``command``).
+    """A RENEWLEASE, LEASEACK, LEASENAK or RELEASE, as given by ``command``.
 
-    ``address_field``: the 4 raw bytes, whose order is the sender's affair (:func:`ddhcp.swarm.read_address`
-    reads them); ``xid``: of the client's DHCP message; ``lease_time_s``: 0 from classic nodes; ``chaddr``:
-    16 bytes.
+    ``address_field``: 4 bytes in the sender's byte order; see :func:`ddhcp.swarm.read_address`. ``xid`` and ``chaddr``
+    (16 bytes) come from the client's message. Classic nodes send a ``lease_time_s`` of 0.
     """
 
     command: int
@@ -69,7 +68,7 @@ class LeaseMessage:
 
 @dataclass(slots=True, init=False)
 class Extension:
-    """A command that only our nodes speak; the payload is read where it is understood."""
+    """A ddhcp extension message whose payload has not been decoded yet."""
 
     command: int
     count: int

@@ -30,18 +30,17 @@ _HANDOVER: Final = struct.Struct("!IHBB")
 _BLOCK: Final = struct.Struct("!IIIB")
 _LEASE_HEAD: Final = struct.Struct("!IBIII16s")
 _SIZE: Final = struct.Struct("!H")
-PROGRESS_SIZE = FIELD_HEAD.size + _BLOCK.size  # and in a REPLICATE-ACK
+PROGRESS_SIZE = FIELD_HEAD.size + _BLOCK.size  # bytes per block in a REPLICATE-ACK
 SECTION_OVERHEAD = FIELD_HEAD.size + _BLOCK.size + 1  # bytes of a section beside its leases
 
 
 @dataclass(slots=True)
 class LeaseRecord:
-    """A binding as one node tells it to another.
+    """A binding in a HANDOVER or REPLICATE message.
 
-    ``state``: one of the ``LEASE_…`` numbers. ``remaining_s``: until it ends, or a declined address's probation does.
-    ``age_s``: since this client got this address, 0 if unknown. ``kept_s``: for how long the address is kept for this
-    client after the lease. ``chaddr``: 16 bytes. ``identity``: the client's key, at most 256 bytes. ``hostname``: at
-    most 255 bytes, b"" if the client sent none.
+    ``state``: a ``LEASE_…`` constant. ``remaining_s``: until the lease or probation ends. ``age_s``: since the binding
+    began, 0 if unknown. ``kept_s``: the grace period after expiry. ``chaddr`` has 16 bytes, ``identity`` at most 256
+    and ``hostname`` at most 255.
     """
 
     address: int
@@ -56,10 +55,9 @@ class LeaseRecord:
 
 @dataclass(frozen=True, slots=True)
 class HandoverMessage:
-    """HANDOVER, of version 0.1 alone: part ``part`` of ``parts`` of the leases of block ``index``, promised for
-    ``promised_s`` more seconds.
+    """HANDOVER (version 0.1): one part of the leases of block ``index``, whose claim has ``promised_s`` left.
 
-    ``is_gift``: the block itself is handed over; otherwise the receiver owns it already, having won it in a dispute.
+    ``is_gift``: ownership is transferred too; otherwise the receiver has won the block in a dispute.
     """
 
     index: int
@@ -72,18 +70,19 @@ class HandoverMessage:
 
 @dataclass(frozen=True, slots=True)
 class HandoverAck:
-    """HANDOVER-ACK: the receiver has the leases of block ``index``, durably."""
+    """HANDOVER-ACK: confirms that the leases of block ``index`` are persisted."""
 
     index: int
 
 
 @dataclass(slots=True)
 class Section:
-    """The news of one block in a REPLICATE. ``stream``: drawn anew with each reset. ``sequence``: one more than the
-    last section's of the stream, from 1. ``is_reset``: forget what you have of this block first. ``has_more``: the
-    sender has more to tell, so the replica is not complete yet. ``is_dropped``: forget the block, it is kept elsewhere.
-    ``is_yours``: the sender stops, and the block is the receiver's. ``is_lost``: the receiver has won the block from
-    the sender, which had these leases in it.
+    """The changes to one block in a REPLICATE message.
+
+    ``stream``: a random id, new after each reset. ``sequence``: counts the stream's sections from 1.
+    ``is_reset``: the receiver first discards its replica. ``has_more``: the replica is still incomplete.
+    ``is_dropped``: the receiver is no longer a replica.
+    ``is_yours``: the sender is stopping and transfers the block. ``is_lost``: the receiver won it in a dispute.
     """
 
     index: int
@@ -99,15 +98,18 @@ class Section:
 
 @dataclass(slots=True)
 class Replicate:
-    """REPLICATE: the owner tells a replica what changed in its blocks."""
+    """REPLICATE: carries lease changes from an owner to a replica."""
 
     sections: tuple[Section, ...]
 
 
 @dataclass(slots=True)
 class Progress:
-    """How far a replica is with one block. ``is_unknown``: it has no such stream and needs a reset. ``is_refused``: it
-    will not keep this block. ``has_prolonged``: it prolonged a lease that was said to have ended."""
+    """A replica's position in the REPLICATE stream of one block.
+
+    ``is_unknown``: it needs a reset. ``is_refused``: it will not store the block. ``has_prolonged``: it has renewed a
+    lease that was reported as ended.
+    """
 
     index: int
     stream: int
@@ -125,7 +127,7 @@ class ReplicateAck:
 
 
 def record_size(record: LeaseRecord) -> int:
-    """How many bytes a lease takes in a message, its field's head included."""
+    """Return the encoded size of a lease record, including the field header."""
     return FIELD_HEAD.size + _LEASE_HEAD.size + _SIZE.size + len(record.identity) + 1 + len(record.hostname)
 
 

@@ -1,13 +1,10 @@
-"""Messages that only holders of a key can write (keyed BLAKE2b, RFC 7693).
+"""Authenticate peer messages with a shared key (keyed BLAKE2b, RFC 7693).
 
-A sealed message is the extension SEALED in the header of the message inside it: version (1), half of the stamp (1), key
-id (4), the sender's epoch (8), its number (8), the tag (16), and the command, the count and the body of the message
-inside. The other half of the stamp stands where a message has its count. The tag covers all of that and, though they
-are not sent, the sender's and the receiver's address, so that a message cannot be sent on to somebody else or thrown
-back at its sender.
+The SEALED extension reuses the header of the inner message, with the timestamp's high byte as the count. Then follow
+version (1), the timestamp's low byte (1), key id (4), epoch (8), sequence number (8), tag (16), and the inner command,
+count and body. The tag also covers the source and destination addresses, which prevents redirection and reflection.
 
-The stamp tells when the message was sealed; a sender that keeps no time leaves it at 0. Telling a message from its
-repetition, and a recent one from an old one, is up to the receiver, by epoch, number and stamp.
+Replay detection is left to the receiver. A timestamp of 0 means that the sender provides none.
 """
 
 from __future__ import annotations
@@ -37,14 +34,14 @@ MAX_STAMP = 0xFFFF
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """A secret that the nodes of a swarm share. ``key_id``: what a sealed message names it by."""
+    """A swarm's shared secret, and the ``key_id`` by which messages refer to it."""
 
     secret: bytes = field(repr=False)
     key_id: bytes
 
     @classmethod
     def derive(cls, material: bytes) -> Key:
-        """The key that follows from what a key file holds. Raises ValueError if that is too little."""
+        """Derive a key from the contents of a key file. Raises ValueError if they are too short."""
         if len(material) < MIN_KEY_BYTES:
             raise ValueError(f"{len(material)} bytes are too few for a key; give {MIN_KEY_BYTES} or more")
         secret = blake2b(material, digest_size=_SECRET_SIZE, person=b"ddhcp-key").digest()
@@ -53,8 +50,7 @@ class Key:
 
 @dataclass(frozen=True, slots=True)
 class KeyRing:
-    """``signing``: the key for what this node sends. ``accepted``: all keys it believes, ``signing`` among them.
-    ``is_mixed``: messages that are not sealed are sent and heard as well, for the time of a migration."""
+    """The ``signing`` key and all ``accepted`` keys. ``is_mixed`` also allows unauthenticated messages."""
 
     signing: Key
     accepted: tuple[Key, ...]
@@ -69,8 +65,7 @@ class KeyRing:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Opened:
-    """What was sealed: the ``data`` of the message inside, as a datagram; its sender's ``epoch`` and ``number``; its
-    ``stamp``, 0 if it has none."""
+    """A verified inner datagram, with its sender's epoch, sequence number and timestamp (0 for none)."""
 
     data: bytes
     epoch: bytes
@@ -79,8 +74,11 @@ class Opened:
 
 
 class Sealer:
-    """Seals and opens messages with the keys of a ring. ``epoch``: 8 bytes that no earlier run of this node used.
-    ``number``: of the message sealed last. ``stamp``: for what is sealed from now on, from 1 to ``MAX_STAMP``."""
+    """Adds and verifies the authentication tags of peer messages.
+
+    ``epoch``: 8 bytes unique to this run of the node. ``number``: the last sequence number used. ``stamp``: the
+    timestamp for outgoing messages, from 1 to ``MAX_STAMP``.
+    """
 
     def __init__(self, ring: KeyRing, epoch: bytes) -> None:
         self.ring = ring
@@ -90,12 +88,12 @@ class Sealer:
         self._by_id = {key.key_id: key for key in ring.accepted}
 
     def renew(self, ring: KeyRing) -> None:
-        """Go on with other keys."""
+        """Switch to a new key ring."""
         self.ring = ring
         self._by_id = {key.key_id: key for key in ring.accepted}
 
     def seal(self, data: bytes, sender: bytes, destination: bytes) -> bytes:
-        """The datagram ``data``, sealed. The addresses have 16 bytes; that of a multicast is the group's."""
+        """Wrap a datagram in an authenticated envelope. For a multicast, ``destination`` is the group address."""
         self.number += 1
         key = self.ring.signing
         untagged = _SEAL.pack(VERSION, self.stamp & 0xFF, key.key_id, self.epoch, self.number, b"")[:-_TAG_SIZE]
@@ -104,8 +102,10 @@ class Sealer:
         return head + _tag(key, sender, destination, head, inside) + inside
 
     def open(self, data: bytes, source: bytes, destination: bytes) -> Opened:
-        """What is inside a sealed datagram. Raises :class:`DecodeError` with the reason ``unsealed``, ``bad-seal`` or
-        ``unknown-key``."""
+        """Verify and unwrap an authenticated datagram.
+
+        Raises :class:`DecodeError` with the reason ``unsealed``, ``bad-seal`` or ``unknown-key``.
+        """
         if not is_sealed(data):
             raise DecodeError("unsealed")
         if len(data) < _INSIDE_AT + 2 or len(data) > c.MAX_DATAGRAM or data[c.HEADER_SIZE] > VERSION:
@@ -122,7 +122,7 @@ class Sealer:
         return Opened(data[:_COMMAND_AT] + inside, epoch, number, data[_COUNT_AT] << 8 | stamp)
 
     def nonce(self) -> bytes:
-        """16 bytes that were never used before and that nobody without the key can foresee."""
+        """Return a unique 16-byte nonce that cannot be predicted without the key."""
         self.number += 1
         seed = self.epoch + self.number.to_bytes(8, "big")
         return blake2b(seed, digest_size=NONCE_SIZE, key=self.ring.signing.secret, person=b"ddhcp-nonce").digest()
@@ -134,12 +134,12 @@ def command_of(data: bytes) -> int | None:
 
 
 def is_sealed(data: bytes) -> bool:
-    """Whether a datagram is a sealed message, by its command."""
+    """Return whether a datagram has an authentication envelope, without verifying it."""
     return command_of(data) == c.SEALED
 
 
 def _tag(key: Key, source: bytes, destination: bytes, head: bytes, inside: bytes) -> bytes:
-    # The two addresses have a fixed length, and so has the head: no two messages give the same bytes here.
+    # The addresses and the head have fixed lengths, so the concatenation is unambiguous.
     mac = blake2b(source, digest_size=_TAG_SIZE, key=key.secret, person=b"ddhcp-seal")
     mac.update(destination)
     mac.update(head)

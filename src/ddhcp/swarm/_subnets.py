@@ -64,7 +64,7 @@ class Subnets:
 
 
 def pack_subnet(entry: SubnetEntry) -> bytes:
-    """Encode one entry."""
+    """Encode one entry of a subnet list."""
     flags = _IS_SERVED * entry.is_served | _IS_PREFIX * entry.is_prefix | _IS_CONFIGURED * entry.is_configured
     return _ENTRY.pack(
         entry.prefix, entry.prefix_len, flags, entry.first, entry.last, entry.size, entry.ranges, entry.reservations,
@@ -83,7 +83,7 @@ def _unpack_subnet(value: bytes) -> SubnetEntry:
 
 
 def write_subnets(message: Subnets) -> tuple[int, int, bytes, Iterable[tuple[int, bytes]]]:
-    """Return command, flags, fixed part and fields."""
+    """Encode a SUBNETS message as command, flags, fixed part and fields."""
     fields = [(_ENTRY_FIELD, pack_subnet(entry)) for entry in message.entries]
     fields += [(_USAGE_FIELD, _USAGE.pack(address, used)) for address, used in message.usage]
     fixed = SUBNETS_FIXED.pack(message.digest, message.seen, message.offset, message.total)
@@ -91,7 +91,7 @@ def write_subnets(message: Subnets) -> tuple[int, int, bytes, Iterable[tuple[int
 
 
 def read_subnets(flags: int, fixed: tuple[bytes, bytes, int, int], fields: list[tuple[int, bytes]]) -> Subnets:
-    """Decode a message from its parts."""
+    """Decode a SUBNETS message from its flags, fixed part and fields."""
     digest, seen, offset, total = fixed
     entries = tuple(_unpack_subnet(value) for kind, value in fields if kind == _ENTRY_FIELD)
     usage = tuple(_USAGE.unpack_from(value) for kind, value in fields if kind == _USAGE_FIELD)

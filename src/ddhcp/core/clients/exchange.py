@@ -1,4 +1,4 @@
-"""A client's message on its way to an answer."""
+"""Represent a client message in the pipeline, and suspend and resume its processing."""
 
 from __future__ import annotations
 
@@ -14,16 +14,20 @@ from .renewal_cache import KnownRenewal
 from .subnets.client_policy import ClientPolicy, PolicyResolver
 
 _MAC_SIZE = 6
-MAX_AWAITING = 1024  # clients that wait for a block to have an owner again
+MAX_AWAITING = 1024  # exchanges that wait for a block to get an owner
 
 
 @dataclass(slots=True, init=False)
 class Exchange:
-    """``request``: the message. ``terms``: what holds for its client. ``key``: the client's identity; ``link``: the
-    name of its link; ``chaddr``: its hardware address field, 16 bytes; ``source``: of the datagram; ``is_unicast``:
-    whether it was sent to this server alone; ``renewal``: how it was answered before, or where to note how it is
-    answered now, if it is one that may come again. ``alive_beside``: how many others with the same hardware address
-    were found to be there."""
+    """An admitted client message with its resolved policy.
+
+    ``key``: the client's identity.
+    ``link``: the name of the receiving interface.
+    ``chaddr``: the 16-byte hardware address field.
+    ``source``, ``is_unicast``: the datagram's source address and kind of destination.
+    ``renewal``: its entry in the renewal cache, if it is a renewal.
+    ``alive_beside``: how many leases were probed for reclaiming and found in use.
+    """
 
     request: Message
     terms: ClientPolicy
@@ -59,22 +63,21 @@ class Exchange:
 
 
 class Exchanges(Component):
-    """Takes up messages again that had to wait: for another node's word, for an address, or for a block whose owner
-    fell silent to have an owner again."""
+    """Resumes exchanges that waited for a probe, a peer or a block, under the policy that applies by then."""
 
     def __init__(self, state: State, orphans: Orphans, policies: PolicyResolver) -> None:
         super().__init__(state)
         self._orphans = orphans
         self._policies = policies
-        self._awaiting: dict[int, dict[bytes, Exchange]] = {}  # by block, then by client: of each the latest message
+        self._awaiting: dict[int, dict[bytes, Exchange]] = {}  # the latest message, by block and client
         self._awaiting_count = 0
 
     def await_owner(self, index: int, x: Exchange) -> None:
-        """A client waits for block ``index`` to have an owner again."""
+        """Suspend an exchange until block ``index`` has an owner."""
         waiting = self._awaiting.setdefault(index, {})
         if x.key not in waiting:
             if self._awaiting_count >= MAX_AWAITING:
-                return  # it asks again by itself
+                return  # the client will retransmit
             self._awaiting_count += 1
         waiting[x.key] = x
 
@@ -86,13 +89,13 @@ class Exchanges(Component):
         return is_orphan
 
     def take_awaiting(self, index: int) -> list[Exchange]:
-        """The messages that waited for block ``index``, with what holds for their clients now."""
+        """Remove and return the exchanges that waited for block ``index``."""
         waiting = self._awaiting.pop(index, {})
         self._awaiting_count -= len(waiting)
         return [current for x in waiting.values() if (current := self.refreshed(x)) is not None]
 
     def refreshed(self, x: Exchange) -> Exchange | None:
-        """The exchange with what holds for its client now, None if its link is gone."""
+        """Return an exchange under the current policy, or None if its link or subnet is gone."""
         link = self._policies.links.get(x.link)
         terms = self._policies.of(x.request, link) if link is not None else None
         if terms is None:
@@ -109,7 +112,7 @@ class Exchanges(Component):
             step(current, now)
 
     def resumed(self, request: Message, link_name: str) -> Exchange | None:
-        """The exchange for a request about which another node was asked."""
+        """Rebuild the exchange for a message that waited for a peer; None if its link or subnet is gone."""
         link = self._policies.links.get(link_name)
         terms = self._policies.of(request, link) if link is not None else None
         if terms is None:

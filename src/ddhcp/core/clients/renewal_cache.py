@@ -1,5 +1,4 @@
-"""What renewing clients sent before: a client's renewals are alike, byte for byte, but for the transaction's number and
-the seconds since it began. Such a message need not be read again, nor its answer built again."""
+"""Cache parsed renewals and their ACKs, since a client's renewals differ only in xid and secs."""
 
 from __future__ import annotations
 
@@ -12,17 +11,19 @@ from ..effects import Log, RunHook
 from ..state.limits import remember
 from .subnets.client_policy import ClientPolicy
 
-MAX_RENEWALS: Final = 4096  # messages, the first remembered forgotten first; some 9 MB with their answers
-MAX_SIZE: Final = 576  # bytes of a message; longer ones are not remembered
+MAX_RENEWALS: Final = 4096  # entries, evicted oldest first; about 9 MB
+MAX_SIZE: Final = 576  # bytes; longer messages are not cached
 _XID_AT: Final = 4
 _FLAGS_AT: Final = 10  # behind xid (4 bytes) and secs (2)
 
 
 @dataclass(slots=True, init=False)
 class KnownRenewal:
-    """A message and what was made of it. ``key``, ``hostname``: its client's identity, and what the client calls
-    itself. ``answer`` acknowledges ``address`` for ``lease_s`` seconds by ``terms``; None as long as the message has
-    not been answered so. ``told``: what tells others of that, None if it has not been told yet."""
+    """A parsed renewal with its cached reply.
+
+    ``answer`` is the ACK template for ``address``, ``lease_s`` and ``terms``. ``told`` holds the hook call and log line
+    for it. Both are None until first built.
+    """
 
     request: Message
     key: bytes
@@ -44,22 +45,22 @@ class KnownRenewal:
         self.told = None
 
     def find_answer(self, terms: ClientPolicy, address: int, lease_s: int) -> ReplyTemplate | None:
-        """The answer with these contents, if that is the one known."""
+        """Return the cached ACK template if it matches this policy, address and lease time."""
         return self.answer if terms is self.terms and address == self.address and lease_s == self.lease_s else None
 
     def learn(self, terms: ClientPolicy, address: int, lease_s: int, payload: bytes) -> None:
-        """The message was acknowledged with ``payload``."""
+        """Store the ACK ``payload`` as the template for later renewals."""
         self.terms, self.address, self.lease_s = terms, address, lease_s
         self.answer, self.told = ReplyTemplate(payload), None
 
     def again(self, data: bytes) -> Message:
-        """``data`` as a message: what :meth:`RenewalCache.find` found it to be, with a transaction of its own."""
+        """Return the cached message with the xid and secs of the datagram ``data``."""
         xid = data[4] << 24 | data[5] << 16 | data[6] << 8 | data[7]
         return self.request.repeated(xid, data[8] << 8 | data[9])
 
 
 class RenewalCache:
-    """Messages by all of their bytes that are the same each time."""
+    """Maps the bytes of a renewal, without xid and secs, to its cache entry."""
 
     __slots__ = ("_known",)
 
@@ -70,10 +71,10 @@ class RenewalCache:
         return len(self._known)
 
     def find(self, data: bytes) -> KnownRenewal | None:
-        """What is known of a message like ``data``."""
+        """Return the cache entry that matches a datagram, if any."""
         return self._known.get(data[:_XID_AT] + data[_FLAGS_AT:])
 
     def remember(self, data: bytes, renewal: KnownRenewal) -> None:
-        """Know ``data`` again from now on."""
+        """Cache a renewal, unless its datagram is too large."""
         if len(data) <= MAX_SIZE:
             remember(self._known, data[:_XID_AT] + data[_FLAGS_AT:], renewal, MAX_RENEWALS)

@@ -19,7 +19,7 @@ from .subnets.client_policy import ClientPolicy
 
 # T1 and T2 are spread by up to this share of the lease, so that clients do not renew in step.
 TIMER_JITTER: Final = 0.05
-# The members by name, for what every reply passes (see leases.py).
+# Enum attribute access is slow in Python 3.11.
 _ALWAYS: Final = Broadcast.ALWAYS
 _NEVER: Final = Broadcast.NEVER
 _NAK_TEXTS: Final = {  # option 56, by the reason that is logged
@@ -36,14 +36,14 @@ _NAK_TEXTS: Final = {  # option 56, by the reason that is logged
 
 
 def server_id(request: Message, terms: ClientPolicy) -> int:
-    """Option 54: what a relay wants there (RFC 5107), else the link's."""
+    """Return the value of option 54: the relay's override (RFC 5107), else this server's identifier."""
     if request.giaddr and c.OPT_RELAY_AGENT in request.options:
         return request.server_identifier_override or terms.server_id
     return terms.server_id
 
 
 class ReplySender(Component):
-    """Builds OFFER, ACK and NAK and emits them; notes and logs what is not answered."""
+    """Builds and emits OFFER, ACK and NAK messages, and records dropped requests."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -51,18 +51,18 @@ class ReplySender(Component):
         self.configure()
 
     def configure(self) -> None:
-        """Take a changed policy."""
+        """Apply the configured NAK rate limits."""
         limits = self._context.config.policy.limits
         self._nak_rate = RateLimiter(limits.nak_per_s, limits.nak_burst, limits.total_nak_per_s, limits.total_nak_burst)
 
     def offer(self, x: Exchange, address: int, lease_s: int, now: float) -> None:
-        """Offer an address; 0 tells a client that asked for it to do without IPv4 (RFC 8925)."""
+        """Send a DHCPOFFER. Address 0 is for clients that prefer IPv6-only operation (RFC 8925)."""
         self._context.tally.offers += 1
         self._decisions.note(x.chaddr, now, "DISCOVER", "offered", "", address)
         self._lease(x, c.OFFER, address, lease_s)
 
     def ack(self, x: Exchange, address: int, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
-        """Acknowledge a lease, once it is on disk, and tell hooks and log."""
+        """Send a DHCPACK once the lease is persisted, then run the hook and log the grant."""
         self._context.tally.acks += 1
         self._decisions.note(x.chaddr, now, "DISCOVER" if is_rapid else "REQUEST", "granted", "", address)
         self._lease(x, c.ACK, address, lease_s, is_rapid=is_rapid)
@@ -75,13 +75,13 @@ class ReplySender(Component):
             self._context.effects.extend(renewal.told)
 
     def inform(self, x: Exchange) -> None:
-        """Answer an INFORM: options, no lease."""
+        """Send the DHCPACK for a DHCPINFORM, with options but no lease."""
         self._context.tally.acks += 1
         payload = self._build(x, c.ACK, 0, None, 0, 0, is_rapid=False)
         self._send(x, c.ACK, payload, 0)
 
     def bootp(self, x: Exchange, address: int, now: float) -> None:
-        """Tell a BOOTP client the address that is reserved for it. It has that for ever, without a lease."""
+        """Send a BOOTP client its reserved address; no lease is recorded."""
         terms = x.terms
         self._context.count("dhcp.bootp")
         self._decisions.note(x.chaddr, now, "BOOTP", "granted", "", address)
@@ -92,7 +92,7 @@ class ReplySender(Component):
         self._send(x, c.ACK, payload, address)
 
     def nak(self, x: Exchange, reason: str, address: int, now: float, text: bytes = b"") -> None:
-        """Refuse an address. ``text`` is for the client's log, ``reason`` for ours."""
+        """Send a rate-limited DHCPNAK. ``reason`` is logged, and selects option 56 unless ``text`` is given."""
         if not self._nak_rate.allows(x.chaddr, now):
             self.ignore(x.request, x.link, "nak-rate", now, address)
             return
@@ -110,7 +110,7 @@ class ReplySender(Component):
         self._send(x, c.NAK, payload, 0)
 
     def ignore(self, request: Message, link: str, reason: str, now: float, address: int = 0) -> None:
-        """Say nothing, and remember and log why."""
+        """Drop a client message without a reply; count and log the reason."""
         context = self._context
         context.count(f"dhcp.drop.{reason}")
         message = c.MESSAGE_TYPE_NAMES.get(request.message_type, "BOOTP")
@@ -142,7 +142,7 @@ class ReplySender(Component):
     ) -> bytes:
         request, terms = x.request, x.terms
         sent = request.options
-        # A client that ends its strings with NUL gets ours so.
+        # Clients that NUL-terminate their strings expect the same from the server.
         options = terms.options_with_nul if sent.get(c.OPT_HOSTNAME, b"").endswith(b"\0") else terms.options
         given: Mapping[int, bytes] = options
         forced: tuple[int, ...] = ()
@@ -206,7 +206,7 @@ def _grant_notices(x: Exchange, address: int, lease_s: int) -> tuple[RunHook, Lo
 
 
 def relayed(request: Message) -> dict[str, object]:
-    """For a log line: the relay that a request came through and what that one said of it, if any."""
+    """Return the log fields for a request's relay agent and option 82, if it was relayed."""
     if not request.giaddr:
         return {}
     fields: dict[str, object] = {"relay": dotted_or_none(request.giaddr)}
@@ -219,7 +219,7 @@ def relayed(request: Message) -> dict[str, object]:
 def _answers(
     request: Message, terms: ClientPolicy, fqdn_policy: FqdnPolicy, *, is_rapid: bool, has_selected: bool
 ) -> dict[int, bytes]:
-    """Options that answer the client's own: RFC 4702 4, RFC 3011 2, RFC 4039 4."""
+    """Build the FQDN (RFC 4702 4), subnet selection (RFC 3011 2) and Rapid Commit (RFC 4039 4) reply options."""
     answers: dict[int, bytes] = {}
     fqdn = request.fqdn
     if fqdn is not None:

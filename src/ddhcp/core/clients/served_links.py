@@ -49,18 +49,17 @@ class ServedLinks(Component):
             self._policies.refresh()
 
     def up(self, link: ClientLink) -> None:
-        """Serve on a client link, or take its changed address into account."""
+        """Start serving a client link, or apply its changed addresses."""
         self._policies.links[link.name] = link
         self._on_links_changed()
 
     def down(self, name: str) -> None:
-        """Serve no more on a client link."""
+        """Stop serving a client link."""
         if self._policies.links.pop(name, None) is not None:
             self._on_links_changed()
 
     def set_option(self, code: int, value: bytes) -> None:
-        """Give clients option ``code`` from now on. Option 51 changes the lease time (in seconds, 4 bytes), 54 names
-        the server (an address, 4 bytes): values of another size change nothing."""
+        """Set a global DHCP option. Options 51 and 54 are ignored unless the value has 4 bytes."""
         if code == c.OPT_LEASE_TIME:
             if len(value) == 4 and any(value):
                 self._context.lease_time_s = int.from_bytes(value, "big")
@@ -68,20 +67,20 @@ class ServedLinks(Component):
                 self._policies.refresh()
             return
         if code == c.OPT_SERVER_ID and len(value) != 4:
-            return  # what is no address cannot name a server
+            return
         self._policies.node_options[code] = value
         self._policies.refresh()
         self._reserve_own()
 
     def remove_option(self, code: int) -> None:
-        """Give option ``code`` no more, nor what clients would get by default."""
+        """Remove a global DHCP option, and suppress its default value."""
         self._policies.node_options.pop(code, None)
         if any(link.surroundings is not None for link in self._policies.links.values()) and code in EXPECTED:
             self._policies.node_options[code] = b""
         self._policies.refresh()
 
     def reconfigure(self, before: NodeConfig, config: NodeConfig) -> None:
-        """Take a changed configuration."""
+        """Apply a changed configuration to the address plan and the client policies."""
         if config.options != before.options:
             self._policies.node_options = dict(config.options)
         is_replanned = config.policy != before.policy or config.pool != before.pool
@@ -92,7 +91,7 @@ class ServedLinks(Component):
         self._on_links_changed()
 
     def ensure_supply(self, now: float) -> None:
-        """Keep spare addresses of the subnets on this node's own links, as the node does of all others."""
+        """Keep spare addresses available in the directly attached subnets."""
         for zone in self._subnets_here:
             self._allocator.ensure_supply(zone, now)
 
@@ -126,7 +125,7 @@ class ServedLinks(Component):
         self._conflicts.configure()
 
     def _reserve_own(self) -> None:
-        """Keep the addresses of this server and of routers from clients."""
+        """Exclude the network, broadcast, server and router addresses from allocation."""
         pool = self._context.pool
         plan = self._leases.plan
         reserved = {x for x in plan.prefix.span if plan.zone_at(x) == 0 and plan.reservation(x) is None}

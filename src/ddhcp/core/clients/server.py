@@ -1,7 +1,13 @@
-"""What a datagram of a DHCP client sets off (RFC 2131 4.3): who is served at all, and which part answers.
+"""Run each datagram from a client link through the DHCP pipeline (RFC 2131 4.3).
 
-Where this server differs from a lone one, the mesh is the reason: every node carries the same server identifier, so a
-request may be about an address of any node's block, and only that block's owner may refuse it.
+1. Admit: ``Admission`` filters relays and denied clients, limits rates and balances load.
+2. Classify and select the subnet: ``PolicyResolver`` yields the policy of the ``Exchange``.
+3. Allocate: ``Allocator`` chooses or checks the address.
+4. Detect conflicts: ``ConflictDetector`` probes it.
+5. Commit and reply: ``LeaseCommitter`` binds it, and ``ReplySender`` builds the message.
+
+The handler of each message type drives stages 3 to 5. Nodes may share a server identifier, so a request can be about a
+peer's address; the handlers forward such requests.
 """
 
 from __future__ import annotations
@@ -28,13 +34,13 @@ from .renewal_cache import KnownRenewal, RenewalCache
 from .replies import ReplySender
 from .subnets.client_policy import PolicyResolver
 
-FOREIGN_SERVER_LOG_S: Final = 60.0  # how often the answers of another DHCP server are reported
+FOREIGN_SERVER_LOG_S: Final = 60.0  # interval between warnings about another DHCP server
 _BOOTP_SIGNS: Final = ("bootp", "bad-cookie")
-GIVEN_UP_AFTER_S: Final = 30.0  # the client of an older message has asked anew since, perhaps at another node
+GIVEN_UP_AFTER_S: Final = 30.0  # older messages are dropped; the client has retransmitted or moved on
 
 
 class Server(Component):
-    """DHCP on the client links of one node."""
+    """Parses and admits client messages, and dispatches them by message type."""
 
     def __init__(
         self,
@@ -61,7 +67,7 @@ class Server(Component):
         self._foreign_rate = RateLimiter(1 / FOREIGN_SERVER_LOG_S, 1)
 
     def receive(self, event: DhcpReceived, now: float) -> None:
-        """A datagram from a client link."""
+        """Process one datagram from a client link."""
         context = self._context
         context.tally.received += 1
         context.tally.received_bytes += len(event.data)
@@ -113,7 +119,7 @@ class Server(Component):
             if x.renewal is not None and x.renewal.answer is not None:
                 self._renewals.remember(event.data, x.renewal)
         elif event.waited_s > STALE_AFTER_S and kind in (c.RELEASE, c.DECLINE):
-            # While this node stood still its client may have had the address prolonged elsewhere.
+            # A peer may have renewed the lease while this message was queued.
             self._replies.ignore(x.request, x.link, "stale", now)
         elif kind == c.RELEASE:
             context.counters["dhcp.recv_release"] += 1
@@ -126,8 +132,10 @@ class Server(Component):
             self._on_inform(x, now)
 
     def _on_bootp(self, event: DhcpReceived, link: ClientLink, reason: str, now: float) -> bool:
-        """A client that speaks BOOTP has an address if one is reserved for it (RFC 1534 2). ``reason``: why its message
-        is no DHCP. Whether it was such a client."""
+        """Serve a BOOTP client that has a reserved address (RFC 1534 2). Returns whether the message was handled.
+
+        ``reason``: why it could not be parsed as DHCP.
+        """
         if reason not in _BOOTP_SIGNS or not self._context.config.policy.reservations:
             return False
         try:
@@ -143,7 +151,7 @@ class Server(Component):
         return True
 
     def _on_unreadable(self, event: DhcpReceived, reason: str, now: float) -> None:
-        """No client's message. The answers of another server are reported: it may be one nobody knows of."""
+        """Count an unparsable datagram, and warn if it is a reply from another DHCP server."""
         self._context.count(f"dhcp.drop.{reason}")
         self._context.log(
             logging.DEBUG, "datagram-dropped", reason=reason, source=dotted(event.source), link=event.link,
@@ -154,7 +162,7 @@ class Server(Component):
             self._context.log(logging.WARNING, "foreign-dhcp-server", address=dotted(event.source), link=event.link)
 
     def _on_inform(self, x: Exchange, now: float) -> None:
-        """RFC 2131 4.3.5: parameters only; no lease is looked at, nothing is refused."""
+        """Answer a DHCPINFORM with options, without consulting the lease table (RFC 2131 4.3.5)."""
         address = x.request.ciaddr or x.source
         if not self._admission.admit_inform(x, address, now):
             return
@@ -162,8 +170,7 @@ class Server(Component):
         self._context.effects.append(RunHook(("inform", dotted(address), mac_text(x.chaddr))))
 
     def client_located(self, news: ClientLocated, now: float) -> None:
-        """It is known whether another node has an address for a client: one that looks for it, or one that has another
-        than is reserved for it."""
+        """Resume the DISCOVER or REQUEST that waited for a peer lookup."""
         x = self._exchanges.resumed(news.request, news.link)
         if x is None:
             return
@@ -174,7 +181,7 @@ class Server(Component):
             self._requests.reserved_located(x, news, now)
 
     def block_settled(self, index: int, now: float) -> None:
-        """A block that clients wait for has an owner again, perhaps this node, or will have none."""
+        """Resume the exchanges that waited for block ``index`` to get an owner."""
         for x in self._exchanges.take_awaiting(index):
             if self._context.stopping:
                 return

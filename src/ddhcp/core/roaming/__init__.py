@@ -1,1 +1,1 @@
-"""Clients whose address belongs to another node."""
+"""Serve clients whose address belongs to another node."""

@@ -1,8 +1,8 @@
-"""Who knows where a client has its address: its registrars, two nodes that everybody finds by its hardware address.
+"""Keep a distributed directory of client addresses, so that a roaming client is found without a multicast.
 
-The owner of a lease tells them when it begins, once more when it is first renewed, in case that this was not heard, and
-again after nodes have come, gone or started anew. So a node to which a client moves need not ask everybody. A registrar
-that was asked about a new client, and knew nothing, has learnt by that who serves it, and need not be told at once.
+A hash of a client's MAC selects two nodes as its registrars. A lease is registered when it is granted, again at its
+first renewal in case of loss, and after membership changes. A query about an unknown client implicitly registers the
+querying node as its server.
 """
 
 from __future__ import annotations
@@ -21,32 +21,32 @@ from ..state.lease import LEASED, Lease
 from ..state.limits import remember
 from ..state.peers import Peer, Peers
 
-REGISTRARS: Final = 2  # of a client
-TOLD: Final = 2  # times that each of them is told of a lease
-INFORMED_AFTER: Final = 0.6  # of a lease: by then each client has renewed, and its registrars been told
-LOSSY: Final = 20  # a link loses much if it loses more than one refresh in so many
-MAX_REGISTERED: Final = 65536  # clients in each table here, some 10 MB; the oldest are forgotten
+REGISTRARS: Final = 2  # per client
+TOLD: Final = 2  # how often a lease is registered with each
+INFORMED_AFTER: Final = 0.6  # fraction of the lease time after which a new registrar knows all its clients
+LOSSY: Final = 20  # a link is lossy if it drops more than one refresh in this many
+MAX_REGISTERED: Final = 65536  # entries per table, about 10 MB; the oldest are evicted
 
 
 class ClientDirectory(Component):
-    """Tells the registrars of this node's clients, and is one of others' clients."""
+    """Registers this node's leases with their registrars, and stores the registrations of peers."""
 
     def __init__(self, state: State, placement: Placement) -> None:
         super().__init__(state)
         self._placement = placement
-        # By zone and hardware address: which address a client has, and who asked about one of which nobody knew.
+        # By zone and MAC: a client's address, and the first node that queried an unknown client.
         self._registry: OrderedDict[tuple[int, bytes], int] = OrderedDict()
         self._asking: OrderedDict[tuple[int, bytes], bytes] = OrderedDict()
-        # By hardware address: the registrar that knows by such a question who serves a client.
+        # By MAC: the registrar that already knows from a query that this node serves the client.
         self._informed: OrderedDict[bytes, bytes] = OrderedDict()
-        self._restarts = 0  # of other nodes
+        self._restarts = 0  # peer restarts seen
 
     def is_needed(self) -> bool:
         """Return whether a peer may have leases that this node does not store."""
         return self._context.has_carrier and not self._peers.are_all_partners(self._context.config.replicas)
 
     def of(self, chaddr: bytes, now: float) -> tuple[bytes, ...]:
-        """The registrars of a client, perhaps with this node among them."""
+        """Return the nodes that store a client's directory entry, which may include this one."""
 
         def is_there(address: bytes) -> bool:
             peer = self._peers.get(address)
@@ -56,10 +56,9 @@ class ClientDirectory(Component):
         return self._placement.first_before(zlib.crc32(chaddr), REGISTRARS, is_there, now)
 
     def to_ask(self, registrars: Sequence[bytes], now: float) -> list[Peer]:
-        """Which of its registrars are to be asked about a client that this node knows nothing of: one, as all are told
-        the same, unless much gets lost. One that came lately may not have been told yet."""
+        """Choose the registrars to query: one that has been up long enough, or all on a lossy link."""
         peers = [peer for address in registrars if (peer := self._peers.get(address)) is not None]
-        # One may seem lost that was not, as a node changes its pace.
+        # A change of the refresh interval looks like one loss.
         if any((peer.refreshes_lost - 1) * LOSSY > peer.refreshes for peer in peers):
             return peers
         came_at = {peer.address: peer.came_at for peer in peers} | {self._context.address: self._context.link_up_at}
@@ -68,12 +67,11 @@ class ClientDirectory(Component):
         return [peer for peer in peers if peer.address == best]
 
     def where(self, zone: int, chaddr: bytes) -> int | None:
-        """The address of a client in one subnet, as far as this node was told."""
+        """Return the registered address of a client in a zone, if any."""
         return self._registry.get((zone, chaddr))
 
     def served_by(self, zone: int, chaddr: bytes, asking: bytes) -> bytes:
-        """The node that is likely to serve a client of which nothing else is known: the first that asked about it, and
-        that may be who does now."""
+        """Return the first node that queried an unregistered client, recording ``asking`` if there was none."""
         if not self._context.has(Remedy.REGISTRARS):
             return asking
         server = self._asking.get((zone, chaddr), asking)
@@ -81,23 +79,23 @@ class ClientDirectory(Component):
         return server
 
     def note_informed(self, chaddr: bytes, registrar: bytes) -> None:
-        """A registrar was asked about a client and knew nothing."""
+        """Record that a query has shown a registrar that this node serves a client."""
         remember(self._informed, chaddr, registrar, MAX_REGISTERED)
 
     def replan(self) -> None:
-        """Find clients in the subnets that there are now."""
+        """Re-index the directory after the zones have changed."""
         plan = self._leases.plan
         registered = (((plan.zone_at(at) or 0, chaddr), at) for (_, chaddr), at in self._registry.items())
         self._registry = OrderedDict(registered)
 
     def register(self, chaddr: bytes, address: int) -> None:
-        """A client has ``address``, in another node's block."""
+        """Store a client's address in the directory."""
         key = self._leases.plan.zone_at(address) or 0, chaddr
         remember(self._registry, key, address, MAX_REGISTERED)
         self._asking.pop(key, None)
 
     def note(self, effects: Sequence[Effect], now: float) -> None:
-        """Learn from what an event has this node store which leases began or were renewed."""
+        """Register the leases that these effects grant or renew."""
         if not self.is_needed() or not self._context.has(Remedy.REGISTRARS):
             return
         for effect in list(effects):
@@ -107,7 +105,7 @@ class ClientDirectory(Component):
                     self._tell(lease, now)
 
     def on_started_anew(self) -> None:
-        """Another node has forgotten of which clients it is a registrar."""
+        """Have leases registered again, because a restarted peer has lost its directory."""
         self._restarts += 1
 
     def _tell(self, lease: Lease, now: float) -> None:

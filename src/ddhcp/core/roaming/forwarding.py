@@ -1,5 +1,4 @@
-"""Clients that are here and have an address of another node's: whether they may renew it is asked of its owner
-(RENEWLEASE)."""
+"""Forward a roaming client's REQUEST to the owner of its address (RENEWLEASE)."""
 
 from __future__ import annotations
 
@@ -30,20 +29,19 @@ from ..state.internal_events import RenewalAnswered
 from ..state.peers import Peer
 from .pending_requests import PendingRequests
 
-# After each of the askings; then the client's own retransmission is awaited.
+# Timeout of each attempt. After the last, the client's own retransmission starts over.
 RETRY_DELAYS_S = (0.25, 0.25, 0.5, 1.0, 2.0)
-MAX_VAIN_ATTEMPTS = 2  # askings for an address whose owner is not known: as a rule it has none
-OWN_WORD_AT_ATTEMPT = 3  # half a second has passed: whoever has a copy of the lease may speak for a silent owner
-MAX_FORWARDS = 1024  # requests under way at once; each is a client that will ask again if it gets no answer
-MAX_REDIRECTS = 2  # of one question: two nodes that take each other for the owner must not play ball with it
+MAX_VAIN_ATTEMPTS = 2  # attempts when the owner is unknown; usually there is none
+OWN_WORD_AT_ATTEMPT = 3  # from this attempt on, after half a second, replicas are asked too
+MAX_FORWARDS = 1024  # pending requests; further clients have to retransmit
+MAX_REDIRECTS = 2  # per request, to break redirect loops
 
 NAMES: Final = {RENEWLEASE: "renewlease", LEASEACK: "leaseack", LEASENAK: "leasenak", RELEASE: "release"}
 
 
 @dataclass(slots=True)
 class Forward:
-    """A client's request that waits for the word of its address's owner, b"" while that is not known. ``stand_ins``:
-    who was asked in its place."""
+    """A forwarded REQUEST. ``owner``: b"" if unknown. ``stand_ins``: the replicas that were also asked."""
 
     request: Message
     link: str
@@ -55,7 +53,7 @@ class Forward:
 
 
 class Forwarding(Component):
-    """Asks owners. What comes of it is told as ``RenewalAnswered``."""
+    """Sends and retries RENEWLEASE messages, and reports each result as ``RenewalAnswered``."""
 
     def __init__(
         self,
@@ -72,10 +70,10 @@ class Forwarding(Component):
             RETRY_DELAYS_S, MAX_FORWARDS, ask=self._send, give_up=self._on_silence
         )
 
-    # --- asking ---------------------------------------------------------------------------------
+    # --- requests ---------------------------------------------------------------------------------
 
     def ask(self, request: Message, link: str, address: int, lease_s: int, owner: bytes, now: float) -> None:
-        """Ask the owner whether this client may keep ``address``. A retransmission joins the request under way."""
+        """Ask ``owner`` whether a client may keep ``address``. A retransmission joins the pending request."""
         key = (request.xid, request.chaddr)
         forward = self.questions.get(key)
         if forward is not None:
@@ -86,8 +84,7 @@ class Forwarding(Component):
             self.questions.put(key, Forward(request, link, address, lease_s, owner), now)
 
     def ask_around(self, request: Message, link: str, address: int, lease_s: int, now: float) -> bool:
-        """Ask those who keep copies of an address's block, if it has an owner: none is known here, perhaps since its
-        latest announcements were not heard. False if there are none to ask."""
+        """Forward a REQUEST to the likely replicas of a block with no known owner. False if there are none."""
         if not self._context.is_replicated or not self._context.has(Remedy.GUARDIAN) or self._learning.is_under_way:
             return False
         if not any(peer.can(STORES_REPLICAS) and not peer.has_left for peer in self._peers):
@@ -96,12 +93,11 @@ class Forwarding(Component):
         return True
 
     def tell_released(self, request: Message, address: int, owner: bytes) -> None:
-        """Pass a client's RELEASE on to a classic owner. It drops it; nothing is lost by that."""
+        """Forward a client's RELEASE to a classic owner, without retries; ddhcpd ignores it."""
         self._tell(RELEASE, owner, request, address, 0)
 
     def _tell(self, command: int, to: bytes, request: Message, address: int, lease_s: int, attempt: int = 1) -> None:
-        """Send a lease message. As long as the byte order of a peer is unknown, every other attempt tries the other
-        one, unless that would name a second address of the pool: a node that reads one outside it says nothing."""
+        """Send a classic lease message, with the address in the byte order of the receiver."""
         peer = self._peers.get(to)
         order = peer.order if peer is not None else None
         pool = self._context.pool
@@ -116,7 +112,7 @@ class Forwarding(Component):
     def _send(self, forward: Forward, attempt: int, now: float) -> None:
         request, address, is_silent = forward.request, forward.address, attempt >= OWN_WORD_AT_ATTEMPT
         index = self._context.pool.index_of(address)
-        if not forward.redirects:  # the block may have changed hands since, or its owner have become known
+        if not forward.redirects:  # the owner may have changed since the last attempt
             forward.owner = self._authority.node_for(address, now) or forward.owner
         if forward.owner:
             self._tell(RENEWLEASE, forward.owner, request, address, forward.lease_s, attempt)
@@ -124,15 +120,15 @@ class Forwarding(Component):
         may_have_copies = not forward.owner or (owner is not None and owner.is_ours)
         asks_others = is_silent if forward.owner else attempt <= MAX_VAIN_ATTEMPTS
         if asks_others and may_have_copies and self._context.is_replicated:
-            # Its owner may not have reached all of the first ones: each time some more are asked.
+            # The actual replicas may lie further along the ring, so each attempt asks more nodes.
             count = len(forward.stand_ins) + MAX_STAND_INS
             forward.stand_ins = self._placement.stand_ins(index, forward.owner, now, count)
             for stand_in in forward.stand_ins:
                 self._tell(RENEWLEASE, stand_in, request, address, forward.lease_s)
         if not forward.owner and attempt == MAX_VAIN_ATTEMPTS + 1:
-            self._tell_result(forward, None)  # a late answer is passed on nevertheless
+            self._tell_result(forward, None)  # a late reply is still accepted
 
-    # --- answers --------------------------------------------------------------------------------
+    # --- replies ----------------------------------------------------------------------------------
 
     def _tell_result(self, forward: Forward, lease_s: int | None) -> None:
         self._context.internal_events.append(RenewalAnswered(forward.request, forward.link, forward.address, lease_s))
@@ -145,7 +141,7 @@ class Forwarding(Component):
         self._context.count("swarm.forwards_unanswered")
 
     def on_answer(self, message: LeaseMessage, peer: Peer, now: float) -> None:
-        """A LEASEACK or LEASENAK arrived. Who stands in for an owner cannot refuse."""
+        """Handle a LEASEACK or LEASENAK. A LEASENAK is accepted from the owner only."""
         forward = self.questions.get((message.xid, message.chaddr))
         is_stand_in = forward is not None and peer.address in forward.stand_ins and message.command == LEASEACK
         if forward is None or not (forward.owner == peer.address or is_stand_in):
@@ -154,7 +150,7 @@ class Forwarding(Component):
         pool = self._context.pool
         reading = read_address(message.address_field, pool.prefix, pool.prefix_len, None)
         if reading is not None and reading[2]:
-            peer.order = reading[1]  # the field comes back as it was sent: the peer understood it in this order
+            peer.order = reading[1]  # the echoed field shows which byte order the peer understood
         lease_s = forward.lease_s
         if not peer.is_ours:
             lease_s = classic_lease_s(lease_s, self._context.lease_time_s)
@@ -163,7 +159,7 @@ class Forwarding(Component):
         self._answered(forward, lease_s if message.command == LEASEACK else 0)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
-        """Who was asked names the owner. False if nothing of the kind was asked here."""
+        """Resend a forwarded REQUEST to the node that a REDIRECT names. False if no request matches."""
         key = (message.xid, message.chaddr)
         forward = self.questions.get(key)
         if forward is None or forward.address != message.address:

@@ -1,5 +1,7 @@
-"""Free addresses for another node's clients. A node that has none left, nor can have a block, asks owners for one
-(LOCATE). They keep it for that client for a moment, and grant it when the client asks for it, as to one that moved."""
+"""Borrow single addresses from peers when this node has none free and cannot claim a block (LOCATE).
+
+The lender holds the address as an offer, and grants it when the client's REQUEST is forwarded.
+"""
 
 from __future__ import annotations
 
@@ -17,15 +19,15 @@ from ..state.leases import SHORTEST_GRANT_S
 from ..state.peers import Peer, Peers
 from .pending_requests import PendingRequests
 
-DELAYS_S = (0.08, 0.08, 0.08)  # after each asking; then the client waits on
-MAX_LOANS: Final = 1024  # asked for at once
-LENDERS: Final = 2  # nodes that are asked, the second one if the first has none or is silent
-HAS_NONE_S: Final = 10.0  # one that had none is not asked again for so long
+DELAYS_S = (0.08, 0.08, 0.08)  # timeout of each attempt; afterwards the client stays queued
+MAX_LOANS: Final = 1024  # pending requests
+LENDERS: Final = 2  # peers tried in turn for one client
+HAS_NONE_S: Final = 10.0  # how long a peer without free addresses is skipped
 
 
 @dataclass(slots=True)
 class _Loan:
-    """A DISCOVER for which an address is wanted. ``lenders``: who may still have one."""
+    """A DISCOVER that waits for a borrowed address. ``lenders``: the peers that have not refused yet."""
 
     request: Message
     link: str
@@ -35,7 +37,7 @@ class _Loan:
 
 
 class Lending(Component):
-    """Borrows and lends. An address that was found is told as ``ClientLocated``."""
+    """Borrows and lends free addresses. A borrowed one is reported as ``ClientLocated``."""
 
     def __init__(self, state: State, authority: Authority, granting: Granting) -> None:
         super().__init__(state)
@@ -47,7 +49,7 @@ class Lending(Component):
         self._has_none_until: dict[bytes, float] = {}  # nodes that had no free address
 
     def borrow(self, request: Message, link: str, identity: bytes, zone: int, now: float) -> None:
-        """There is no free address here for the client of a DISCOVER: ask other owners for one of theirs."""
+        """Ask peers for a free address for the client of a DISCOVER."""
         key = (request.xid, request.chaddr)
         if (
             key in self.questions
@@ -70,17 +72,17 @@ class Lending(Component):
         return is_there and address not in self._has_none_until
 
     def locate(self, request: Message, identity: bytes, zone: int, *, wants_any: bool = False) -> Locate:
-        """The question where the client of a DISCOVER has an address in a subnet, or for any free one there."""
+        """Build a LOCATE for a client's existing address in a zone or, with ``wants_any``, for a free one."""
         near = self._leases.plan.address_in(zone) if zone or self._peers.other_homes else 0
         return Locate((WantedClient(request.xid, request.chaddr, identity),), wants_any, near)
 
     def _send(self, loan: _Loan, attempt: int, now: float) -> None:
-        """Ask the first lender, and the second if that is silent: of what both set aside a client can use but one."""
+        """Ask the first lender, and all of them on a retry, so that usually only one holds an address."""
         for lender in loan.lenders if attempt > 1 else loan.lenders[:1]:
             self._context.tell(lender, self.locate(loan.request, loan.identity, loan.zone, wants_any=True))
 
     def on_found(self, message: Found, peer: Peer, now: float) -> None:
-        """A lender has an address for the client, or none."""
+        """Handle a lender's reply: report the address, or try the next lender."""
         key = (message.xid, message.chaddr)
         loan = self.questions.get(key)
         if loan is None or peer.address not in loan.lenders:
@@ -98,7 +100,7 @@ class Lending(Component):
                 self.questions.take(key)
 
     def lend(self, client: WantedClient, zone: int, now: float) -> int | None:
-        """Keep a free address for another node's client for a moment; the same one if it asks again."""
+        """Hold and return a free address for a peer's client. A repeated request gets the same address."""
         lease = self._leases.in_zone(zone, client.identity, client.chaddr)
         if lease is not None and lease.state is OFFERED:
             address: int | None = lease.address

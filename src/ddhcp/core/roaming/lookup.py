@@ -1,7 +1,7 @@
-"""A client that moved and sends DISCOVER instead of REQUEST still gets its address.
+"""Find the existing lease of a roaming client that sends a DISCOVER.
 
-Where it has one is told by the address that it asks for, by the copies of leases kept here, or by its registrars. The
-owner of the address then confirms it. Classic owners are not asked: they acknowledge an address to anybody.
+Candidates come from option 50, the local replicas and the client directory, and the owner confirms them. Classic owners
+are not asked, because they acknowledge any client.
 """
 
 from __future__ import annotations
@@ -25,16 +25,19 @@ from .client_directory import ClientDirectory
 from .lending import Lending
 from .pending_requests import PendingRequests
 
-DELAYS_S = (0.08, 0.08, 0.08)  # after each asking; then the client gets another address: it soon asks again
-MAX_LOOKUPS: Final = 1024  # under way at once; each is a client that is waiting for its OFFER
-ASKED_ALL_PER_S: Final = 2.0  # questions to everybody, which only nodes of earlier versions need
+DELAYS_S = (0.08, 0.08, 0.08)  # timeout of each attempt; afterwards the client is offered a new address
+MAX_LOOKUPS: Final = 1024  # pending lookups
+ASKED_ALL_PER_S: Final = 2.0  # rate limit of multicast lookups, which only version 0.1 needs
 
 
 @dataclass(slots=True)
 class _Question:
-    """A DISCOVER that waits for another node's word. ``zone``: of the client. ``asked``: who may give it. ``address``:
-    which the first of them, its owner, is to confirm; None while that is still to be found. ``was_redirected``: a
-    registrar knew only which node may serve the client, and that one is asked."""
+    """A DISCOVER that waits for the result of a lookup.
+
+    ``asked``: the peers whose replies are accepted.
+    ``address``: the candidate that the first of them is to confirm; None while the directory is queried.
+    ``was_redirected``: a registrar has named the node that probably serves the client.
+    """
 
     request: Message
     link: str
@@ -46,8 +49,7 @@ class _Question:
 
 
 class Lookup(Component):
-    """Asks about clients that may have an address of another node's, and answers such questions. What comes of it is
-    told as ``ClientLocated``."""
+    """Sends and answers LOOKUP and LOCATE messages. Results are reported as ``ClientLocated``."""
 
     def __init__(
         self,
@@ -69,17 +71,16 @@ class Lookup(Component):
         )
         self._asked_all = RateLimiter(0, 1, ASKED_ALL_PER_S, ASKED_ALL_PER_S)
 
-    # --- asking ---------------------------------------------------------------------------------
+    # --- requests ---------------------------------------------------------------------------------
 
     def known_addresses(self, request: Message, identity: bytes, zone: int, now: float) -> list[int]:
-        """Addresses of its subnet that the client of a DISCOVER may have had from another node."""
+        """Return a client's previous and requested addresses in its zone."""
         lease, wanted = self._leases.in_zone(zone, identity, request.chaddr), request.requested_address
         found = [lease.address] if lease is not None and lease.state is not DECLINED else []
         return [*found, wanted] if wanted is not None and self._leases.plan.zone_at(wanted) == zone else found
 
     def ask(self, request: Message, link: str, identity: bytes, zone: int, now: float) -> bool:
-        """Find out whether another node has an address for the client of a DISCOVER. False if there is nobody to
-        ask."""
+        """Start looking for a client's lease at other nodes. Returns False if there is no peer to ask."""
         if (request.xid, request.chaddr) in self.questions:
             return True
         question = _Question(request, link, identity, zone)
@@ -87,8 +88,7 @@ class Lookup(Component):
         return any(self._ask_owner(question, address, now) for address in known) or self._ask_registrars(question, now)
 
     def ask_for(self, request: Message, link: str, identity: bytes, address: int, now: float) -> bool:
-        """Ask the owner of ``address``, in the pool, whether the client may have it. False if there is nobody to
-        ask."""
+        """Ask the owner of ``address`` whether a client may have it. Returns False if there is no peer to ask."""
         question = _Question(request, link, identity, self._leases.plan.zone_at(address) or 0)
         return (request.xid, request.chaddr) in self.questions or self._ask_owner(question, address, now)
 
@@ -107,7 +107,7 @@ class Lookup(Component):
         return True
 
     def _ask_registrars(self, question: _Question, now: float) -> bool:
-        """Ask the client's registrars, unless this node is one and knows."""
+        """Query the client directory, locally if possible. Returns whether a request was sent."""
         if self.questions.is_full or not self._directory.is_needed():
             return False
         chaddr, own_address = question.request.chaddr, self._context.address
@@ -139,7 +139,7 @@ class Lookup(Component):
                 question.asked += self._stand_ins(address, question.asked[0], now, is_first=is_first)
             message: Locate | LookupMessage = LookupMessage(address, request.xid, request.chaddr, question.identity)
         else:
-            if not is_first:  # the first registrar may have died just now
+            if not is_first:  # the first registrar may have failed
                 known = (*question.asked, self._context.address)
                 question.asked += tuple(x for x in self._directory.of(request.chaddr, now) if x not in known)
             message = self._locate(question)
@@ -147,7 +147,7 @@ class Lookup(Component):
             self._context.tell(asked, message)
 
     def _stand_ins(self, address: int, owner: bytes, now: float, *, is_first: bool) -> tuple[bytes, ...]:
-        """Who may speak for an owner that is silent, if this node cannot."""
+        """Return the replicas to ask when the owner of an address does not reply."""
         peer = self._peers.get(owner)
         if peer is None or not self._context.is_replicated or self._leases.at(address) is not None:
             return ()
@@ -155,7 +155,7 @@ class Lookup(Component):
             return ()
         return self._placement.stand_ins(self._context.pool.index_of(address), owner, now)
 
-    # --- answers --------------------------------------------------------------------------------
+    # --- replies ----------------------------------------------------------------------------------
 
     def _resolve(self, question: _Question, address: int | None, *, is_held: bool = True) -> None:
         self.questions.take((question.request.xid, question.request.chaddr))
@@ -167,7 +167,7 @@ class Lookup(Component):
         self._resolve(question, None)
 
     def on_found(self, message: Found, peer: Peer, now: float) -> None:
-        """Somebody who was asked says whether the client has an address."""
+        """Handle a FOUND, the reply to a lookup or to a request to borrow an address."""
         if message.address not in self._context.pool:
             self._context.count("swarm.drop.outside-pool")
             return
@@ -179,19 +179,19 @@ class Lookup(Component):
         elif message.holds_it:
             if self._leases.plan.zone_at(message.address) == question.zone:
                 self._resolve(question, message.address, is_held=message.remaining_s > 0)
-            # Else the client has that address in another subnet, and perhaps one in this subnet as well.
+            # An address in another subnet does not rule out one in this subnet.
         elif question.address is None:
             question.asked = tuple(address for address in question.asked if address != peer.address)
             if question.asked:
-                return  # another one may know more
+                return  # wait for the other peers
             if not question.was_redirected:
                 self._directory.note_informed(message.chaddr, peer.address)
             self._resolve(question, None)
-        elif peer.address == question.asked[0]:  # a stand-in may confirm in the owner's place, and nothing else
+        elif peer.address == question.asked[0]:  # a negative reply counts only from the owner
             self._resolve(question, None)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
-        """Who was asked names the owner of the address. False if nothing of the kind was asked."""
+        """Continue a lookup at the node that a REDIRECT names. Returns False if no lookup matches."""
         key = (message.xid, message.chaddr)
         question = self.questions.get(key)
         if question is None or peer.address not in question.asked or question.address not in (None, message.address):
@@ -203,15 +203,14 @@ class Lookup(Component):
             self.questions.take(key)
             if not self._ask_owner(question, message.address, now):
                 self._resolve(question, None)
-        elif peer.address == question.asked[0]:  # there is no time to ask another
+        elif peer.address == question.asked[0]:  # no time is left for another round trip
             self._resolve(question, None)
         return True
 
-    # --- the owner's side -----------------------------------------------------------------------
+    # --- answering peers --------------------------------------------------------------------------
 
     def on_lookup(self, message: LookupMessage, peer: Peer, now: float) -> None:
-        """Another node asks whether a client holds an address of this one's, or of a silent owner whose leases are
-        known here; or it has this node know where a client is."""
+        """Handle a LOOKUP: report whether a client holds an address, or register it in the client directory."""
         address, xid, chaddr = message.address, message.xid, message.chaddr
         if address not in self._context.pool:
             self._context.count("swarm.drop.outside-pool")
@@ -224,7 +223,7 @@ class Lookup(Component):
             self._context.tell(
                 peer.address, Found(holds_it, address, xid, chaddr, max(0, min(MAX_UINT32, math.ceil(left_s))))
             )
-        else:  # the asker is wrong about who owns the address, or did not hear the owner
+        else:  # this node does not decide about the address
             self._relayed.answer_for(address, xid, chaddr, peer, now)
 
     def _holds(self, lease: Lease | None, message: LookupMessage) -> bool:
@@ -238,7 +237,7 @@ class Lookup(Component):
         return leases.is_open_to(address, message.identity, message.chaddr, is_vouched_for=True)
 
     def on_locate(self, message: Locate, peer: Peer, now: float, *, is_to_all: bool) -> None:
-        """Another node asks where clients have their addresses, or for addresses that they may have."""
+        """Handle a LOCATE: report each client's lease, lend it an address, or redirect the sender."""
         zone = self._leases.plan.zone_at(message.near) or 0 if message.near else 0
         for client in message.clients:
             held = [lease for lease in self._leases.all_of(client.identity, client.chaddr) if lease.state in HELD]
@@ -256,14 +255,14 @@ class Lookup(Component):
         return self._authority.node_for(address, now) == SELF
 
     def _tell_found(self, peer: Peer, client: WantedClient, address: int | None, left_s: float) -> None:
-        """Answer which address a client has here, and for how long. None: it has none."""
+        """Send a FOUND with a client's address and remaining time, or a negative one if ``address`` is None."""
         found = Found(False, self._context.pool.prefix, client.xid, client.chaddr, 0)
         if address is not None:
             found = Found(True, address, client.xid, client.chaddr, max(0, min(MAX_UINT32, math.ceil(left_s))))
         self._context.tell(peer.address, found)
 
     def _tell_where(self, client: WantedClient, zone: int, peer: Peer) -> bool:
-        """Tell a peer which node may know more about a client that has no lease here. Whether there is one."""
+        """Redirect a peer to the node that the directory lists for a client. Returns whether there is one."""
         address = self._directory.where(zone, client.chaddr)
         if address is not None:
             return self._relayed.redirect(address, client.xid, client.chaddr, peer)

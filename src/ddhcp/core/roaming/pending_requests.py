@@ -1,4 +1,4 @@
-"""Questions to other nodes that are under way: asked again on a schedule, given up after it, bounded in number."""
+"""Track requests to peers, with retransmission and timeout."""
 
 from __future__ import annotations
 
@@ -12,11 +12,10 @@ Q = TypeVar("Q")
 
 
 class PendingRequests(Generic[K, Q]):
-    """A table of questions by key.
+    """A bounded table of unanswered peer requests.
 
-    ``delays_s``: after each asking, how long to wait for the answer; when the last has passed the question is given up.
-    ``limit``: how many may be under way at once. ``ask(question, attempt, now)`` sends one, for the first time with
-    attempt 1; ``give_up(question, now)`` is called when nobody answered.
+    ``delays_s`` holds the timeout of each attempt. ``ask`` sends a request; attempts count from 1. ``give_up`` is
+    called after the last timeout.
     """
 
     def __init__(
@@ -31,7 +30,7 @@ class PendingRequests(Generic[K, Q]):
         self._limit = limit
         self._ask = ask
         self._give_up = give_up
-        self._asked: dict[K, tuple[Q, int]] = {}  # with how often
+        self._asked: dict[K, tuple[Q, int]] = {}  # each with its attempt number
         self._due: Timers[K] = Timers()
 
     def __len__(self) -> int:
@@ -42,28 +41,27 @@ class PendingRequests(Generic[K, Q]):
 
     @property
     def is_full(self) -> bool:
-        """Whether no further question is taken."""
+        """Whether the limit of pending requests is reached."""
         return len(self._asked) >= self._limit
 
     def get(self, key: K) -> Q | None:
-        """The question under way with that key."""
+        """Return the pending request with this key, if any."""
         asked = self._asked.get(key)
         return None if asked is None else asked[0]
 
     def put(self, key: K, question: Q, now: float, attempt: int = 1) -> None:
-        """Ask, and keep asking; from the start if that question is under way, as it goes to somebody else. The caller
-        sees to it that the table is not full."""
+        """Send a request and schedule its retries, replacing one with the same key. Check ``is_full`` first."""
         self._asked[key] = (question, attempt)
         self._due.set(key, now + self._delays_s[attempt - 1])
         self._ask(question, attempt, now)
 
     def take(self, key: K) -> None:
-        """The question with that key is under way no more."""
+        """Remove a request and cancel its retries."""
         self._asked.pop(key, None)
         self._due.cancel(key)
 
     def run(self, now: float) -> None:
-        """Ask again where an answer is overdue; give up what was asked often enough."""
+        """Retransmit overdue requests, and give up those without attempts left."""
         while (key := self._due.pop(now)) is not None:
             question, attempt = self._asked[key]
             if attempt < len(self._delays_s):
@@ -73,5 +71,5 @@ class PendingRequests(Generic[K, Q]):
                 self._give_up(question, now)
 
     def deadline(self) -> float:
-        """When :meth:`run` wants to be called next; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         return self._due.next_at()

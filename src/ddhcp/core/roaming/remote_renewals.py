@@ -1,5 +1,4 @@
-"""Clients that are at another node and have an address of this one's: their renewals and releases (RENEWLEASE,
-RELEASE), which classic nodes pass on as well."""
+"""Answer the renewals and releases that peers forward for roaming clients (RENEWLEASE, RELEASE)."""
 
 from __future__ import annotations
 
@@ -34,7 +33,7 @@ _ETHERNET_ADDRESS_SIZE = 6
 
 
 class RemoteRenewals(Component):
-    """Answers for own addresses, and for those of silent owners whose leases are known here."""
+    """Decides forwarded requests for addresses that this node owns or replicates."""
 
     def __init__(
         self,
@@ -55,7 +54,7 @@ class RemoteRenewals(Component):
         self._forwarding = forwarding
 
     def on_message(self, message: LeaseMessage, peer: Peer, now: float) -> None:
-        """A RENEWLEASE, LEASEACK, LEASENAK or RELEASE arrived."""
+        """Handle a RENEWLEASE, LEASEACK, LEASENAK or RELEASE from a peer."""
         self._context.count(f"direct.recv_{NAMES[message.command]}")
         if message.command in (LEASEACK, LEASENAK):
             self._forwarding.on_answer(message, peer, now)
@@ -78,8 +77,7 @@ class RemoteRenewals(Component):
             self._on_release(message, address, now)
 
     def _on_renew(self, message: LeaseMessage, address: int, peer: Peer, now: float) -> None:
-        """May this client keep the address? Unlike a classic owner this one acknowledges it to its holder alone, and
-        then it is bound."""
+        """Answer a RENEWLEASE, or redirect its sender to the node that decides about the address."""
         index = self._context.pool.index_of(address)
         node = self._authority.node_for(address, now)
         if node == SELF:
@@ -93,7 +91,7 @@ class RemoteRenewals(Component):
         ):
             self._context.tell(peer.address, Redirect(address, message.xid, message.chaddr, node))
             return
-        # A node that was restarted may have forgotten a block, and does not know yet who is of its kind.
+        # After a restart this node may have lost a block, and has not identified its peers yet.
         may_be_ours = peer.is_ours or (now < self._context.past_until and peer.hello_count < GREETINGS)
         has_no_owner = self._table.state(index) in (BlockState.FREE, BlockState.BLOCKED)
         if has_no_owner and not may_be_ours and not self._ownership.is_asking:
@@ -109,7 +107,7 @@ class RemoteRenewals(Component):
             self._refuse(message, address, reason, peer, now)
             return
         default_s = self._context.lease_time_s
-        # A peer of ours has the same policy, and may have a longer lease for this client than most get.
+        # A ddhcp peer has applied the client's policy, which may exceed the default lease time.
         limit_s = max(default_s, self._context.longest_term_s) if peer.is_ours else default_s
         wanted_s = min(message.lease_time_s, limit_s) if message.lease_time_s else default_s
         granted_s = self._granting.bind(address, key, message.chaddr, wanted_s, now, at=peer.address)
@@ -126,12 +124,12 @@ class RemoteRenewals(Component):
         self._answer(LEASEACK, message, lease_s if message.lease_time_s else 0, peer, binding=address)
 
     def _may_have(self, address: int, chaddr: bytes, peer: Peer) -> tuple[bytes, str]:
-        """The key of a client that may have an own address, or why it may not."""
+        """Return the identity under which to bind a forwarded client, and the reason for a refusal or ""."""
         lease = self._leases.at(address)
         key = hardware_identity(HTYPE_ETHERNET, chaddr[:_ETHERNET_ADDRESS_SIZE])
         if lease is not None and lease.state in TAKEN:
             is_holder = lease.chaddr == chaddr or not self._context.has(Remedy.CORRECT_OWNER)
-            # Who declined an address and asks for it again got it from a peer that had not heard of that.
+            # A replica that had not yet received the DECLINE may have offered the address again.
             is_declined = lease.state is DECLINED and not (peer.is_ours and self._replica_sets.at(address).peers)
             is_its_hosts = peer.is_ours and self._leases.is_its_hosts(lease, chaddr)
             if is_declined or not (is_holder or is_its_hosts):
@@ -143,7 +141,7 @@ class RemoteRenewals(Component):
         return key, "" if (is_free or self._authority.is_renewable(address)) and not is_refused else "not-available"
 
     def _on_release(self, message: LeaseMessage, address: int, now: float) -> None:
-        """A classic node tells that its client gave the address back."""
+        """End a lease whose RELEASE a classic node has forwarded."""
         lease = self._leases.at(address)
         if lease is None or lease.state is not LEASED or lease.chaddr != message.chaddr:
             self._context.count("swarm.drop.release-of-no-lease")
@@ -157,6 +155,6 @@ class RemoteRenewals(Component):
     def _answer(
         self, command: int, message: LeaseMessage, lease_s: int, peer: Peer, binding: int | None = None
     ) -> None:
-        """Answer in the byte order of the question; once ``binding`` (an address) is on disk, if it is given."""
+        """Send a LEASEACK or LEASENAK; if ``binding`` is given, only after that lease is persisted."""
         data = self._context.codec.lease_message(command, message.address_field, message.xid, lease_s, message.chaddr)
         self._context.unicast(data, peer.address, NAMES[command], binding is not None, binding)

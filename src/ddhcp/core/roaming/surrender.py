@@ -1,4 +1,4 @@
-"""A client that releases or declines, elsewhere, an address of this node's, and the other way round (SURRENDER)."""
+"""Forward a roaming client's RELEASE or DECLINE to the owner of its address (SURRENDER)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .forwarding import Forwarding
 from .pending_requests import PendingRequests
 
 DELAYS_S = (0.25, 0.5, 1.0, 2.0, 4.0)
-MAX_SURRENDERS = 1024  # under way at once; beyond that the lease ends by itself, later
+MAX_SURRENDERS = 1024  # pending messages; beyond this, leases are left to expire
 
 
 @dataclass(slots=True)
@@ -26,7 +26,7 @@ class _Question:
 
 
 class Surrenders(Component):
-    """Tells owners what their clients gave back here until they confirm it, and hears the same from others."""
+    """Retransmits SURRENDER messages until they are acknowledged, and handles those of peers."""
 
     def __init__(self, state: State, relayed: RelayedClaims, termination: Termination, forwarding: Forwarding) -> None:
         super().__init__(state)
@@ -43,7 +43,7 @@ class Surrenders(Component):
             self._forwarding.tell_released(request, request.ciaddr, owner)
 
     def tell(self, message: Surrender, owner: bytes, now: float) -> bool:
-        """Tell the owner of an address that its client is done with it. False if it does not speak our extensions."""
+        """Send a SURRENDER to ``owner``. Returns False if that node does not support the message."""
         peer = self._peers.get(owner)
         if peer is None or not peer.can(CAN_SURRENDER):
             return False
@@ -59,7 +59,7 @@ class Surrenders(Component):
         self._context.count("swarm.surrenders_unanswered")
 
     def on_ack(self, message: SurrenderAck, peer: Peer, now: float) -> None:
-        """The owner has heard."""
+        """Stop retransmitting an acknowledged SURRENDER."""
         key = (message.address, message.xid, message.chaddr)
         question = self.questions.get(key)
         if question is None or question.owner != peer.address:
@@ -68,7 +68,7 @@ class Surrenders(Component):
         self.questions.take(key)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
-        """Who was told names the owner. False if nothing of the kind was told."""
+        """Resend a SURRENDER to the node that a REDIRECT names. Returns False if none matches."""
         key = (message.address, message.xid, message.chaddr)
         question = self.questions.get(key)
         if question is None or question.owner != peer.address:
@@ -82,7 +82,7 @@ class Surrenders(Component):
         return True
 
     def on_surrender(self, message: Surrender, peer: Peer, now: float) -> None:
-        """A client of this node's gave its address back at another one. Believed only of who holds it."""
+        """Apply a forwarded RELEASE or DECLINE if it comes from the lease holder, and acknowledge it."""
         if message.address not in self._context.pool:
             self._context.count("swarm.drop.outside-pool")
             return

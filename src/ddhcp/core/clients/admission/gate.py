@@ -40,8 +40,7 @@ class Admission(Component):
         self._replies = replies
 
     def is_known(self, event: DhcpReceived) -> bool:
-        """Whether the hardware address in a datagram is that of a client that has an address here, or had one; and has
-        the one that it says."""
+        """Return whether an unparsed datagram is from a current or former client, and matches its lease."""
         data = event.data
         chaddr = data[CHADDR_AT : CHADDR_AT + _CHADDR_SIZE]
         if any(ciaddr := data[_CIADDR_AT : _CIADDR_AT + 4]):
@@ -53,7 +52,7 @@ class Admission(Component):
         return any(self._rate_limits.is_known(chaddr, zone) for zone in zones)
 
     def admit(self, request: Message, key: bytes, link: ClientLink, event: DhcpReceived, now: float) -> Exchange | None:
-        """Who is not served, and why."""
+        """Return the exchange for a message, or None if its relay, client or subnet is not served."""
         reason = self._relays.check(request.giaddr, link, event.is_astray, now) if request.giaddr else ""
         terms: ClientPolicy | None = None
         if not reason and self._policies.is_denied(request):

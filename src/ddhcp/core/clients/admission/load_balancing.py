@@ -1,8 +1,7 @@
-"""Other servers on the Ethernet that clients of this one are on: two machines on a LAN, or several routers.
+"""Balance new clients among the servers on one link, in the manner of RFC 3074.
 
-Each of them hears a new client. Which one answers it follows from the client alone, so that nobody else keeps an
-address for it in vain. The others answer after a moment if the client has not gone on with the first by then. Nobody
-leases an address that is a server's.
+All servers receive a DISCOVER. A hash of the client's hardware address selects the one that answers at once. The others
+answer after a delay, unless the client has selected a server by then.
 """
 
 from __future__ import annotations
@@ -24,20 +23,18 @@ from ...state.peers import Peer
 from ..exchange import Exchange
 from ..subnets.client_policy import PolicyResolver
 
-# For the one that answers first, which may ask other nodes and probe an address before. Clients ask again after a
-# second at the earliest.
+# The preferred server's head start. It covers a peer lookup and a probe, and ends before clients retransmit.
 FIRST_WORD_S: Final = 0.7
-MAX_PUT_OFF: Final = 4096  # clients that wait for another server; any more are answered at once
-MAX_ADDRESSES: Final = 1024  # of other servers, kept from clients; a swarm has far more nodes, but not on one Ethernet
-IN_VAIN: Final = 2  # clients that a silent server left waiting: from then on nobody waits for it until it is heard
+MAX_PUT_OFF: Final = 4096  # deferred DISCOVERs; any more are answered at once
+MAX_ADDRESSES: Final = 1024  # addresses of other servers that are excluded from allocation
+IN_VAIN: Final = 2  # after this many unanswered clients, a peer is skipped until its next message
 _DIGEST_SIZE: Final = 8
 _MAC_SIZE: Final = 6
 
 
 @dataclass(slots=True)
 class _LinkPeer:
-    """``links``: the names of this node's links on which it serves clients, too. ``left_waiting``: how many clients it
-    did not answer since ``heard_at``."""
+    """A peer that serves clients on the local ``links``. ``left_waiting``: clients it missed since ``heard_at``."""
 
     peer: Peer
     addresses: frozenset[int]
@@ -55,22 +52,20 @@ class _DeferredMessage:
 
 
 class LoadBalancer(Component):
-    """Those of one node."""
+    """Tracks the other servers on the client links, and defers the DISCOVERs that they should answer."""
 
     def __init__(self, state: State, address_space: AddressSpace, policies: PolicyResolver) -> None:
         super().__init__(state)
         self._address_space = address_space
         self._policies = policies
         self._known: dict[bytes, _LinkPeer] = {}  # by address on the server link
-        self._put_off: dict[
-            tuple[str, bytes], _DeferredMessage
-        ] = {}  # by link and client, in the order in which they came
+        self._put_off: dict[tuple[str, bytes], _DeferredMessage] = {}  # by link and client, oldest first
         self._reserved: set[int] = set()
 
-    # --- who is there ---------------------------------------------------------------------------
+    # --- servers on the link ----------------------------------------------------------------------
 
     def update_served(self) -> bool:
-        """Work out what others are to be told of this node's client links; whether that has changed."""
+        """Update the client links advertised in HELLO. Returns whether they changed."""
         before = self._context.served
         self._context.served = tuple(
             ServedLink(link.address, link.prefix_len, self._digest(link)) for link in self._policies.links.values()
@@ -78,15 +73,15 @@ class LoadBalancer(Component):
         return self._context.served != before
 
     def _digest(self, link: ClientLink) -> bytes:
-        """What stands for all that clients on a link are told, but for the server's own address."""
+        """Hash the lease time and options of a link, without the server identifier."""
         options = {code: value for code, value in self._policies.options(link).items() if code != c.OPT_SERVER_ID}
         told = repr((sorted(options.items()), self._context.lease_time_s)).encode()
         return blake2b(told, digest_size=_DIGEST_SIZE).digest()
 
     def heard(self, peer: Peer, served: tuple[ServedLink, ...]) -> None:
-        """A peer says where it serves clients."""
+        """Record a peer's client links, and exclude its addresses from allocation."""
         own = {link.address for link in self._policies.links.values()}
-        addresses = frozenset(each.address for each in served) - own  # in a mesh all nodes have the same
+        addresses = frozenset(each.address for each in served) - own  # mesh nodes share one address
         known = self._known.get(peer.address)
         if known is None or known.peer is not peer or known.addresses != addresses:
             self._known.pop(peer.address, None)
@@ -96,7 +91,7 @@ class LoadBalancer(Component):
             self._keep_from_clients(addresses)
         for link in self._policies.links.values():
             if link.mac == self._context.node_id[:_MAC_SIZE] and any(_is_on(address, link) for address in addresses):
-                known.links.add(link.name)  # servers talk to each other on this very link
+                known.links.add(link.name)  # this client link is also the server link
             for each in served:
                 if link.name in known.links and _is_on(each.address, link):
                     self._compare(known, link, each)
@@ -108,17 +103,17 @@ class LoadBalancer(Component):
                 self._address_space.exclude(address)
 
     def _compare(self, companion: _LinkPeer, link: ClientLink, served: ServedLink) -> None:
-        """Whether clients are told the same there, whichever of the two they take. Told once for each change."""
+        """Warn, once per change, if a peer gives clients on the same link different options."""
         ours = next((own.terms for own in self._context.served if own.address == link.address), b"")
         both = ours, served.terms
         if companion.told != both and both[0] != both[1]:
             self._context.log(logging.WARNING, "peer-options-differ", address=dotted(served.address), link=link.name)
         companion.told = both
 
-    # --- who answers ----------------------------------------------------------------------------
+    # --- deferring --------------------------------------------------------------------------------
 
     def puts_off(self, x: Exchange, now: float) -> bool:
-        """Whether another server is to answer this DISCOVER first. It comes back from :meth:`take_due` if need be."""
+        """Defer a DISCOVER if another server is preferred for the client. Returns whether it was deferred."""
         if not self._known or x.request.giaddr:
             return False
         key = x.link, x.key
@@ -133,7 +128,7 @@ class LoadBalancer(Component):
         return True
 
     def _first(self, x: Exchange, now: float) -> _LinkPeer | None:
-        """Who answers this client first, None if it is this node: the highest by a hash that all of them compute."""
+        """Return the preferred server for a client by rendezvous hashing; None for this node."""
         best, highest = None, _rank(self._context.node_id, x)
         for companion in self._known.values():
             if (
@@ -153,7 +148,7 @@ class LoadBalancer(Component):
         return companion.left_waiting < IN_VAIN
 
     def chosen(self, x: Exchange, server_id: int) -> None:
-        """A client on a link goes on with another server: that one is on this link, and answers."""
+        """Drop the deferred DISCOVER of a client that selected ``server_id``, and mark that server as alive."""
         self._put_off.pop((x.link, x.key), None)
         for companion in self._known.values():
             if server_id in companion.addresses:
@@ -161,18 +156,18 @@ class LoadBalancer(Component):
                 companion.left_waiting = 0
 
     def take_due(self, now: float) -> list[Exchange]:
-        """The clients that the first server did not answer, or that did not take what it offered."""
+        """Remove and return the deferred DISCOVERs whose delay is over."""
         due: list[Exchange] = []
         while self._put_off and (key := next(iter(self._put_off))) and self._put_off[key].until <= now:
             waiting = self._put_off.pop(key)
             waiting.first.left_waiting += 1
-            # The first may have leased it an address at once, of which nobody else hears: then an offer does no harm.
+            # The preferred server may have used Rapid Commit unnoticed; avoid a second lease.
             waiting.x.request.options.pop(c.OPT_RAPID_COMMIT, None)
             due.append(waiting.x)
         return due
 
     def deadline(self) -> float:
-        """When :meth:`take_due` has something; infinity if never."""
+        """Return when the next deferred DISCOVER is due, infinity if there is none."""
         return next((waiting.until for waiting in self._put_off.values()), math.inf)
 
 

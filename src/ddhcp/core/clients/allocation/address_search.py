@@ -1,4 +1,4 @@
-"""The search for an address for a client that has none: a free one, else one that somebody left without a word."""
+"""Find an address for a new client: a free one, else one reclaimed from a stale offer or binding."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ from ..conflicts.arp_probe import NOBODY, Then
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
 
-# One that nobody took up by now makes room when addresses are short: its client has asked again by now, or was none
-# (RFC 2131 4.1: the first retransmission comes after 4 s).
+# When addresses run out, an offer older than this is reused. A real client would have retransmitted by then (RFC 2131
+# 4.1).
 OFFER_GRACE_S: Final = 4.0
-TRIED_AGAIN_S: Final = 60.0  # an address that is still in use is not tried again before this
-ALIVE_ENOUGH: Final = 3  # clients behind one hardware address that are there: then so are the others, it is assumed
-LATER: Final = 0  # instead of an address: it is being found out whether there is one
+TRIED_AGAIN_S: Final = 60.0  # interval between probes of a quarantined address that is still in use
+ALIVE_ENOUGH: Final = 3  # stop reclaiming once this many leases of one MAC have proved to be in use
+LATER: Final = 0  # in place of an address: a probe is pending
 
 
 class AddressSearch(Component):
-    """Looks in own blocks alone."""
+    """Searches this node's blocks for an address that is free or can be reclaimed."""
 
     def __init__(self, state: State, granting: Granting, termination: Termination, conflicts: ConflictDetector) -> None:
         super().__init__(state)
@@ -31,7 +31,7 @@ class AddressSearch(Component):
         self._conflicts = conflicts
 
     def find(self, x: Exchange, now: float, then: Then) -> int | None:
-        """An address of ours for a client; None if there is none. ``LATER``: ``then`` is called when to look again."""
+        """Return an address, None if there is none, or ``LATER`` if ``then`` will be called after a probe."""
         zone = x.terms.zone
         if self._granting.is_crowded(x.chaddr, zone) and x.alive_beside < ALIVE_ENOUGH:
             address = self._make_room(x, x.chaddr, now, then)
@@ -47,8 +47,7 @@ class AddressSearch(Component):
         return address if address is not None else self._try_again(x, now, then)
 
     def _recycle(self, zone: int, now: float) -> int | None:
-        """The address of the oldest offer, if nobody took it up for long: floods of DISCOVERs shall not keep addresses
-        from those who go on to lease one (I25)."""
+        """Reclaim the oldest offer if it is stale, so that a DISCOVER flood cannot exhaust the pool."""
         oldest = self._leases.oldest_offer(zone)
         if oldest is None or not self._is_vain(oldest, now) or self._conflicts.is_awaited(oldest.address):
             return None
@@ -68,8 +67,9 @@ class AddressSearch(Component):
         return lease.address if self._leases.is_free(lease.address) else None
 
     def _make_room(self, x: Exchange, chaddr: bytes, now: float, then: Then) -> int | None:
-        """The address that has been unused for longest by the clients behind one hardware address, b"" for any that has
-        many, if nobody answers for it: a machine that calls itself something else at each start leaves one each time.
+        """Reclaim the least recently used lease of a MAC with many client identifiers, unless it is in use.
+
+        Some machines send a new identifier at each boot. An empty ``chaddr`` selects any such MAC.
         """
         for _ in range(MAX_TRIED):
             lease = self._leases.make_room(x.terms.zone, chaddr)
@@ -81,9 +81,9 @@ class AddressSearch(Component):
             if user is None and self._conflicts.can_probe(x):
                 return self._ask(x, lease.address, now, then)
             if user == NOBODY or (user is None and self._has_missed_renewal(lease, now)):
-                if lease.chaddr == x.chaddr:  # it is the same machine, here
+                if lease.chaddr == x.chaddr:  # the same machine
                     return self._abandon(lease, now)
-                if not lease.place:  # else it was last heard at another node
+                if not lease.place:  # otherwise it is on another node's link, out of reach of the probe
                     self._termination.release(lease.address, now)
                     return lease.address if self._leases.is_free(lease.address) else None
             elif user is None:
@@ -96,11 +96,11 @@ class AddressSearch(Component):
 
     @staticmethod
     def _has_missed_renewal(lease: Lease, now: float) -> bool:
-        """Whether the client should have renewed by now: at half of its lease, or somewhat later (RFC 2131 4.4.5)."""
+        """Return whether a lease is well past T1 without a renewal (RFC 2131 4.4.5)."""
         return lease.granted_s > 0 and lease.expires_at - now < lease.granted_s / 4
 
     def _try_again(self, x: Exchange, now: float, then: Then) -> int | None:
-        """The address that was out of service for longest, if nobody uses it any more."""
+        """Reclaim the address that has been quarantined longest, if a probe finds it unused."""
         for _ in range(MAX_TRIED):
             lease = self._leases.longest_out_of_service(x.terms.zone, now)
             if lease is None:

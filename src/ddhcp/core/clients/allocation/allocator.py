@@ -62,10 +62,10 @@ class Allocator(Component):
         return None
 
     def lease_of(self, x: Exchange, now: float) -> Lease | None:
-        """The client's binding, if it can be offered again.
+        """Return the client's current or previous binding, if it can be offered again.
 
-        It cannot if its address is by now reserved for another host, held back or in no range. Nor if the binding is
-        that of another machine that looks like this one, or if the address cannot be had for long.
+        It cannot if the configuration no longer allows the address, if it belongs to another machine with the same
+        identity, or if its block is unavailable.
         """
         lease = self._leases.in_zone(x.terms.zone, x.key, x.chaddr)
         if lease is None or not self._context.has(_ONE_ADDRESS):
@@ -86,33 +86,32 @@ class Allocator(Component):
         return lease if is_its_own else None
 
     def _may_have(self, x: Exchange, address: int) -> bool:
-        """Whether ``address``, in an own block, is free for this client."""
+        """Return whether a local address is free, or reserved for this client and unused by others."""
         reservation = self._leases.plan.reservation(address)
         if reservation is None:
             return self._leases.is_free(address)
         return reservation is x.terms.reservation and self._leases.is_open_to(address, x.key, x.chaddr)
 
     def is_grantable(self, x: Exchange, address: int, now: float) -> bool:
-        """Whether the client would be offered ``address``, in an own block, and have it granted."""
+        """Return whether ``address`` is available to the client and this node can lease it now."""
         if address == x.terms.reserved:
             self._authority.open_reserved(address, now)
         return self._may_have(x, address) and self.can_lease(x, address, now)
 
     def can_lease(self, x: Exchange, address: int, now: float) -> bool:
-        """Whether a REQUEST for ``address``, in an own block, would be granted: what could not is not offered
-        either."""
+        """Return whether this node has the authority and a working store to lease ``address`` now."""
         shortest_s = min(x.terms.lease_s, SHORTEST_GRANT_S)
         return self._context.can_commit and self._authority.may_grant(address, shortest_s, now)
 
     def is_for(self, address: int, x: Exchange) -> bool:
-        """Whether ``address`` is one for the client's subnet, and its own if it is reserved."""
+        """Return whether ``address`` is in the client's zone, and either dynamic or reserved for it."""
         plan = self._leases.plan
         if plan.zone_count == 1:
             return True
         return plan.zone_at(address) == x.terms.zone and (address == x.terms.reserved or plan.is_in_ranges(address))
 
     def ensure_supply(self, zone: int, now: float) -> None:
-        """Have more blocks claimed when free addresses run short, and know ahead who uses those that there are."""
+        """Probe a zone's free addresses in advance, and claim more blocks if they run short."""
         self._conflicts.probe_ahead(zone, now)
         if zone == 0:
             self._inquirer.ensure_supply(now)

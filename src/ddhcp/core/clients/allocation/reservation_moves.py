@@ -1,5 +1,4 @@
-"""Clients that have an address while another one is reserved for them: many devices are never restarted, so they are
-moved when they renew."""
+"""Move a client to its reserved address when it renews another one, since many devices never restart."""
 
 from __future__ import annotations
 
@@ -16,13 +15,13 @@ from ..exchange import Exchange
 from ..replies import ReplySender
 from .allocator import Allocator
 
-# Some come back without their reserved address, as they say only in some messages who they are. They are left alone for
-# so long, after two attempts: a NAK may be lost.
+# Some clients omit the reservation's identifier from their DISCOVER and get a dynamic address again. They are sent two
+# NAKs, in case one is lost, and then only one in this interval.
 MOVED_EVERY_S: Final = 3600.0
 
 
 class ReservationMoves(Component):
-    """Refuses such a client its address if it would certainly get the reserved one by starting over (D10)."""
+    """Sends a NAK for a dynamic address if the client's next DISCOVER will get it its reserved one."""
 
     def __init__(
         self,
@@ -42,11 +41,13 @@ class ReservationMoves(Component):
         self._rate = RateLimiter(1 / MOVED_EVERY_S, 2)
 
     def begins(self, x: Exchange, address: int, reserved: int, then: Then, now: float) -> bool:
-        """Refuse ``address``, or find out whether the client would get the reserved one. False if it goes on as it is;
-        ``then`` is called if it is to be asked again."""
+        """Start moving a client from ``address`` to ``reserved``. Returns False if its REQUEST proceeds as usual.
+
+        ``then`` is called if the REQUEST has to be handled again after a probe.
+        """
         lease = self._leases.at(reserved)
         if x.request.ciaddr and lease is not None and lease.state in HELD:
-            return False  # by another card of the same host, and both are in use
+            return False  # another interface of the same host uses it
         if self._allocator.is_grantable(x, reserved, now):
             is_unused = self._conflicts.check_reserved(x, reserved, now, then)
             return is_unused is None or (is_unused and self.move(x, address, now))
@@ -56,15 +57,14 @@ class ReservationMoves(Component):
         return True
 
     def _seek(self, x: Exchange, address: int, now: float) -> bool:
-        """Find out whether a client that has another address could have its reserved one: whether the owner of the
-        block was asked. If there is none the block is claimed."""
+        """Query the owner of a reserved address and return True, or else try to claim its block."""
         if self._lookup.ask_for(x.request, x.link, x.key, address, now):
             return True
         self._inquirer.want(self._context.pool.index_of(address), now)
         return False
 
     def move(self, x: Exchange, address: int, now: float) -> bool:
-        """Have the client start over. False if it did so lately, and came back without its reserved address."""
+        """Send a NAK so that the client restarts with a DISCOVER. Returns False if that is rate limited."""
         is_moved = self._rate.allows(x.chaddr, now)
         if is_moved:
             self._replies.nak(x, "another-reserved", address, now)

@@ -27,8 +27,7 @@ class ReservedOffers(Component):
         self._offers = offers
 
     def offer(self, x: Exchange, address: int, now: float) -> bool:
-        """Offer the client its reserved address, if need be after asking its block's owner or claiming the block. False
-        if it cannot be had, and another address has to do."""
+        """Offer a reserved address, or start obtaining it. Returns False if the client needs a dynamic one."""
         index = self._context.pool.index_of(address)
         self._authority.open_reserved(address, now)
         if self._authority.is_settling(index, now) or not self._context.can_commit:
@@ -44,7 +43,7 @@ class ReservedOffers(Component):
         elif self._authority.is_serving(index, now):
             reason = "owner-silent"  # its allocator may not know the reservation
         elif self._authority.owner_address(index) is not None:
-            reason = "classic-owner"  # which knows no reservations and may give it to anyone
+            reason = "classic-owner"  # ddhcpd has no reservations and may lease it to any client
         elif self._table.state(index) is BlockState.BLOCKED:
             reason = "blocked"
         else:

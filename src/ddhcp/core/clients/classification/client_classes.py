@@ -13,7 +13,7 @@ _MAC_SIZE: Final = 6
 
 
 class Classifier:
-    """Memberships are numbers: bit N stands for class N, and the one after the last for hosts with a reservation."""
+    """Computes a client's classes as a bit mask: bit N for class N, then one bit for ``KNOWN``."""
 
     def __init__(self, classes: Sequence[ClientClass]) -> None:
         self._classes = classes
@@ -27,7 +27,7 @@ class Classifier:
         ]
 
     def of(self, names: Sequence[str]) -> int:
-        """The membership of all these classes."""
+        """Return the bit mask of the named classes."""
         return sum(self._bits[name] for name in set(names))
 
     def memberships(self, request: Message, host: Reservation | None, relay: Mapping[int, bytes]) -> int:
@@ -41,12 +41,12 @@ class Classifier:
         return found
 
     def named(self, memberships: int) -> tuple[ClientClass, ...]:
-        """The classes that a membership stands for."""
+        """Return the classes in a bit mask."""
         return tuple(each for number, each in enumerate(self._classes) if memberships >> number & 1)
 
 
 def _matches(each: ClientClass, request: Message, relay: Mapping[int, bytes]) -> bool:
-    """Whether what a client sent fits a class."""
+    """Return whether a request meets the option, MAC and relay criteria of a class."""
     if each.vendor_prefixes and not request.options.get(c.OPT_VENDOR_CLASS, b"").startswith(each.vendor_prefixes):
         return False
     if each.mac_prefixes and not request.chaddr[:_MAC_SIZE].startswith(each.mac_prefixes):

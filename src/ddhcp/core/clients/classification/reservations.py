@@ -12,8 +12,10 @@ _MAC_SIZE = 6
 
 
 class _Identifiers:
-    """Reservations, as their numbers, by one kind of identifier. Most identifiers stand at one reservation. Of others
-    the one with an address in the client's subnet counts, else one without an address, else the first."""
+    """Maps one kind of client identifier to reservation numbers.
+
+    Among several matches, one with an address in the client's subnet wins, then one without an address, then the first.
+    """
 
     __slots__ = ("_anywhere", "_by_zone")
 
@@ -25,7 +27,7 @@ class _Identifiers:
         return bool(self._anywhere or self._by_zone)
 
     def add(self, identifier: bytes, number: int, zone: int | None) -> None:
-        """``zone``: of the reserved address, None if there is none."""
+        """Index a reservation. ``zone``: that of its address, None if it has no address."""
         if zone is None:
             self._anywhere[identifier] = number
         else:
@@ -41,8 +43,7 @@ class _Identifiers:
 
 
 class ReservationIndex:
-    """The reservations by what their hosts are recognised by. ``zone_at``: the subnet of an address; without it every
-    host has one reservation."""
+    """Indexes reservations by all client identifiers. ``zone_at`` maps an address to its subnet."""
 
     def __init__(self, reservations: Sequence[Reservation], zone_at: Callable[[int], int | None] = lambda _: 0) -> None:
         self._by_mac, self._by_client_id = _Identifiers(), _Identifiers()
@@ -66,10 +67,10 @@ class ReservationIndex:
                             index.add_in(identifier, number, subnet)
 
     def of(self, request: Message, zone: int = 0, relay: Mapping[int, bytes] | None = None) -> int | None:
-        """The number of the sender's reservation: by hardware address, else client identifier, DUID, port, name."""
+        """Return the number of the sender's reservation, matched by MAC, client id, DUID, relay port or name."""
         found = self._by_mac.find(request.chaddr[:_MAC_SIZE], zone)
         if found is None and self._by_client_id:
-            # A client that sends none is the one that would send hardware type and address (RFC 2132 9.14).
+            # The default client identifier is the hardware type and address (RFC 2132 9.14).
             client_id = request.client_id or bytes((request.htype,)) + request.hardware_address
             found = self._by_client_id.find(client_id, zone)
         if found is None and self._by_duid:

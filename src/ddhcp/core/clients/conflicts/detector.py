@@ -51,8 +51,7 @@ class ConflictDetector(Component):
         return self._probes.is_awaited(address)
 
     def _is_to_be_checked(self, x: Exchange, address: int, before: Lease | None) -> bool:
-        """Whether somebody may use ``address``, whose latest binding is ``before``: a new address, or one that another
-        client had. The client would itself answer for its own."""
+        """Return whether the probe policy covers this offer. A client's own address is probed only if tainted."""
         if not self._probes.can_check(x, address):
             return False
         if before is not None and (

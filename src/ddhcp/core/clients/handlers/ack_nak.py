@@ -1,4 +1,4 @@
-"""REQUEST for an address of an own block (RFC 2131 4.3.2): whether the client has it from now on."""
+"""Decide whether a REQUEST gets an ACK, a NAK or no reply (RFC 2131 4.3.2)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from ..replies import ReplySender
 
 
 class AckNakDecider(Component):
-    """Grants or refuses."""
+    """Checks a requested address against the configuration and the lease table, and answers the client."""
 
     def __init__(
         self,
@@ -63,8 +63,10 @@ class AckNakDecider(Component):
         return True
 
     def _refuse_elsewhere(self, x: Exchange, address: int, is_selecting: bool, reason: str, now: float) -> None:
-        """The address is not one for the client's subnet. Without a word from us about it, only who is the only server
-        may say so (RFC 2131 4.3.2)."""
+        """Handle a request for an address outside the client's subnet or ranges.
+
+        Without a record of the client, only an authoritative server sends a NAK (RFC 2131 4.3.2).
+        """
         is_foreign_network = address not in x.terms.network or address in self._context.pool
         is_renewing_here = x.is_unicast and x.request.ciaddr != 0
         may_refuse = self._context.config.policy.authoritative and (is_foreign_network or is_renewing_here)
@@ -79,7 +81,7 @@ class AckNakDecider(Component):
         return holder.state in TAKEN and x.owns(holder) and self._conflicts.probe_holder(x, holder, now, then)
 
     def decide(self, x: Exchange, address: int, holder: Lease | None, now: float, *, is_selecting: bool) -> None:
-        """``holder``: the latest binding of the address. ``is_selecting``: the client takes up an offer."""
+        """Grant or refuse an address that this node decides about. ``holder`` is its latest binding."""
         if holder is not None and holder.state in TAKEN:
             if not self._may_keep(x, holder, now, is_selecting=is_selecting):
                 self._replies.nak(x, "in-use", address, now)
@@ -90,7 +92,7 @@ class AckNakDecider(Component):
             self._replies.nak(x, reason, address, now)
             return
         elif not is_selecting and not self._context.config.policy.authoritative and not x.owns(holder):
-            # Nobody remembers this client, and other servers may be about.
+            # RFC 2131 4.3.2: a server with no record of the client remains silent.
             self._context.count("dhcp.unknown_client")
             self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "unknown-client", address)
             return
@@ -106,10 +108,10 @@ class AckNakDecider(Component):
             self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "not-promised", address)
 
     def _may_keep(self, x: Exchange, holder: Lease, now: float, *, is_selecting: bool) -> bool:
-        """Whether an address that is taken is the client's."""
+        """Return whether an address that is already bound belongs to the requesting client."""
         if holder.state is DECLINED and not is_used_by(holder, x.chaddr):
-            # Who declined it and renews it uses it: somebody else declined it in its name. Who asks for it again may
-            # have got it from a peer that had not heard of that.
+            # A renewal after a DECLINE shows that the DECLINE was forged. A new request may follow an offer from a
+            # replica that had not yet received the DECLINE.
             may_have_it = bool(x.request.ciaddr) or bool(self._replica_sets.at(holder.address).peers)
             return not is_selecting and may_have_it and x.owns(holder)
         if self._leases.is_its_hosts(holder, x.chaddr):

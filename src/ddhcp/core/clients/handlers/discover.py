@@ -1,4 +1,4 @@
-"""DISCOVER (RFC 2131 4.3.1): which node has an address for the client. That may be another one, which is asked."""
+"""Handle DHCPDISCOVER (RFC 2131 4.3.1)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from ..exchange import Exchange, Exchanges
 
 
 class DiscoverHandler(Component):
-    """Finds out who is to offer one."""
+    """Decides whether a client is offered its reserved address, an address at a peer, or a local one."""
 
     def __init__(
         self,
@@ -35,11 +35,11 @@ class DiscoverHandler(Component):
         self._reserved = reserved
 
     def handle(self, x: Exchange, now: float) -> None:
-        """The same for a message that was admitted before."""
+        """Answer an admitted DISCOVER, first asking peers if the client may have a lease elsewhere."""
         terms, hint = x.terms, x.request.requested_address
         reservation = self._leases.plan.reservation(hint) if hint is not None else None
         if reservation is not None and reservation is not terms.reservation:
-            del x.request.options[c.OPT_REQUESTED_ADDRESS]  # it is another host's: no node is to be asked for it
+            del x.request.options[c.OPT_REQUESTED_ADDRESS]  # reserved for another host
         if terms.v6only and c.OPT_IPV6_ONLY in x.request.options.get(c.OPT_PARAMETER_LIST, b""):
             self._offers.offer_ipv6_only(x, now)
             return
@@ -64,8 +64,7 @@ class DiscoverHandler(Component):
         self._offers.offer_own(x, now)
 
     def _adopts_for(self, x: Exchange, now: float) -> bool:
-        """Wait for a new owner, perhaps this node, of the block of an address that the client had, if its owner fell
-        silent: the client keeps its address then."""
+        """Return whether the client waits for the adoption of an orphaned block that holds its previous address."""
         for address in self._lookup.known_addresses(x.request, x.key, x.terms.zone, now):
             index = self._context.pool.index_of(address)
             if self._exchanges.await_adoption(index, x, now):
@@ -73,7 +72,7 @@ class DiscoverHandler(Component):
         return False
 
     def looked_up(self, x: Exchange, address: int | None, now: float) -> None:
-        """The owner of the address that was asked for has confirmed it, or (None) has not, in time or at all."""
+        """Resume a DISCOVER after a peer lookup, which confirmed ``address`` or found none."""
         if self._context.stopping:
             return
         if address is not None and self._offers.offer_remote(x, address, now):
@@ -81,5 +80,5 @@ class DiscoverHandler(Component):
         if x.terms.reserved is not None:
             self._reserved.log_unavailable(x, x.terms.reserved, "owner-refused")
         elif self._adopts_for(x, now):
-            return  # of its owner's silence this node has just been told
+            return  # the lookup reported that the owner is unreachable
         self._offers.offer_own(x, now)

@@ -1,4 +1,4 @@
-"""DHCPLEASEQUERY (RFC 4388): who has which address, for relays and others that are configured to ask."""
+"""Handle DHCPLEASEQUERY (RFC 4388)."""
 
 from __future__ import annotations
 
@@ -15,19 +15,18 @@ from ...state.lease import LEASED, Lease
 
 _CHADDR_SIZE: Final = 16
 _NO_CHADDR: Final = bytes(_CHADDR_SIZE)
-MAX_ASSOCIATED: Final = 64  # addresses of one client that are told: more do not fit a datagram beside the rest
+MAX_ASSOCIATED: Final = 64  # addresses in option 92; more would not fit the datagram
 
 
 class LeaseQueryHandler(Component):
-    """Answers for the blocks of this node. What other nodes know is "unknown" here, which sends the asker on to another
-    server (RFC 4388 6.4.2)."""
+    """Answers lease queries from the local table; other addresses get DHCPLEASEUNKNOWN (RFC 4388 6.4.2)."""
 
     def __init__(self, state: State, authority: Authority) -> None:
         super().__init__(state)
         self._authority = authority
 
     def answer(self, query: Message, link: ClientLink, now: float) -> None:
-        """A query arrived. It is answered only to a configured source, at its giaddr (RFC 4388 6.4)."""
+        """Answer a lease query at its giaddr, if that is a configured source (RFC 4388 6.4)."""
         context = self._context
         context.count("dhcp.recv_leasequery")
         sources = context.config.policy.leasequery_sources
@@ -37,7 +36,7 @@ class LeaseQueryHandler(Component):
         leases = [lease for lease in self._leases_of(query) if lease.state is LEASED and lease.expires_at > now]
         if leases:
             kind, reply = c.LEASEACTIVE, self._active(query, leases, now)
-        else:  # nothing but what was asked for
+        else:  # echo only the query's keys
             is_ours = query.ciaddr in context.pool and self._is_serving(query.ciaddr, now)
             kind = c.LEASEUNASSIGNED if is_ours else c.LEASEUNKNOWN
             reply = Message(ciaddr=query.ciaddr, htype=query.htype, hlen=query.hlen, chaddr=query.chaddr)
@@ -53,7 +52,7 @@ class LeaseQueryHandler(Component):
         return self._authority.is_serving(self._context.pool.index_of(address), now)
 
     def _leases_of(self, query: Message) -> list[Lease]:
-        """By address, else by client identifier, else by hardware address (RFC 4388 6.2)."""
+        """Find leases by address, else by client identifier, else by hardware address (RFC 4388 6.2)."""
         if query.ciaddr:
             lease = self._leases.at(query.ciaddr)
             return [lease] if lease is not None else []
@@ -67,8 +66,7 @@ class LeaseQueryHandler(Component):
         return self._leases.everywhere(key, query.hardware_address.ljust(_CHADDR_SIZE, b"\0"))
 
     def _active(self, query: Message, leases: list[Lease], now: float) -> Message:
-        """Who has the address and for how long (RFC 4388 6.4.3). Of several leases the latest is told, and in option 92
-        the addresses of all."""
+        """Build a DHCPLEASEACTIVE for the latest lease, with all addresses in option 92 (RFC 4388 6.4.3)."""
         lease = leases[0]
         reply = Message(ciaddr=lease.address, chaddr=lease.chaddr)
         if lease.identity[:1] != b"\0":
@@ -79,7 +77,7 @@ class LeaseQueryHandler(Component):
                 reply.hlen = 0
         wanted = query.parameter_list
         for code, seconds in _times(lease, now).items():
-            if code in wanted and seconds > 0:  # what has passed is left out
+            if code in wanted and seconds > 0:  # omit expired timers
                 reply.options[code] = int(seconds).to_bytes(4, "big")
         if c.OPT_LAST_TRANSACTION in wanted and lease.renewed_at > -math.inf:
             reply.options[c.OPT_LAST_TRANSACTION] = int(now - lease.renewed_at).to_bytes(4, "big")
@@ -92,7 +90,7 @@ class LeaseQueryHandler(Component):
 
 
 def _times(lease: Lease, now: float) -> dict[int, float]:
-    """What is left of a lease, and of the time until its client renews and rebinds, by option."""
+    """Return the seconds until a lease's expiry, T1 and T2, by option code."""
     remaining_s = lease.expires_at - now
     granted_s = lease.granted_s if lease.renewed_at == -math.inf else lease.expires_at - lease.renewed_at
     return {

@@ -1,5 +1,4 @@
-"""RELEASE and DECLINE: a client here gives an address back, or found it in use. If the address is another node's, that
-one is told."""
+"""Handle DHCPRELEASE and DHCPDECLINE (RFC 2131 4.3.4, 4.3.3)."""
 
 from __future__ import annotations
 
@@ -16,11 +15,11 @@ from ..exchange import Exchange
 from ..replies import ReplySender
 from ..subnets.client_policy import PolicyResolver
 
-MOST_WAITED_S: Final = 0.1  # a RELEASE that was read later than this may have been overtaken by a replica's word
+MOST_WAITED_S: Final = 0.1  # if a RELEASE was queued for longer, a replica may have renewed the lease since
 
 
 class ReleaseDeclineHandler(Component):
-    """Believes only who holds an address."""
+    """Ends a binding at the request of its holder, or forwards the message to the owner of the address."""
 
     def __init__(
         self,
@@ -41,7 +40,7 @@ class ReleaseDeclineHandler(Component):
         self._replies = replies
 
     def on_release(self, x: Exchange, waited_s: float, now: float) -> None:
-        """RFC 2131 4.3.4; no answer. ``waited_s``: since it arrived; a replica may have stood in meanwhile."""
+        """Release a client's lease. ``waited_s``: how long the message was queued."""
         request = x.request
         address = request.ciaddr
         if address not in self._context.pool or self._policies.names_another(request, x.terms):
@@ -60,7 +59,7 @@ class ReleaseDeclineHandler(Component):
         self._termination.release(address, now, is_hearsay=waited_s > MOST_WAITED_S)
 
     def on_decline(self, x: Exchange, now: float) -> None:
-        """RFC 2131 4.3.3: the client found its address in use."""
+        """Quarantine an address that its client has found in use."""
         self._decline(x, now)
         self._allocator.ensure_supply(x.terms.zone, now)
 

@@ -48,26 +48,25 @@ class RemoteRequests(Component):
             self._without_owner(x, address, now)
 
     def _without_owner(self, x: Exchange, address: int, now: float) -> None:
-        """No node is known to have the block of an address that a client would keep."""
+        """Send a NAK or stay silent when no node is known to own the requested address."""
         index = self._context.pool.index_of(address)
         is_new_here = self._context.config.policy.authoritative and self._ownership.is_nobodys(index, now)
         if is_new_here and not x.request.ciaddr:
-            # As a rule it comes from another network with the same addresses. Else it is recognised when it starts
-            # over.
+            # The client has probably moved here from another network with the same prefix.
             self._replies.nak(x, "no-owner", address, now)
             return
-        # Silence: whoever owns it may answer, else the client starts over. If it uses an address that another server
-        # gave it, before this one was here, it is to keep that.
+        # Stay silent, since an owner may yet appear. Claiming the block lets the client keep an address that it got
+        # from a previous DHCP server.
         self._ownership.find_owner(index, now, is_needed=is_new_here and self._admission.check_rate(x, "", now))
         self._context.count("dhcp.unknown_owner")
         self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "owner-unknown", address)
 
     def owner_answered(self, x: Exchange, news: RenewalAnswered, now: float) -> None:
-        """The owner of an address has decided about a client here."""
+        """Send the ACK or NAK that the owner of a forwarded address has decided on."""
         if news.lease_s is None:
             self._without_owner(x, news.address, now)
         elif news.lease_s:
-            self._committer.withdraw_offer(x)  # it chose another's, who has the address of this server
+            self._committer.withdraw_offer(x)  # the client chose a peer with the same server identifier
             self._committer.send_ack(x, news.address, news.lease_s, now)
         else:
             self._replies.nak(x, "owner-refused", news.address, now)

@@ -82,7 +82,7 @@ class RequestHandler(Component):
             self._remote.find_owner(x, address, is_selecting, now)
 
     def reserved_located(self, x: Exchange, news: ClientLocated, now: float) -> None:
-        """It is known whether the client could have its reserved address, which is another node's."""
+        """Resume a REQUEST once a peer has reported whether the client's reserved address is available."""
         address = x.request.requested_address or x.request.ciaddr
         is_to_move = news.address is not None and not (news.is_held and x.request.ciaddr)
         if not is_to_move or not self._moves.move(x, address, now):

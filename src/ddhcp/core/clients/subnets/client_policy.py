@@ -31,15 +31,21 @@ _MAC_SIZE: Final = 6
 _STRINGS: Final = (c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, 17, 40, 64, c.OPT_TFTP_SERVER, c.OPT_BOOT_FILE)
 _BOOT_SERVERS: Final = (c.OPT_TFTP_SERVER, c.OPT_TFTP_SERVERS)
 _NO_RELAY_INFO: Final[Mapping[int, bytes]] = {}
-EXPECTED: Final = (c.OPT_ROUTER, c.OPT_DNS)  # without these there is no internet, so they have defaults
+EXPECTED: Final = (c.OPT_ROUTER, c.OPT_DNS)  # options that get a default, since clients need them for internet access
 
 
 @dataclass(slots=True)
 class ClientPolicy:
-    """``zone``: where its address comes from. ``network``: its subnet. ``source``: this node's address there.
-    ``lease_s``, ``min_s``, ``max_s``: lease times. ``options_with_nul``: the same options for clients whose strings end
-    with NUL. ``denied``: the reason why it is not served, "" if it is. ``reservation``: with or without an address.
-    ``reserved``: its address, if the subnet has it. ``t1_s``, ``t2_s``: as configured, else 0."""
+    """The effective settings for one client, resolved from its subnet, classes and reservation.
+
+    ``zone``, ``network``: the address range and subnet that it is served from.
+    ``source``: this node's address in that subnet.
+    ``lease_s``, ``min_s``, ``max_s``: the default lease time and its bounds.
+    ``t1_s``, ``t2_s``: the configured timers, else 0.
+    ``options_with_nul``: ``options`` with NUL-terminated strings.
+    ``reserved``: the address of its ``reservation``, if that is in this subnet.
+    ``denied``: why it is not served, "" if it is.
+    """
 
     link: ClientLink
     zone: int
@@ -76,13 +82,13 @@ class PolicyResolver(Component):
         self.links: dict[str, ClientLink] = {}
         self.node_options: dict[int, bytes] = dict(self._context.config.options)
         self.places = SubnetSelector(state)
-        self._lacking: dict[tuple[str, str], str] = {}  # by link and network: what was told that its clients do without
+        self._lacking: dict[tuple[str, str], str] = {}  # missing options already logged, by link and network
         self._plain: dict[str, ClientPolicy] = {}
         self._known: dict[tuple[str, int, int | None, int], ClientPolicy] = {}
         self.configure()
 
     def configure(self) -> None:
-        """Take the configured policy, which may have changed; :meth:`refresh` is to follow."""
+        """Apply the configured policy. Call :meth:`refresh` afterwards."""
         self._policy = self._context.config.policy
         self._uses_relay_info = any(x.circuit_ids or x.remote_ids for x in self._policy.classes) or any(
             host.circuit_ids or host.remote_ids for host in self._policy.reservations
@@ -94,7 +100,7 @@ class PolicyResolver(Component):
         self._context.cover_lease(longest_s)
 
     def replan(self) -> None:
-        """Take changed subnets; :meth:`refresh` is to follow."""
+        """Apply a changed address plan. Call :meth:`refresh` afterwards."""
         policy, plan = self._policy, self._leases.plan
         self._plan = plan
         self.places.configure()
@@ -112,7 +118,7 @@ class PolicyResolver(Component):
     # --- changes --------------------------------------------------------------------------------
 
     def refresh(self) -> None:
-        """An option, a link or the lease time changed."""
+        """Rebuild the cached policies after a change of an option, a link or the lease time."""
         self._known.clear()
         self.places.look(self.links.values())
         self._is_plain = self._has_no_rules and all(self.places.on_links.values())
@@ -121,7 +127,7 @@ class PolicyResolver(Component):
             self._tell_what_lacks(view)
 
     def _tell_what_lacks(self, view: NetworkView) -> None:
-        """Log that clients get no router or no name server although nobody said that they are to do without."""
+        """Warn once if a network's clients get no router or DNS server and this was not configured."""
         lacking, place = "", (view.interface, view.network)
         if self.links[view.interface].surroundings is not None:
             lacking = ", ".join(option_name(code) for code in EXPECTED if code not in view.options)
@@ -132,11 +138,10 @@ class PolicyResolver(Component):
                     logging.WARNING, "clients-lack-options", link=view.interface, network=view.network, options=lacking
                 )
 
-    # --- questions ------------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     def names_another(self, request: Message, terms: ClientPolicy) -> bool:
-        """Whether option 54 of a request, if there is one, names another server: none of the addresses of this node
-        nor the one by which its relay would have servers known (RFC 5107)."""
+        """Return whether option 54 names another server, allowing for a relay's override (RFC 5107)."""
         server_id = request.server_identifier
         if server_id is None or server_id == terms.server_id:
             return False
@@ -186,7 +191,7 @@ class PolicyResolver(Component):
         return terms
 
     def _reserved(self, host: int | None, network: int) -> int | None:
-        """The address that a host has in a network."""
+        """Return the reserved address of a host, if it is in this subnet."""
         address = self._policy.reservations[host].address if host is not None else None
         return address if address is not None and self._plan.network_at(address) == network else None
 
@@ -194,15 +199,15 @@ class PolicyResolver(Component):
         """Whether this hardware address is on the deny list."""
         return bool(self._policy.denied) and request.chaddr[:_MAC_SIZE] in self._policy.denied
 
-    # --- making ---------------------------------------------------------------------------------
+    # --- resolution -------------------------------------------------------------------------------
 
     def options(self, link: ClientLink | None) -> dict[int, bytes]:
-        """What everyone on a link gets, with what follows from the network."""
+        """Return the configured and derived options for the first subnet of a link."""
         networks = self.places.on_links[link.name] if link is not None else ()
         return self.subnet_options(link, networks[0] if networks else 0)
 
     def networks(self) -> list[NetworkView]:
-        """The networks on the client links, with what everybody there gets."""
+        """Return the networks on the client links with their options."""
         found = []
         for link in self.links.values():
             for zone in self.places.on_links[link.name]:
@@ -211,7 +216,7 @@ class PolicyResolver(Component):
         return found
 
     def _network(self, link: ClientLink | None, zone: int) -> Network:
-        """The network that clients of a zone are in: its subnet, else that of the link if the pool is a part of it."""
+        """Return a zone's subnet, or the link's network if that contains the pool."""
         network = self._plan.network_of(zone)
         if link is not None and self._plan.subnet(zone) is None:
             for address, prefix_len in link.addresses:
@@ -257,12 +262,12 @@ class PolicyResolver(Component):
         v6only_wait_s = _narrowest(layers, "v6only_wait_s", None)
         if v6only_wait_s is not None:
             options[c.OPT_IPV6_ONLY] = v6only_wait_s.to_bytes(4, "big")
-        options = {code: value for code, value in options.items() if value}  # an empty one was taken away
+        options = {code: value for code, value in options.items() if value}  # an empty value removes an option
         lease_s = _narrowest(layers, "lease_time_s", None) or self._context.lease_time_s
         reserved = reservation.address if reservation is not None else None
         source = own_address(link, network)
         boot_file, server_name = _boot(layers, "boot_file"), _boot(layers, "server_name")
-        # Firmware that is told no server does not boot. An URL names its own.
+        # PXE firmware needs a boot server, unless the boot file is a URL.
         is_server_named = server_name or b"://" in boot_file or not options.keys().isdisjoint(_BOOT_SERVERS)
         return ClientPolicy(
             link=link,
@@ -290,12 +295,12 @@ class PolicyResolver(Component):
 
 
 def _given(options: Mapping[int, GivenOption]) -> dict[int, bytes]:
-    """The options without those that an empty value takes away."""
+    """Return the values of the options, omitting empty ones."""
     return {code: option.value for code, option in options.items() if option.value}
 
 
 def _narrowest(layers: list[Profile], name: str, default: int | None) -> int | None:
-    """The value of the narrowest group that has one."""
+    """Return a setting from the most specific profile that defines it."""
     for layer in reversed(layers):
         value: int | None = getattr(layer, name)
         if value is not None:
@@ -310,7 +315,7 @@ def _boot(layers: list[Profile], name: str) -> bytes:
 
 def _denial(reservation: Reservation | None, classes: tuple[ClientClass, ...]) -> str:
     if reservation is not None:
-        return "denied-host" if reservation.deny else ""  # a host of its own beats its class
+        return "denied-host" if reservation.deny else ""  # a reservation overrides the classes
     return "denied-class" if any(each.deny for each in classes) else ""
 
 

@@ -10,7 +10,7 @@ from ...events import ClientLink
 from ...policy import Network, Subnet
 from ...views import GivenOption
 
-DEFAULT = "default: "  # how the origin of what nobody configured begins
+DEFAULT = "default: "  # prefix of the origin text of a derived option
 HOST_MASK = b"\xff" * 4
 _FROM_NETWORK = "follows from the network"
 _ROUTES = frozenset((c.OPT_CLASSLESS_ROUTES, c.OPT_MS_CLASSLESS_ROUTES))
@@ -60,7 +60,7 @@ def network_options(
 
 
 def own_address(link: ClientLink, network: Network) -> int:
-    """The address of this node by which clients of ``network`` reach it."""
+    """Return this node's address in ``network``, else the link's primary address."""
     return next((address for address, _ in link.addresses if address in network), link.address)
 
 
@@ -96,7 +96,7 @@ def _name_servers(network: Network, link: ClientLink | None, *, has_router: bool
 
 
 def addresses_in(value: bytes) -> list[int]:
-    """The addresses that an option holds."""
+    """Decode an option value as a list of IPv4 addresses."""
     return [int.from_bytes(value[at : at + 4], "big") for at in range(0, len(value) - 3, 4)]
 
 

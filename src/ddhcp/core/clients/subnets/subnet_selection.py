@@ -157,8 +157,7 @@ class SubnetSelector(Component):
         return next(ready, next(to_come, zones[0]))
 
     def _is_worth_waiting(self, zone: int) -> bool:
-        """Whether a client waits for a block to be claimed rather than get an address of another zone: its class has
-        addresses of its own."""
+        """Return whether a zone is a class range that is not full, so that its clients wait for a block."""
         return self._plan.zones[zone].network != zone and zone not in self._demand.full
 
 
