@@ -1,4 +1,4 @@
-"""A node's configuration: validated values, no parsing (the command line and the file live in the daemon)."""
+"""The validated configuration of a node. Parsing is done in ``ddhcp.settings``."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .policy import Policy
 from .pool import Pool
 from .remedies import Remedy
 
-DEFAULT_PREFIX = 0x0A000000  # 10.0.0.0/24, as classic nodes have it
+DEFAULT_PREFIX = 0x0A000000  # 10.0.0.0/24, the default of ddhcpd
 DEFAULT_PREFIX_LEN = 24
 DEFAULT_BLOCK_BITS = 5
 DEFAULT_BLOCK_TIMEOUT_S = 60
@@ -33,27 +33,31 @@ MAX_BLOCK_TIMEOUT_S = 65535  # a claim carries its timeout in two bytes
 
 @dataclass(frozen=True, slots=True)
 class NodeConfig:
-    """What a node is told at its start.
+    """The settings of one node.
 
-    ``pool``: the swarm's addresses. ``block_timeout_s``: T, how long a claim holds without refresh.
-    ``tentative_timeout_s``: t, time required for a block to be claimed. ``spare_leases``: s, free leases kept ready.
-    ``needless_timeout_s``: after this an unused, unneeded block is given up. ``learning_phase``: listen for T before
-    the first claim. ``lease_time_s``: L, given to clients that ask for none (option 51 as configured). ``options``:
-    DHCP options for every client, code to value, beside those the node derives itself (1, 28, 51, 54, 58, 59); an empty
-    value takes one of those away. ``policy``: which clients get what, and what they may do; the same on every node of
-    the swarm (rule C6).
-    ``renewal_slack_s``: renewals of the next so many seconds are covered by one row of the store; 0 writes each.
-    ``serves_clients``: false for a node without client interface (``-S``). ``replicas``: how many peers of ours know
-    this node's leases. ``replicas_before_ack``: how many of them know one before its client is answered.
-    ``prefer_availability``: while a known node is missing, claim any free block, at the risk that the missing one,
-    beyond a parted link, claims it too. ``max_new_blocks_per_min``: how many blocks are claimed in a minute at most,
-    and at once. ``software``: name and version, ``name``: what the node is called; peers show both to their operators.
-    ``keys``: what messages are sealed with, None for a swarm that classic nodes are part of. ``has_registry``: blocks
-    are claimed in a registry, and not by multicast. ``without``: remedies switched off, for the simulator.
-    ``lead_time_s``: the longest lease that is granted before a replica has stored it (MCLT, RFC 8156 4.4).
-    ``peer_down_after_s``: after how long a silent peer is declared down; None for two lease times of the subnet and
-    100 s, or :data:`NEVER`. ``heartbeat_s``: the interval at which idle failover partners probe each other.
+    ``pool``: the swarm's addresses. ``policy``: subnets, classes, reservations and limits.
+    ``block_timeout_s``: the minimum claim lifetime. ``tentative_timeout_s``: how long an inquiry reserves a block.
+    ``spare_leases``: free addresses to keep ready. ``needless_timeout_s``: the idle time before a block is released.
+    ``learning_phase``: listen for up to a block timeout before the first claim.
+    ``max_new_blocks_per_min``: the rate and burst limit of new claims.
+    ``prefer_availability``: claim any free block during a partition, at the risk of duplicate addresses.
+    ``has_registry``: claim blocks in etcd rather than by multicast.
+
+    ``lease_time_s``: the default lease time (option 51).
+    ``options``: global DHCP options by code; an empty value removes a derived option.
+    ``renewal_slack_s``: for how long one stored row covers renewals; 0 persists each renewal.
+    ``serves_clients``: false for a node without a client interface (``-S``).
     ``fqdn_policy``: which DNS records the daemon updates, for option 81.
+
+    ``replicas``: how many peers store each lease; ``replicas_before_ack``: how many must do so before the ACK.
+    ``lead_time_s``: the longest lease that is granted before a replica has stored it (MCLT, RFC 8156 4.4).
+    ``peer_down_after_s``: the silence after which a peer is declared down, or ``NEVER``; None for twice the subnet's
+        lease time plus 100 s.
+    ``heartbeat_s``: the interval at which idle failover partners probe each other.
+
+    ``software``, ``name``: the program version and node name that peers display.
+    ``keys``: the keys for peer authentication, or None.
+    ``without``: safety mechanisms to disable in the simulator.
     """
 
     pool: Pool

@@ -106,11 +106,10 @@ class ProbeAddress:
 
 @dataclass(slots=True, frozen=True)
 class AskRegistry:
-    """Tell the registry what this node wants, and report how things stand there then as
-    :class:`~ddhcp.core.events.RegistryAnswered` with the same ``number``. Questions are asked one after the other.
+    """Update this node's registry entries, and reply with :class:`~ddhcp.core.events.RegistryAnswered`.
 
-    This node's entries are to stand for ``ttl_s`` from then on. ``wanted``: blocks that are to be entered as its own,
-    if nobody has them, or the node at the address (16 bytes) beside them. ``unwanted``: blocks that it has no more.
+    Requests run in order, and the reply repeats ``number``. ``ttl_s``: the new lifetime of the entries. ``wanted``:
+    blocks to register, each with the 16-byte address of an owner that may be replaced. ``unwanted``: blocks to release.
     """
 
     number: int
@@ -248,9 +247,11 @@ class RunHook:
 
 @dataclass(slots=True, init=False)
 class Log:
-    """One line for the operator. ``event`` is a stable name such as ``lease-granted``; ``level`` is a
-    :mod:`logging` level number; ``fields`` hold values already safe to print except strings, which the log
-    writer escapes."""
+    """Write a log line.
+
+    ``event`` is a stable name such as ``lease-granted``, and ``level`` a logging level. The log writer escapes the
+    strings in ``fields``.
+    """
 
     level: int
     event: str

@@ -1,7 +1,7 @@
-"""Errors that people read."""
+"""Exceptions with messages for the operator."""
 
 from __future__ import annotations
 
 
 class ConfigError(ValueError):
-    """A value that cannot work; the text is one line that says what is wrong and what to do."""
+    """A setting is invalid. The message is one line with the cause and the cure."""

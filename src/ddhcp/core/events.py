@@ -1,7 +1,7 @@
-"""What can happen to a node. Every event is a value; :meth:`ddhcp.core.Node.handle` takes one at a time.
+"""Events: the inputs of :meth:`ddhcp.core.Node.handle`.
 
-Addresses: IPv4 as ``int``; IPv6 link-local as its 16 packed bytes; hardware addresses as 6 bytes.
-Instants are in seconds on a monotonic clock that goes on while the machine sleeps.
+IPv4 addresses are integers, IPv6 addresses 16 bytes and hardware addresses 6 bytes. Times are seconds on a monotonic
+clock that keeps running during suspend.
 """
 
 from __future__ import annotations
@@ -12,15 +12,13 @@ from typing import Final
 from .config import NodeConfig
 from .records import StoredBlock, StoredClaim, StoredLease, StoredNode, StoredPeer, StoredReplicaSet
 
-# A question, an answer or news for one node that waited for longer than this, because the process was stopped, is
-# dropped: who sent it has sent it again, or has given up. So is what a client gave back.
+# Peer requests and replies, RELEASEs and DECLINEs that were queued for longer are dropped as outdated.
 STALE_AFTER_S: Final = 2.0
 
 
 @dataclass(slots=True, frozen=True)
 class Start:
-    """The node starts. The fields are what the store remembers, with instants
-    already translated to the monotonic clock; all empty for a new node."""
+    """Start the node with the contents of its store, with times converted to the monotonic clock."""
 
     blocks: tuple[StoredBlock, ...] = ()
     leases: tuple[StoredLease, ...] = ()
@@ -32,19 +30,17 @@ class Start:
 
 @dataclass(slots=True, frozen=True)
 class Stop:
-    """The node is asked to stop in good order. It hands its blocks over or gives them up, and emits
-    :class:`~ddhcp.core.effects.Stopped` when nothing is left to wait for (perhaps at a later event)."""
+    """Shut down cleanly. :class:`~ddhcp.core.effects.Stopped` follows, possibly after further events."""
 
 
 @dataclass(slots=True, frozen=True)
 class Wake:
-    """The instant that :meth:`~ddhcp.core.Node.deadline` named has come."""
+    """The time returned by :meth:`~ddhcp.core.Node.deadline` has been reached."""
 
 
 @dataclass(slots=True, frozen=True)
 class ServerLinkUp:
-    """The server link can carry packets: ``mac`` is the interface's hardware address (6 bytes), ``address``
-    its IPv6 link-local address (16 bytes). Sent again when either changes."""
+    """The server link is usable, or its ``mac`` (6 bytes) or IPv6 link-local ``address`` (16 bytes) has changed."""
 
     mac: bytes
     address: bytes
@@ -57,9 +53,11 @@ class ServerLinkDown:
 
 @dataclass(slots=True, init=False)
 class SwarmReceived:
-    """A datagram from the server link. ``source`` is the sender's IPv6 link-local address (16 bytes); ``multicast``
-    tells the groups (port 1234) from what was sent to this node alone (port 1235). ``waited_s``: how long it lay in the
-    socket, because the process was stopped or busy."""
+    """A datagram has arrived on the server link.
+
+    ``source``: the sender's 16-byte address. ``multicast``: it was sent to a group (port 1234) rather than to this node
+    (port 1235). ``waited_s``: how long it was queued.
+    """
 
     data: bytes
     source: bytes
@@ -75,9 +73,11 @@ class SwarmReceived:
 
 @dataclass(slots=True, frozen=True)
 class Surroundings:
-    """What a machine does for the clients on an interface, and uses itself. ``forwards``: it passes their packets on.
-    ``gateway``: its own router, if that is on this interface, else 0. ``answers_at``: its addresses there at which a
-    name server listens. ``name_servers``: those that it asks itself."""
+    """The host's routing and DNS setup on a client interface, from which default options are derived.
+
+    ``forwards``: IP forwarding is on. ``gateway``: the default gateway if it is on this interface, else 0.
+    ``answers_at``: local addresses with a DNS server. ``name_servers``: the host's own resolvers.
+    """
 
     forwards: bool = False
     gateway: int = 0
@@ -87,9 +87,11 @@ class Surroundings:
 
 @dataclass(slots=True, frozen=True)
 class ClientLink:
-    """A client interface that serves: its name, IPv4 address and network, hardware address (6 bytes) and MTU. ``more``:
-    its other IPv4 addresses, with the prefix lengths of their networks. ``surroundings``: what clients there may use
-    unless something else is configured; None if they are to get what is configured, and no more."""
+    """A client interface with its primary IPv4 address, MAC and MTU.
+
+    ``more``: further (address, prefix length) pairs. ``surroundings``: the source of default routers and DNS servers;
+    None to send only configured ones.
+    """
 
     name: str
     address: int
@@ -125,10 +127,11 @@ class ClientLinkDown:
 
 @dataclass(slots=True, init=False)
 class DhcpReceived:
-    """A UDP payload received on port 67 of client interface ``link`` (its name). ``source`` and ``destination``
-    are the IPv4 addresses of the datagram; a destination of 255.255.255.255 marks a broadcast. ``waited_s``: for how
-    many seconds it lay in the socket before it was read. ``is_astray``: the relay that it names is not reached by this
-    interface."""
+    """A UDP payload has arrived on port 67 of client interface ``link``.
+
+    ``source``, ``destination``: the datagram's IPv4 addresses. ``waited_s``: how long it was queued. ``is_astray``: the
+    route to its giaddr does not use this interface.
+    """
 
     link: str
     data: bytes
@@ -148,8 +151,7 @@ class DhcpReceived:
 
 @dataclass(slots=True, frozen=True)
 class AddressProbed:
-    """What a :class:`~ddhcp.core.effects.ProbeAddress` found on client interface ``link``: somebody with hardware
-    address ``mac`` uses ``address`` (``in_use``), or it is certain already that nobody does."""
+    """The result of a :class:`~ddhcp.core.effects.ProbeAddress`: whether ``address`` is in use, and by which MAC."""
 
     link: str
     address: int
@@ -174,16 +176,14 @@ class RemoveOption:
 
 @dataclass(slots=True, frozen=True)
 class EndLease:
-    """The operator ends the lease of ``address``, as if its client had released it; nothing happens if this node leases
-    it to nobody."""
+    """The operator ends the lease of ``address``, if there is one, as if its client had released it."""
 
     address: int
 
 
 @dataclass(slots=True, frozen=True)
 class HoldAddress:
-    """The operator has ``address``, in the pool, handed out to nobody from now on, or (``held`` false) again. A lease
-    of it runs out by itself."""
+    """The operator excludes ``address`` from allocation, or lifts that hold. A running lease is not ended."""
 
     address: int
     held: bool = True
@@ -191,8 +191,7 @@ class HoldAddress:
 
 @dataclass(slots=True, frozen=True)
 class SendMemo:
-    """The daemon has something to tell that of the node at ``destination`` (16 bytes), for their operators. It gets
-    lost if that node cannot read it."""
+    """Send a management message to the node at ``destination`` (16 bytes); dropped if that node lacks support."""
 
     data: bytes
     destination: bytes
@@ -205,17 +204,20 @@ class ResetStatistics:
 
 @dataclass(slots=True, frozen=True)
 class Reconfigure:
-    """The operator changed the configuration. The pool is the same; no lease is dropped. What the operator set over
-    the control socket stays unless the configuration changed there too."""
+    """Apply a new configuration without dropping leases.
+
+    Options set through the control socket stay, unless the configured options have changed too.
+    """
 
     config: NodeConfig
 
 
 @dataclass(slots=True, frozen=True)
 class ClockStoodStill:
-    """For ``seconds`` the machine stood still, its monotonic clock as well: it was paused or saved as a virtual one,
-    and others may have taken what this node had promised. All that shows it is a wall clock that ran ahead; one that
-    was only set looks the same. To be told before anything else that happened meanwhile."""
+    """The monotonic clock was stopped for ``seconds``, as in a paused VM, so claims may have expired.
+
+    The driver infers this from a jump of the wall clock, and must report it before any other event.
+    """
 
     seconds: float
 
@@ -241,8 +243,7 @@ class RegistryAnswered:
 
 @dataclass(slots=True, frozen=True)
 class SendFailed:
-    """The last datagrams to the server link could not be sent (the error is counted by the driver). ``left``: so many
-    durable multicasts had left before them; 0 if that is not known."""
+    """Sending on the server link has failed, after ``left`` durable multicasts were sent (0 if unknown)."""
 
     left: int = 0
 

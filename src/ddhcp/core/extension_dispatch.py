@@ -1,4 +1,4 @@
-"""What only ddhcp nodes say to each other: which part of this node answers which message."""
+"""Dispatch ddhcp's extension messages to the components that handle them."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from .wiring import Components
 
 
 class ExtensionDispatcher:
-    """Reads extension messages and hands them on."""
+    """Decodes extension messages and routes them by type."""
 
     def __init__(self, components: Components, unauthenticated: UnauthenticatedPeers) -> None:
         self._components = components
@@ -53,8 +53,7 @@ class ExtensionDispatcher:
         components.context.authenticator.on_trusted = self._on_trusted
 
     def on_message(self, extension: Extension, peer: Peer, now: float, *, is_to_all: bool, is_stale: bool) -> None:
-        """An extension arrived, told to this node alone or to all. What this version cannot read is counted and
-        dropped, and what is ``is_stale``, but for what is worth something however late it is read."""
+        """Decode and dispatch an extension. Stale messages are dropped, except for HELLO and HEARSAY."""
         try:
             message: object = read_extension(extension)
         except DecodeError as error:
@@ -69,7 +68,7 @@ class ExtensionDispatcher:
             self._context.count("swarm.drop.stale")
             return
         if isinstance(message, Hello):
-            # If it is stale it asked, or consented, too long ago.
+            # Consent requests and replies in a stale HELLO are outdated.
             self._on_hello(replace(message, blocks=()) if is_stale else message, peer, now, is_to_all=is_to_all)
             return
         if isinstance(message, Locate):
@@ -80,7 +79,7 @@ class ExtensionDispatcher:
             self._components.discovery.greet_again(peer, now)
 
     def _on_hello(self, message: Hello, peer: Peer, now: float, *, is_to_all: bool) -> None:
-        """A peer tells who it is. It may ask for consent to its owning blocks, or give it."""
+        """Pass a HELLO to all components that track peers or consent to claims."""
         components, blocks = self._components, message.blocks
         described = _description(peer)
         consents = components.consents.on_hello(message, blocks, peer, now) if blocks else ()
@@ -110,7 +109,7 @@ class ExtensionDispatcher:
             components.supervisor.on_candidate(peer, now)
 
     def _on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
-        """A peer tells whose blocks are. What it says of its own counts as if it had announced it."""
+        """Handle a HEARSAY. The sender's own claims count as an announcement."""
         own = self._components.foreign_claims.told_own(message, peer)
         if own:
             self._components.foreign_claims.on_told_own(peer, own, now)
@@ -129,11 +128,11 @@ class ExtensionDispatcher:
         self._context.count("swarm.drop.unsealed-challenge")
 
     def _on_trusted(self, address: bytes, now: float) -> None:
-        """The node at ``address`` proved that it holds the key: what it said before was not heard."""
+        """Request a HELLO from a newly authenticated peer, whose earlier messages may have been dropped."""
         self._components.discovery.probe(address)
 
     def _on_redirect(self, message: Redirect, peer: Peer, now: float) -> None:
-        """Whoever asked that question asks the owner of the address instead."""
+        """Pass a REDIRECT to the component with the matching pending request."""
         components = self._components
         for asker in (
             components.forwarding.on_redirect,

@@ -1,4 +1,4 @@
-"""How addresses are written for people, logs and hooks."""
+"""Format addresses for logs and hooks."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from .pool import dotted
 
 
 def mac_text(chaddr: bytes) -> str:
-    """The first six bytes of a chaddr as classic hooks want them: upper-case hexadecimal with colons."""
+    """Format the first six bytes of a chaddr as ddhcpd does for hooks: upper-case hexadecimal with colons."""
     return chaddr[:6].hex(":").upper()
 
 
 def dotted_or_none(address: int) -> str:
-    """An IPv4 address, "-" if there is none."""
+    """Format an IPv4 address, or return "-" for 0."""
     return dotted(address) if address else "-"

@@ -1,8 +1,7 @@
-"""Questions about a node, each answered in bounded time whatever the size of the pool; nothing here changes anything.
+"""Read-only queries about a node's blocks, leases and peers.
 
-Lists come in pages: a call looks at a bounded number of blocks or addresses and says where to go on, so that listing a
-/8 never holds up the packets that arrive meanwhile. A page may therefore be short, or even empty, without being the
-last one.
+Lists are paginated with bounded work per call, so that listing a /8 does not delay packets. A page may therefore be
+short or empty without being the last.
 """
 
 from __future__ import annotations
@@ -23,9 +22,9 @@ from .state.replica_sets import NOBODY
 from .views import BlockView, Census, PeerView, RedundancyView, RegistryView, Sighting, Totals, Wait
 from .wiring import Components
 
-MAX_LOOKED_AT = 16384  # block indices tried for one page: about a millisecond
-LATE_S = 1.0  # by which a node may speak late without being called silent
-MAX_LEASES_LOOKED_AT = 1024  # leases compared with a search for one page: the same
+MAX_LOOKED_AT = 16384  # block indices scanned per page: about a millisecond
+LATE_S = 1.0  # grace period before a peer is shown as silent
+MAX_LEASES_LOOKED_AT = 1024  # leases scanned per page: about a millisecond
 
 
 def in_order(indices: Collection[int], pool: Pool, first: int, end: int, budget: int) -> tuple[list[int], int]:
@@ -46,7 +45,7 @@ def in_order(indices: Collection[int], pool: Pool, first: int, end: int, budget:
 
 
 class Inspection(Component):
-    """What can be asked of a node."""
+    """Provides views of a node's state for the management API."""
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
@@ -66,8 +65,7 @@ class Inspection(Component):
         return self._context.address
 
     def name_of(self, address: bytes) -> str:
-        """What the node at ``address`` is called, "" if that is not known. Of nodes with one name each has the end of
-        its hardware address behind it."""
+        """Return the name of the node at ``address``, or "". Duplicate names get the end of the MAC as a suffix."""
         own, peer = self._context.config.name, self._peers.get(address)
         if address == self._context.address:
             name, node_id = own, self._context.node_id
@@ -77,7 +75,7 @@ class Inspection(Component):
         return name if is_alone else f"{name}-{node_id[4:6].hex()}"
 
     def totals(self) -> Totals:
-        """The sums."""
+        """Return the node's block, lease and peer counts."""
         table, leases = self._table, self._leases
         counts = table.counts
         tentative = counts[BlockState.TENTATIVE] + counts[BlockState.ORPHAN]
@@ -98,7 +96,7 @@ class Inspection(Component):
         )
 
     def wait(self, now: float) -> Wait | None:
-        """Why this node has no addresses to lease yet; None if it has, needs none, or is not connected."""
+        """Return why this node cannot lease addresses yet; None if it can, need not, or has no link."""
         if (
             not self._context.link_up
             or not self._context.config.serves_clients
@@ -114,27 +112,27 @@ class Inspection(Component):
         return any(self._leases.free_in_zone(zone) for zone in range(self._leases.plan.zone_count))
 
     def other_swarms(self, now: float) -> list[str]:
-        """The parameters of other swarms on the server link, which this node heard lately."""
+        """Return the prefix and block size of each foreign swarm seen recently on the server link."""
         return self._peer_log.other_swarms(now)
 
     def is_cautious(self, now: float) -> bool:
-        """Whether a known node is missing, so that only blocks from this node's own share are claimed."""
+        """Return whether a missing peer restricts which blocks this node can claim."""
         return self._keepers.is_cautious(now)
 
     @property
     def prefers_availability(self) -> bool:
-        """Whether this node is told never to be cautious."""
+        """Whether this node is configured to claim any free block even during a partition."""
         return self._context.config.prefer_availability
 
     # --- blocks ---------------------------------------------------------------------------------
 
     def block(self, index: int, now: float) -> BlockView | None:
-        """Block ``index`` of the pool, None if it is free."""
+        """Return a view of block ``index``, or None if it is free."""
         block = self._table.get(index)
         return self.view_of(block, now) if block is not None else None
 
     def blocks(self, first: int, limit: int, now: float) -> tuple[list[BlockView], int | None]:
-        """Up to ``limit`` blocks that are not free, from index ``first`` on, and where to go on (None: all seen)."""
+        """Return up to ``limit`` non-free blocks from index ``first`` on, and the next index or None."""
         known, end = self._table.known, self._context.pool.index_limit
         indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_LOOKED_AT)
         if len(indices) > limit:
@@ -143,8 +141,7 @@ class Inspection(Component):
         return views, following if following < end else None
 
     def census(self, first: int, end: int, cell_size: int) -> Census:
-        """Count owners in cells of ``cell_size`` blocks (cell 0 begins with the pool's first block), from block
-        ``first`` to below ``end``."""
+        """Count the blocks from ``first`` to below ``end`` by owner and state, in cells of ``cell_size`` blocks."""
         known, end = self._table.known, min(end, self._context.pool.index_limit)
         indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_LOOKED_AT)
         cells: dict[int, dict[tuple[bytes, int], int]] = {}
@@ -158,8 +155,7 @@ class Inspection(Component):
         return Census(cells, node_ids, following if following < end else None)
 
     def promise_margin_s(self, now: float) -> float | None:
-        """The shortest time that a claim of ours still holds without another refresh, in seconds; None without
-        blocks. Of very many blocks, the earliest claimed are looked at."""
+        """Return the shortest remaining lifetime of this node's claims, or None. Only the oldest are sampled."""
         soonest = math.inf
         for count, block in enumerate(self._table.ours.values()):
             if count >= MAX_LEASES_LOOKED_AT:
@@ -168,7 +164,7 @@ class Inspection(Component):
         return None if soonest == math.inf else soonest - now
 
     def view_of(self, block: Block, now: float) -> BlockView:
-        """A block as it is now."""
+        """Build the read-only view of a block."""
         is_kept = self._leases.is_own(block.index)
         offered, leased = self._leases.usage(block.index) if is_kept else (None, None)
         return BlockView(
@@ -186,7 +182,7 @@ class Inspection(Component):
     # --- leases ---------------------------------------------------------------------------------
 
     def lease(self, address: int) -> StoredLease | None:
-        """The latest binding of ``address`` in a block of ours."""
+        """Return the latest binding of ``address``, if this node owns its block."""
         lease = self._leases.at(address)
         return lease.stored() if lease is not None and self._is_own(lease.address) else None
 
@@ -199,12 +195,12 @@ class Inspection(Component):
         return self._leases.is_own(self._context.pool.index_of(address))
 
     def place(self, address: int) -> bytes:
-        """The node (16 bytes) in whose realm the client of ``address``, of ours, renewed last; b"" if that is ours."""
+        """Return the node at which the client of ``address`` last renewed, b"" for this one."""
         lease = self._leases.at(address)
         return lease.place if lease is not None else b""
 
     def sighting(self, address: int) -> Sighting:
-        """Where the client of ``address``, in a block of ours, is."""
+        """Return where and when the client of ``address`` was last seen."""
         lease = self._leases.at(address)
         if lease is None:
             return Sighting(b"", None, None)
@@ -220,19 +216,20 @@ class Inspection(Component):
         return self._authority.owner_address(index) or b"" if index in self._leases.replica_indices else b""
 
     def is_for_a_host(self, address: int) -> bool:
-        """Whether ``address`` is reserved for somebody."""
+        """Return whether ``address`` has a host reservation."""
         return self._leases.plan.reservation(address) is not None
 
     def is_reserved(self, address: int) -> bool:
-        """Whether ``address`` is never handed out."""
+        """Return whether ``address`` is excluded from allocation."""
         return self._leases.is_reserved(address)
 
     def leases(
         self, first: int, limit: int, wanted: Callable[[StoredLease], bool] | None = None, *, copies: bool = False
     ) -> tuple[list[StoredLease], int | None]:
-        """Up to ``limit`` bindings for which ``wanted`` holds, from address ``first`` on in order, and where to go
-        on (None: that was all). ``copies``: those of other nodes' blocks that are kept here in case their owner fails,
-        instead of our own."""
+        """Return up to ``limit`` bindings that match ``wanted`` from address ``first`` on, and the next address.
+
+        The next address is None after the last page. ``copies`` lists the replicated blocks instead of the own ones.
+        """
         pool = self._context.pool
         blocks = self._leases.replica_indices if copies else self._leases.own_indices
         indices, following = self._by_address(blocks, first)
@@ -273,7 +270,7 @@ class Inspection(Component):
         return [lease.stored() for lease in self._leases.in_block(index) if lease.state in (LEASED, DECLINED)]
 
     def registry(self, now: float) -> RegistryView | None:
-        """How the registry is, None if there is none."""
+        """Return the status of the etcd registry, or None if none is configured."""
         return self._registry.view(now) if self._registry.is_used else None
 
     # --- peers ----------------------------------------------------------------------------------
@@ -296,7 +293,7 @@ class Inspection(Component):
         return RedundancyView(leases.leased_count + leases.replica_count, unreplicated, peers, recovering_s, cap_s)
 
     def peers(self, now: float) -> list[PeerView]:
-        """Every node heard so far (:data:`~ddhcp.core.state.peers.MAX_PEERS` at most), the most recently heard last."""
+        """Return all known peers, the most recently seen last."""
         return [
             PeerView(
                 address=peer.address,

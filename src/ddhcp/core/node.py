@@ -1,4 +1,4 @@
-"""One node: events in, effects out. No I/O, no clock, no randomness of its own."""
+"""A node as a deterministic state machine from events to effects, without I/O or a clock."""
 
 from __future__ import annotations
 
@@ -38,15 +38,15 @@ from .views import BlockView, NetworkView, NodeView
 from .wiring import Components
 
 MAX_HELD = MAX_ON_HOLD
-REFRESH_FACTOR = 4  # what classic control tools show; classic nodes refresh when a quarter of T has passed
+REFRESH_FACTOR = 4  # shown by classic control tools; ddhcpd refreshes after a quarter of the block timeout
 
 
 class Node:
-    """A node of a swarm. ``inspect`` answers questions about it.
+    """The protocol logic of one DHCP server in a swarm.
 
-    ``config``: what it is told. ``rng``: its only source of randomness; the same seed and the same events give the same
-    effects. Feed every event to :meth:`handle` with the instant (seconds, monotonic) at which it happens, perform the
-    effects in order, and send :class:`~ddhcp.core.events.Wake` when :meth:`deadline` comes.
+    Pass every event to :meth:`handle` with the monotonic time in seconds, perform the effects in order, and send
+    :class:`~ddhcp.core.events.Wake` at :meth:`deadline`. The same ``rng`` seed and events give the same effects.
+    ``inspect`` and ``subnets`` provide read-only queries.
     """
 
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
@@ -87,9 +87,9 @@ class Node:
         }
 
     def handle(self, event: e.Event, now: float) -> list[Effect]:
-        """Take one event and return what is to be done about it, in order."""
+        """Process one event and return the effects to perform, in order."""
         if self._has_stopped:
-            return []  # its last word, which may still wait for the disk, tells of no lease that is granted now
+            return []  # the final announcement would not cover a lease granted now
         self._is_deadline_known = False
         self._ownership.catch_up(now)
         if self._context.authenticator.has_key:
@@ -109,17 +109,15 @@ class Node:
         return self._context.take_effects()
 
     def takes(self, event: SwarmReceived, now: float) -> bool:
-        """False: :meth:`handle` takes every event. Version 0.1 spared that where this was true."""
+        """Return False. Kept for drivers written for version 0.1, which skip :meth:`handle` if this is true."""
         return False
 
     def is_known(self, event: e.DhcpReceived) -> bool:
-        """Whether a datagram seems to come from a client that has an address here, or had one: when more come than can
-        be answered, these go first."""
+        """Return whether a datagram appears to be from a current or former client, which has priority under load."""
         return self._components.admission.is_known(event)
 
     def deadline(self, now: float = -math.inf) -> float | None:
-        """When the node next wants a Wake, in seconds on the clock of ``now``; None if nothing is pending. It may turn
-        out later when that instant has come: asked with ``now``, the node looks again."""
+        """Return when the next Wake is due, or None. Passing ``now`` rechecks a deadline that has been reached."""
         if not self._is_deadline_known or self._deadline <= now:
             self._components.table.look_at_lapses(now)
             self._deadline = self._next_deadline()
@@ -134,7 +132,7 @@ class Node:
         at = min(at, components.channels.deadline())
         if self._context.stopping:
             return at
-        # The least of two is compiled to a comparison, that of more to a call.
+        # mypyc inlines min() only for two arguments.
         at = min(at, self._ownership.deadline())
         at = min(at, components.termination.deadline())
         at = min(at, components.load_balancer.deadline())
@@ -151,7 +149,7 @@ class Node:
         at = min(at, components.persisted_peers.deadline())
         return min(at, components.surrenders.questions.deadline())
 
-    # --- life -----------------------------------------------------------------------------------
+    # --- startup and shutdown ---------------------------------------------------------------------
 
     def _on_start(self, event: e.Start, now: float) -> None:
         components, context = self._components, self._context
@@ -159,7 +157,7 @@ class Node:
         replicated = [context.pool.first_address(each.index) for each in event.replica_sets]
         components.served_links.include_stored([*replicated, *(lease.address for lease in event.leases)])
         components.address_space.exclude_unusable_blocks()
-        # Even if the store knows of nothing: a disk gets lost.
+        # Also with an empty store, which may have been lost.
         context.past_until = now + self._ownership.longest_promise_s
         if event.node is not None:
             components.data_loss.restore(event.node)
@@ -270,13 +268,13 @@ class Node:
         self._ownership.registered(now)
         if nodes != self._context.nodes or any(x.peer.is_unreachable for x in self._components.channels.all()):
             self._components.supervisor.review_all()
-        if was_alone and self._context.nodes:  # whatever this node said before nobody heard
+        if was_alone and self._context.nodes:  # earlier messages had no recipients
             self._components.discovery.greet_all(now)
             self._ownership.link_up(now)
 
     def _on_clock_stood_still(self, event: e.ClockStoodStill, now: float) -> None:
         self._context.authenticator.doubt_time()
-        if self._peers:  # else nobody could have taken anything
+        if self._peers:  # without peers no block can have been lost
             self._context.log(logging.WARNING, "clock-stood-still", seconds=int(event.seconds))
             self._components.supervisor.resynchronise(now)
             self._components.authority.clock_stood_still(event.seconds, now)
@@ -299,7 +297,7 @@ class Node:
         if self._components.load_balancer.update_served() or has_other_subnets:
             self._components.discovery.tell_news(now)
 
-    # --- the operator ---------------------------------------------------------------------------
+    # --- operator commands ------------------------------------------------------------------------
 
     def _on_set_option(self, event: e.SetOption, now: float) -> None:
         self._components.served_links.set_option(event.code, event.value)
@@ -356,11 +354,11 @@ class Node:
         return options
 
     def client_networks(self) -> list[NetworkView]:
-        """The networks on the client links, with the options that everybody there gets."""
+        """Return the networks on the client links with their options."""
         return self._components.policies.networks()
 
     def view(self) -> NodeView:
-        """Who the node is and what it was told."""
+        """Return the node's id and swarm parameters."""
         config, pool = self._context.config, self._context.pool
         return NodeView(
             node_id=self._context.node_id,
@@ -375,11 +373,11 @@ class Node:
         )
 
     def own_blocks(self, now: float) -> set[int]:
-        """The blocks of this node whose promise runs, by index."""
+        """Return the indices of this node's blocks with unexpired claims."""
         return {index for index, block in self._components.table.ours.items() if block.expires_at > now}
 
     def block_views(self, now: float) -> list[BlockView]:
-        """Every block that is not FREE and whose time lies in the future, by index."""
+        """Return the blocks that are claimed or being claimed, ordered by index."""
         return [
             self.inspect.view_of(block, now)
             for _, block in sorted(self._components.table.known.items())
@@ -389,7 +387,7 @@ class Node:
         ]
 
     def held(self) -> list[int]:
-        """The addresses that the operator keeps from being handed out, in the order of asking."""
+        """Return the addresses that the operator has put on hold, oldest first."""
         return list(self._components.address_space.held)
 
     @property
@@ -398,12 +396,12 @@ class Node:
         return self._context.config
 
     def reservations(self) -> tuple[Reservation, ...]:
-        """The hosts of the configuration, and those that all nodes keep."""
+        """Return the local and shared reservations."""
         return self._context.config.policy.reservations
 
     @property
     def decisions(self) -> Decisions:
-        """What was lately decided about each client; to be read only."""
+        """The recent decisions about each client. Callers must not modify them."""
         return self._components.decisions
 
     def leases(self) -> list[StoredLease]:
@@ -423,15 +421,15 @@ class Node:
         return [*effects, *map(SaveClaim, self.claims()), *map(SavePeer, self.peers_of_ours())]
 
     def claims(self) -> list[StoredClaim]:
-        """What is remembered, in case of a restart, of other nodes' claims."""
+        """Return the persisted claims of other nodes."""
         return self._components.persisted_claims.rows()
 
     def peers_of_ours(self) -> list[StoredPeer]:
-        """What is remembered, in case of a restart, of which other nodes of this kind there are."""
+        """Return the persisted ddhcp peers."""
         return self._components.persisted_peers.rows()
 
     def statistics(self) -> dict[str, int]:
-        """The counters and gauges by name, those of classic nodes under their classic names."""
+        """Return all counters and gauges by name, using the names of ddhcpd where it has them."""
         components, counts = self._components, self._components.table.counts
         return self._context.statistics() | {
             "ddhcp.blocks.free": len(components.table.free),

@@ -67,7 +67,7 @@ class Outbox:
         # Positions in the stream of deferred effects: queued, released, and the last that depends on an unsent claim.
         self._queued = self._released = self._withhold_until = 0
 
-    # --- what the driver does -------------------------------------------------------------------
+    # --- implemented by the driver ----------------------------------------------------------------
 
     def send(self, effect: Effect, now: float) -> None:
         """Send a datagram or an ARP probe.

@@ -1,4 +1,4 @@
-"""What other nodes say: who may speak, what is heeded of it, and which part of this node answers."""
+"""Authenticate, decode and dispatch the datagrams from the server link."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _BY_MULTICAST: Final = (UpdateClaim, Inquire)
 
 
 def _aged(claims: tuple[Claim, ...], waited_s: int) -> tuple[Claim, ...]:
-    """Claims that were heard so long ago, with what is left of their time."""
+    """Shorten claims by the time that they were queued, dropping those that have expired."""
     if not waited_s:
         return claims
     left = (Claim(claim.index, max(0, claim.timeout_s - waited_s)) for claim in claims)
@@ -25,7 +25,7 @@ def _aged(claims: tuple[Claim, ...], waited_s: int) -> tuple[Claim, ...]:
 
 
 class PeerDispatcher(Component):
-    """Reads the messages of the classic protocol, and leaves what only ddhcp nodes say to ``ExtensionDispatcher``."""
+    """Dispatches the messages of the classic protocol, and passes extensions to ``ExtensionDispatcher``."""
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
@@ -35,7 +35,7 @@ class PeerDispatcher(Component):
         self._other_pools = PoolMigration(components, self._outsiders)
 
     def receive(self, event: SwarmReceived, now: float) -> None:
-        """A datagram arrived on the server link."""
+        """Process one datagram from the server link."""
         context = self._context
         if event.multicast:
             context.tally.heard += 1
@@ -52,7 +52,7 @@ class PeerDispatcher(Component):
             self._on_message(data, event.source, is_multicast, event.waited_s, now)
 
     def _on_message(self, data: bytes, source: bytes, is_multicast: bool, waited_s: float, now: float) -> None:
-        """A message that may be believed to come from the node at ``source``."""
+        """Decode and dispatch a message that has passed the authentication check."""
         context = self._context
         home: Pool | None = None
         try:
@@ -75,7 +75,7 @@ class PeerDispatcher(Component):
         if home is not peer.home:
             self._peers.set_home(peer, home)
         if context.config.has_registry and source not in context.nodes:
-            context.nodes |= {source}  # it has just come
+            context.nodes |= {source}  # it joined after the last registry query
         if not peer.is_up:
             self._components.peer_log.heard(peer)
         if peer.is_unreachable:
@@ -95,6 +95,6 @@ class PeerDispatcher(Component):
             self._components.foreign_claims.on_inquire(peer, message.indices, now)
         elif isinstance(message, LeaseMessage):
             self._components.renewals.on_message(message, peer, now)
-            self._components.discovery.greet(peer, now)  # who owns nothing announces nothing
+            self._components.discovery.greet(peer, now)  # a peer without blocks sends no claims
         else:
             self._extensions.on_message(message, peer, now, is_to_all=is_multicast, is_stale=is_stale)

@@ -16,16 +16,16 @@ from .address_set import Span
 from .errors import ConfigError
 from .pool import MIN_PREFIX_LEN, Pool, dotted, is_host_address
 
-DEFAULT_MIN_LEASE_S = 60  # clients exist that refuse shorter ones
+DEFAULT_MIN_LEASE_S = 60  # some clients reject shorter leases
 DEFAULT_DECLINE_PROBATION_S = 600  # minutes, not a day: a client that declines in a loop must not empty the pool
 DEFAULT_PROBE_TIMEOUT_S = 0.2
-MAX_PROBE_TIMEOUT_S = 1.0  # clients ask again after that, and some give up
+MAX_PROBE_TIMEOUT_S = 1.0  # clients retransmit or give up after this
 INFINITE_LEASE_S = 0xFFFFFFFF  # RFC 2131 3.3
 MAX_LEASE_S = INFINITE_LEASE_S
 LONGEST_GRANT_S = 65530  # beside classic and older nodes: a claim lasts 65535 s at most, of which 5 s are margin
 MAX_CLIENT_ID = 255
 _MAC_SIZE = 6
-_ETHERNET = b"\1"  # a client identifier of this and the hardware address says no more than the latter
+_ETHERNET = b"\1"  # hardware type prefix of a client identifier that merely repeats the MAC
 _DUID_AT = 5  # in a client identifier of type 255, after the IAID (RFC 4361 6.1)
 _BOOT_FILE_MAX = 254  # option 67 with the NUL that firmware wants
 _SERVER_NAME_MAX = 254
@@ -33,7 +33,7 @@ OWN_OPTIONS = frozenset((0, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 61, 82, 255)
 
 
 class Broadcast(enum.Enum):
-    """How a client that has no address yet is answered (RFC 2131 4.1)."""
+    """Selects broadcast or unicast for replies to clients without an address (RFC 2131 4.1)."""
 
     AS_ASKED = "as-asked"
     ALWAYS = "always"
@@ -74,12 +74,12 @@ class Network:
 
     @property
     def last(self) -> int:
-        """The last address."""
+        """The last address of the network."""
         return self.prefix | 0xFFFFFFFF >> self.prefix_len
 
     @property
     def span(self) -> Span:
-        """The first and the last address."""
+        """The first and last addresses of the network."""
         return self.prefix, self.last
 
     def __str__(self) -> str:
@@ -106,15 +106,17 @@ class AddressRange:
 
 @dataclass(frozen=True, slots=True)
 class Profile:
-    """What a group of clients gets. Whatever is None or missing is as the next wider group has it: a reservation before
-    its client's classes, those before the subnet, that before everyone.
+    """The options and lease settings of a group of clients.
 
-    ``options``: code to value; an empty one takes away what a wider group has. ``forced``: codes sent even to clients
-    that do not request them. ``lease_time_s``: for clients that ask for no time; ``min_lease_s`` and ``max_lease_s``:
-    bounds for those that do, in seconds.
-    ``next_server`` (siaddr), ``boot_file`` and ``server_name``: for booting over the network. ``broadcast``: overrules
-    the client's broadcast flag. ``v6only_wait_s``: tell clients that request option 108 to do without IPv4 for so long
-    (RFC 8925); 0 is a value, None sends none. ``renewal_time_s``, ``rebinding_time_s``: T1 and T2.
+    Unset values are inherited, in the order reservation, classes, subnet, global.
+
+    ``options``: values by code; an empty value removes an inherited option.
+    ``forced``: the codes that are sent even if not requested.
+    ``lease_time_s``: the default lease time; ``min_lease_s``, ``max_lease_s``: bounds for a requested one.
+    ``renewal_time_s``, ``rebinding_time_s``: T1 and T2.
+    ``next_server`` (siaddr), ``boot_file``, ``server_name``: network boot parameters.
+    ``broadcast``: overrides the client's broadcast flag.
+    ``v6only_wait_s``: the value of option 108 (RFC 8925), which may be 0; None to omit it.
     """
 
     options: Mapping[int, bytes] = field(default_factory=dict)
@@ -156,14 +158,16 @@ class Profile:
 
 @dataclass(frozen=True, slots=True)
 class Reservation:
-    """One host. It is recognised by any of ``hardware_addresses``, ``client_ids`` (option 61 as on the wire), ``duids``
-    (the DUID inside an RFC 4361 client identifier) and ``hostnames`` (what it calls itself, without regard to case).
+    """A host reservation.
 
-    ``address``: it alone gets this one; None: any. ``hostname``: sent as option 12, and shown. ``deny``: it is not
-    served at all. ``name``: for people; the hostname or first hardware address if left empty. ``is_shared``: it is of
-    the list that all nodes keep, not of this one's configuration. ``circuit_ids``, ``remote_ids``: it is also
-    recognised by these sub-options of option 82; if both are given, both must match. ``subnets``: the only ones in
-    which it applies; empty for all. ``classes``: the classes that it is a member of in any case.
+    It matches any of ``hardware_addresses``, ``client_ids`` (option 61), ``duids`` (RFC 4361) and ``hostnames``
+    (case-insensitive), or ``circuit_ids`` and ``remote_ids`` (option 82; both must match if both are given).
+
+    ``address``: the fixed address, None for a dynamic one. ``hostname``: sent as option 12.
+    ``deny``: the host is not served.
+    ``name``: for display; defaults to the host name or first MAC.
+    ``is_shared``: it comes from the swarm-wide list rather than the local configuration.
+    ``subnets``: where it applies; empty for all. ``classes``: classes assigned to the host.
     """
 
     hardware_addresses: tuple[bytes, ...] = ()
@@ -221,7 +225,7 @@ class Reservation:
         return self.lists(identity, chaddr) or not has_identifiers or bool(self.circuit_ids or self.remote_ids)
 
     def lists(self, identity: bytes, chaddr: bytes) -> bool:
-        """Whether one of the hardware addresses, client identifiers and DUIDs given here is that client's."""
+        """Return whether a client matches one of this reservation's MACs, client identifiers or DUIDs."""
         mac = chaddr[:_MAC_SIZE]
         if mac in self.hardware_addresses or _ETHERNET + mac in self.client_ids:
             return True
@@ -258,14 +262,17 @@ class Sent:
 
 @dataclass(frozen=True, slots=True)
 class ClientClass:
-    """Clients that have something in common: all criteria that are given must hold, each by one of its values.
+    """A client class. A member must meet every given criterion, each by at least one of its values.
 
-    ``vendor_prefixes``: option 60 begins so. ``user_classes``: option 77 is or contains it. ``mac_prefixes``: 1 to 6
-    bytes the hardware address begins with. ``circuit_ids``, ``remote_ids``: sub-options 1 and 2 of option 82, exact.
-    ``sent``: any other options. ``any_of``, ``all_of``, ``none_of``: other classes, ``KNOWN`` or such that stand before
-    this one. ``ranges``: addresses that only these clients get, and before all others.
-    ``deny``: such clients are not served. ``subnets``: the only ones in which ``profile`` and ``deny`` apply; empty for
-    all. ``is_assigned``: reservations name this class, so it needs no criterion.
+    ``vendor_prefixes``: prefixes of option 60. ``user_classes``: values of option 77.
+    ``mac_prefixes``: 1 to 6 leading bytes of the MAC.
+    ``circuit_ids``, ``remote_ids``: exact values of option 82's sub-options 1 and 2.
+    ``sent``: conditions on other options.
+    ``any_of``, ``all_of``, ``none_of``: membership of ``KNOWN`` or of classes defined earlier.
+
+    ``ranges``: addresses that only members get, in preference to others. ``deny``: members are not served.
+    ``subnets``: where ``profile`` and ``deny`` apply; empty for all.
+    ``is_assigned``: reservations name this class, so it needs no criterion.
     """
 
     name: str
@@ -304,13 +311,16 @@ class ClientClass:
 
 @dataclass(frozen=True, slots=True)
 class Subnet:
-    """An IPv4 network with clients: on an interface with an address in it, behind ``relays`` (giaddr), or selected by
-    a relay (RFC 3527, RFC 3011).
+    """An IPv4 subnet whose clients are directly attached or behind relay agents.
 
-    ``ranges``: the dynamic addresses; empty for all. ``is_dynamic``: false if only reservations and class ranges are
-    served. ``routers``: option 3; never leased. ``only``: the classes that get dynamic addresses; empty for all.
-    ``interface``: the client interface, if that has no address in ``network``. Where several subnets share a link, a
-    client gets an address from the first that has one.
+    It is selected by an interface address, by ``relays`` (giaddr), or explicitly (RFC 3527, RFC 3011). Subnets that
+    share a link are tried in order.
+
+    ``ranges``: the dynamic addresses; empty for all.
+    ``is_dynamic``: false if only reservations and class ranges are served.
+    ``routers``: option 3; never leased.
+    ``only``: the classes that get dynamic addresses; empty for all.
+    ``interface``: the client interface, if that has no address in ``network``.
     """
 
     network: Network
@@ -335,12 +345,12 @@ class Subnet:
 
 @dataclass(frozen=True, slots=True)
 class Conflicts:
-    """Addresses that somebody else uses.
+    """Settings for address conflict detection and DECLINE handling.
 
-    ``probe``, ``probe_timeout_s``: ARP before an OFFER, and how long to listen for an answer. ``probation_s``: how long
-    a declined address, or one found in use, is left alone. A client's declines beyond ``declines_per_client`` in
-    ``probation_s`` are ignored, and so are all while more than ``max_declined_share`` (0 to 1) of this node's addresses
-    are on probation.
+    ``probe``, ``probe_timeout_s``: which addresses are probed before an OFFER, and the timeout.
+    ``probation_s``: how long a declined or conflicting address is quarantined.
+    ``declines_per_client``: the DECLINEs honoured per client in ``probation_s``.
+    ``max_declined_share``: the fraction of addresses that DECLINEs can quarantine.
     """
 
     probe: Probe = Probe.ALWAYS
@@ -362,13 +372,11 @@ class Conflicts:
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """What one client, or all of them, may cost; 0 switches a limit off. Rates are per second, with a burst that is
-    forgiven at once.
+    """Rate and resource limits for clients; 0 disables a limit.
 
-    ``identities_per_mac``: client identifiers with an address under one hardware address at a time. Beyond that the one
-    that was unused for longest makes room, if it is gone.
-    ``discover_*`` and ``nak_*``: per hardware address, and from all together. All DISCOVERs together have about what a
-    node can serve, and at once a crowd that no node has in front of it: what is beyond that keeps it from renewals.
+    ``identities_per_mac``: concurrent bindings per MAC, beyond which idle ones are reclaimed.
+    ``discover_*``, ``nak_*``: token bucket rate and burst per MAC; ``total_*``: for all clients together. The total
+        DISCOVER rate is near a node's capacity, so that a flood leaves time for renewals.
     """
 
     identities_per_mac: int = 64
@@ -389,18 +397,19 @@ class Limits:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """The complete policy of a node.
+    """The complete DHCP policy of a node.
 
-    ``everyone``: but for options and lease time, which are ``NodeConfig``'s. ``denied``: hardware addresses not
-    served. ``relays``: accepted for any subnet; others' requests are dropped. ``ignore_client_id``: go by
-    hardware address alone. ``echo_client_id``: return option 61, as RFC 6842 wants. ``authoritative``: the
-    swarm is the only server of its networks: a client that asks to keep an address of another network is refused at
-    once, and one that nobody remembers may keep a free address. ``rapid_commit``: RFC 4039.
-    ``leasequery_sources``: who may ask DHCPLEASEQUERY. ``subnet_selection``: any host may name the subnet that it
-    wants an address of (RFC 3011). ``serves_prefix``: the addresses of the pool's prefix that are in no subnet are
-    leased too. ``serves_links``: a client link that is in no subnet and outside that prefix is served from its own
-    network. ``ranges``: the dynamic addresses of networks that have no ranges of their own. ``relay_interfaces``: where
-    configured relays are accepted regardless of routes.
+    ``everyone``: the global profile, except for options and lease time, which are in ``NodeConfig``.
+    ``denied``: the MACs that are not served.
+    ``relays``: relay agents accepted for any subnet; ``relay_interfaces``: where they are accepted regardless of
+        routes.
+    ``ignore_client_id``: identify clients by MAC only. ``echo_client_id``: return option 61 (RFC 6842).
+    ``authoritative``: NAK addresses of other networks, and let unknown clients keep a free address.
+    ``rapid_commit``: RFC 4039. ``subnet_selection``: honour option 118 (RFC 3011).
+    ``leasequery_sources``: who may send DHCPLEASEQUERY.
+    ``serves_prefix``: also lease the addresses of the pool's prefix that are in no subnet.
+    ``serves_links``: serve a client link outside all subnets and that prefix from its own network.
+    ``ranges``: the dynamic addresses of networks that have no ranges of their own.
     """
 
     everyone: Profile = field(default_factory=Profile)
@@ -452,8 +461,7 @@ class Policy:
         _require_unique("host name", names)
 
     def _places(self) -> list[tuple[Reservation, str]]:
-        """The reservations, each with the subnet that it is for: a host may have one in each, and one without an
-        address."""
+        """Pair each reservation with a label of the subnet in which its identifiers must be unique."""
         subnet_at = finder([subnet.network for subnet in self.subnets])
         found: list[tuple[Reservation, str]] = []
         for reservation in self.reservations:
@@ -538,8 +546,7 @@ def _outer_first(network: Network) -> tuple[int, int]:
 
 
 def finder(networks: Sequence[Network]) -> Callable[[int], int | None]:
-    """A function that tells which of these networks, none of which overlap, an address lies in: its place in the list,
-    or None."""
+    """Return a function that maps an address to the index of its network in a disjoint list, or to None."""
     order = sorted(range(len(networks)), key=lambda number: networks[number].prefix)
     prefixes = [networks[number].prefix for number in order]
 

@@ -16,7 +16,7 @@ MAX_BLOCK_SIZE = 128  # the wire carries the block size in one byte and classic 
 
 _UNUSABLE = (0, 127)  # first octets: "this network", and loopback (RFC 6890)
 _MULTICAST = 224  # and all above, which are reserved
-_OCTETS: Final = tuple(map(str, range(256)))  # a log line for each lease has an address in it
+_OCTETS: Final = tuple(map(str, range(256)))  # precomputed, since every lease logs an address
 
 
 class PoolError(ValueError):

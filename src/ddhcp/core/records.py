@@ -1,7 +1,6 @@
-"""What a node must find again after a restart: the rows of the store, free of any storage detail.
+"""The records that a node persists, independent of the storage format.
 
-All instants here are on the core's monotonic clock; the store translates them to wall-clock time when it
-writes and back when it reads (rule H3).
+Times are on the core's monotonic clock; the store converts them to and from wall-clock time.
 """
 
 from __future__ import annotations
@@ -11,8 +10,7 @@ from dataclasses import dataclass
 
 @dataclass(slots=True, frozen=True)
 class StoredBlock:
-    """A block this node owns. ``promised_until`` is the latest instant up to which the node has announced
-    its claim; other nodes keep off the block until then."""
+    """A block that this node owns, with the expiry of its announced claim (``promised_until``)."""
 
     index: int
     promised_until: float
@@ -20,9 +18,11 @@ class StoredBlock:
 
 @dataclass(slots=True, frozen=True)
 class StoredClaim:
-    """A block that another node owned when it was last heard. ``owner_id``, ``owner``: its node id and server link
-    address, zeros if they are not known. ``closed_until``: up to when the block is taken for that node's if it is not
-    heard again; later than what it announced, so that not every refresh has to be written."""
+    """Another node's claim of a block.
+
+    ``owner_id``, ``owner``: its node id and server link address, zeros if unknown. ``closed_until``: the claim expiry
+    plus slack, so that most refreshes need no write.
+    """
 
     index: int
     owner_id: bytes
@@ -32,10 +32,11 @@ class StoredClaim:
 
 @dataclass(slots=True, frozen=True)
 class StoredPeer:
-    """Another node of this kind. ``address``: on the server link. ``known_until``: up to when it may be at work if it
-    is not heard again; later than a node that goes on running would take it to be, so that not every word of it has to
-    be written. ``partner_address``: its IPv4 address if it is a failover partner, else 0. ``is_down``: it was declared
-    down."""
+    """A known ddhcp peer, by its server link ``address``.
+
+    ``known_until``: until when it is assumed active without further messages. ``partner_address``: its IPv4 address if
+    it is a failover partner, else 0. ``is_down``: it was declared down.
+    """
 
     address: bytes
     node_id: bytes
@@ -125,7 +126,7 @@ class StoredLease:
     fqdn_flags: int
 
     def latest_end(self, now: float) -> float:
-        """The latest instant at which a lease that this row covers can end if none was given after ``now``."""
+        """Return the latest possible end of this lease, including unpersisted renewals up to ``now``."""
         end = min(self.held_until, now + self.granted_s)
         return end if end > self.expires_at else self.expires_at
 
@@ -168,10 +169,11 @@ class StoredLease:
 
 @dataclass(slots=True, frozen=True)
 class StoredHost:
-    """An entry of the list of reservations that all nodes keep: the device with hardware address ``mac`` (6 bytes) gets
-    ``address`` (None: any) and is called ``name`` (b"": as it calls itself). ``is_removed``: there is no such
-    reservation any more. Of two entries for one device the one with the higher ``version`` counts, then the one whose
-    ``author`` (8 bytes, a node id) is greater."""
+    """A swarm-wide reservation for the device with ``mac`` (6 bytes).
+
+    ``address``: None for a dynamic one. ``name``: b"" to use the client's own. ``is_removed`` marks a tombstone. Of two
+    entries, the higher ``version`` wins, then the higher ``author`` (an 8-byte node id).
+    """
 
     mac: bytes
     address: int | None
@@ -183,9 +185,10 @@ class StoredHost:
 
 @dataclass(slots=True, frozen=True)
 class StoredPast:
-    """That the device with hardware address ``mac`` (6 bytes) was acknowledged ``address`` at an instant, in seconds of
-    the wall clock. ``until``: when it has it no more unless it is seen again; None if its end will be told. An end is
-    told as ``until`` at that instant."""
+    """A lease history entry: ``address`` was acknowledged to ``mac`` at wall-clock time ``at``.
+
+    ``until``: when the lease ends unless renewed; None if another entry will record the end, with ``until == at``.
+    """
 
     address: int
     mac: bytes

@@ -1,8 +1,4 @@
-"""The remedies that keep one address with one client, by name.
-
-Each can be switched off, in the simulator only, to see the failure that it prevents: a simulator that does not find
-that failure then is not worth trusting. The daemon has no such switch.
-"""
+"""Name the safety mechanisms, so that the simulator can disable each and show the failure that it prevents."""
 
 from __future__ import annotations
 
@@ -10,25 +6,25 @@ import enum
 
 
 class Remedy(enum.Enum):
-    """What a node does beyond the classic protocol. The value is the name on the simulator's command line."""
+    """A safety mechanism beyond the classic protocol. The value is its name in ``ddhcp-sim --without``."""
 
-    PROMISE = "promise"  # a block is announced for longer than any lease in it runs
-    STICKY_CLAIMS = "sticky-claims"  # an INQUIRE never weakens a claim that was heard
-    SPACED_INQUIRIES = "spaced-inquiries"  # three inquiries over t, objections heeded to the end
+    PROMISE = "promise"  # a claim outlasts the leases in its block
+    STICKY_CLAIMS = "sticky-claims"  # an INQUIRE never weakens a known claim
+    SPACED_INQUIRIES = "spaced-inquiries"  # inquiries are spread over time, and late objections count
     BLOCK_CHOICE = "block-choice"  # nodes that start together choose different blocks
-    MISSING_PEERS = "missing-peers"  # a silent peer's share of the free blocks is left alone while its promise runs
+    MISSING_PEERS = "missing-peers"  # a silent peer's share of the free blocks is not claimed
     KEEPERS = "keepers"  # a block outside the own share needs the consent of its keepers
-    REGISTRARS = "registrars"  # two nodes know where a client has its address
-    TIE_BREAK = "tie-break"  # equal node ids are told apart by source address
-    CORRECT_OWNER = "correct-owner"  # an owner looks at who asks, and binds what it acknowledges
-    ONE_ADDRESS = "one-address"  # a client that asks again gets what it has
-    CLAIM_MEMORY = "claim-memory"  # others' claims are written down, for a restart out of their hearing
-    QUARANTINE = "quarantine"  # a foreign claim that lapsed keeps its block closed until its leases have ended
-    GUARDIAN = "guardian"  # one survivor holds a dead owner's block, so that others see it taken
-    FENCING = "fencing"  # an owner whose promise ran out unheard stops serving
-    DISPUTES = "disputes"  # the loser of a dispute hands its leases over, a contested client is refused
-    REPLICATION = "replication"  # leases are known to other nodes, who go on with them
-    ENDED_LEASES = "ended-leases"  # replicas are asked whether they prolonged a lease before its address is free
-    HANDOVER = "handover"  # a node that stops gives its leases to a peer
+    REGISTRARS = "registrars"  # a directory locates roaming clients
+    TIE_BREAK = "tie-break"  # the source address decides between equal node ids
+    CORRECT_OWNER = "correct-owner"  # an owner checks and binds forwarded renewals
+    ONE_ADDRESS = "one-address"  # a returning client gets its existing address
+    CLAIM_MEMORY = "claim-memory"  # peers' claims are persisted
+    QUARANTINE = "quarantine"  # an expired claim protects its block until the leases have ended
+    GUARDIAN = "guardian"  # orphaned blocks are adopted
+    FENCING = "fencing"  # an owner stops serving when its claim expires
+    DISPUTES = "disputes"  # a disputed block is on hold until its leases are merged
+    REPLICATION = "replication"  # peers store and renew each other's leases
+    ENDED_LEASES = "ended-leases"  # replicas must agree before an address is freed
+    HANDOVER = "handover"  # a stopping node replicates its leases to at least one peer
     PROBING = "probing"  # a tainted address is probed before it is offered
-    SYNC = "sync"  # a newcomer asks for all claims and is told at once
+    SYNC = "sync"  # a starting node requests all claims

@@ -1,7 +1,6 @@
-"""Mixed mode: what is heeded of messages that came without a seal.
+"""Restrict unauthenticated peers in mixed mode.
 
-Nodes without the key own blocks, lease from them and ask about addresses as in a swarm without a key. But what they say
-changes nothing that a node with the key owns: neither who owns a block, nor who has an address in it.
+They may own blocks and forward renewals, but cannot change the blocks or bindings of authenticated nodes.
 """
 
 from __future__ import annotations
@@ -27,13 +26,13 @@ from .state.component import Component
 from .state.peers import Peer
 from .wiring import Components
 
-SILENT_S: Final = 3600.0  # who sealed, owns nothing and was not heard for so long may have given the key up
+SILENT_S: Final = 3600.0  # after this much silence, an authenticated peer without blocks may return without the key
 
 M = TypeVar("M")
 
 
 class UnauthenticatedPeers(Component):
-    """Judges messages without a seal."""
+    """Filters the messages of peers that do not have the swarm key."""
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
@@ -41,8 +40,7 @@ class UnauthenticatedPeers(Component):
         self._authority = components.authority
 
     def may_speak(self, data: bytes, source: bytes, now: float) -> bool:
-        """Whether a datagram may come from the node at ``source``. One that has proved that it has the key seals, but
-        for one that gave the key up."""
+        """Return False for an unauthenticated datagram from the address of an active authenticated peer."""
         if not self._trust.is_mixed or is_sealed(data) or not self._trust.is_trusted(source):
             return True
         peer = self._peers.get(source)
@@ -54,7 +52,7 @@ class UnauthenticatedPeers(Component):
         return True
 
     def heed(self, message: M, peer: Peer) -> M | None:
-        """What of a peer's message is to be heeded; None if nothing is. All of it if the peer has the key."""
+        """Return the acceptable part of a peer's message, or None. Authenticated messages pass unchanged."""
         if not self._trust.is_outsider(peer.address):
             return message
         heeded = self._heed(message, peer)
@@ -71,7 +69,7 @@ class UnauthenticatedPeers(Component):
             told = (x for x in message.claims if self._may_claim(x.index, x.owner == peer.address))
             return replace(message, claims=tuple(told))
         if isinstance(message, Hello):
-            # It gets neither this node's blocks nor copies of its leases, and no address is kept from clients for it.
+            # It must not become a replica, or have addresses excluded from allocation.
             can = message.capabilities & ~STORES_REPLICAS
             return replace(message, capabilities=can, served=())
         is_about_protected = (
@@ -94,8 +92,7 @@ class UnauthenticatedPeers(Component):
         return is_anothers or self._table.state(index) is BlockState.OURS
 
     def _may_claim(self, index: int, is_its_own: bool) -> bool:
-        """Whether to heed what is said of block ``index``. Who claims one of this node's as its own does not get it: it
-        is told whose it is."""
+        """Return whether to process an unauthenticated claim. One of a local block passes, to draw an objection."""
         if not self._is_protected(index) or (is_its_own and self._table.state(index) is BlockState.OURS):
             return True
         self._context.count("swarm.drop.outweighed-claim")

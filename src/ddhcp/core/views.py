@@ -8,14 +8,12 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class BlockView:
-    """One block as the node sees it now.
+    """A snapshot of one block.
 
-    ``index``: the block index. ``state``: the number of the block state (0 FREE to 5
-    BLOCKED). ``owner``: 8 bytes, the node id of who claims it, zeros if unknown. ``claim_count``: inquiries
-    sent for it. ``offered`` and ``leased``: addresses offered and leased in it, None where the node does not
-    know (another node's block). ``timeout_s``: whole seconds until the state lapses. ``owner_address``: the owner's
-    16-byte address on the server link, zeros if unknown; it tells owners apart where node ids do not. ``owner_name``:
-    what its operator calls it, "" if that is not known.
+    ``state``: 0 (FREE) to 5 (BLOCKED). ``timeout_s``: seconds until that state expires.
+    ``owner``, ``owner_address``, ``owner_name``: the owner's 8-byte id, 16-byte address and name; zeros or "" if
+        unknown.
+    ``claim_count``: inquiries sent. ``offered``, ``leased``: address counts, None for another node's block.
     """
 
     index: int
@@ -39,8 +37,7 @@ class GivenOption:
 
 @dataclass(frozen=True, slots=True)
 class NetworkView:
-    """A network with clients: the client interface that it is on, its prefix as text, and the options that everybody
-    there gets, by code."""
+    """A client network with its interface and its default options by code."""
 
     interface: str
     network: str
@@ -49,12 +46,9 @@ class NetworkView:
 
 @dataclass(frozen=True, slots=True)
 class NodeView:
-    """The node itself and the swarm that it belongs to.
+    """A node's 8-byte id, its pool, and its claim settings as described in ``NodeConfig``.
 
-    ``node_id``: 8 bytes. ``prefix`` (integer), ``prefix_len`` (bits), ``block_size`` (addresses) and
-    ``block_count`` (blocks): the pool. ``tentative_timeout_s`` (t), ``block_timeout_s`` (T): seconds.
-    ``spare_leases`` (s): free leases kept ready. ``refresh_factor``: an own claim is announced again when
-    1/factor of T has passed.
+    ``refresh_factor``: refreshes per block timeout, as classic control tools display it.
     """
 
     node_id: bytes
@@ -70,15 +64,15 @@ class NodeView:
 
 @dataclass(frozen=True, slots=True)
 class PeerView:
-    """Another node, as heard.
+    """A snapshot of one peer.
 
-    ``address``: 16 bytes. ``node_id``: 8 bytes. ``heard_ago_s``: seconds since its last message. ``is_ours``: it
-    speaks our extensions, None while that is not known yet. ``refresh_s``: mean seconds between its announcements,
-    None while unknown; ``refreshes`` heard and ``refreshes_lost``, an estimate. ``software``: what it says it
-    is, "" if it does not. ``is_trusted``: it proved that it holds the swarm's key. ``plan_differs``: it reserves other
-    addresses than this node, or knows other subnets. ``name``: what its operator calls it, "" if it does not say.
-    ``state``: "up", "silent" (it is to speak regularly, and let the time pass), "stopped" in good order, or "unheard":
-    this node only knows of it. ``reads_memos``: it can be told something by memo.
+    ``heard_ago_s``: seconds since its last message.
+    ``is_ours``: it runs ddhcp; None while unknown. ``software``, ``name``: from its HELLO, or "".
+    ``refresh_s``: its mean announcement interval, None while unknown.
+    ``refreshes``, ``refreshes_lost``: announcements received, and estimated to be lost.
+    ``is_trusted``: it is authenticated. ``reads_memos``: it accepts management messages.
+    ``plan_differs``: its subnets or reservations conflict with this node's.
+    ``state``: "up", "silent" (overdue), "stopped" (cleanly) or "unheard" (known only indirectly).
     """
 
     address: bytes
@@ -130,8 +124,11 @@ class RedundancyView:
 
 @dataclass(frozen=True, slots=True)
 class Sighting:
-    """Where the client of a lease is. ``node``: in whose realm (16 bytes), b"" for this node's. ``since``: when it came
-    there, ``heard_at``: when it last renewed; None if that was before this node's start."""
+    """The location of a lease's client.
+
+    ``node``: where it last renewed, b"" for this node. ``since``: when it arrived there. ``heard_at``: its last
+    renewal. Times before this node's start are None.
+    """
 
     node: bytes
     since: float | None
@@ -157,10 +154,9 @@ class RegistryView:
 
 @dataclass(frozen=True, slots=True)
 class Totals:
-    """Sums over a node that cost nothing to know.
+    """A node's block, lease and peer counts.
 
-    ``blocks``: how many are in which state, by the number that classic tools know; orphans are among the tentative.
-    ``orphans``: how many of those there are; ``held``: how many of ours are held.
+    ``blocks``: counts by classic state number, with the ``orphans`` among the tentative. ``held``: own blocks on hold.
     """
 
     blocks: tuple[int, ...]
@@ -179,8 +175,7 @@ class Totals:
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """Why a node has no addresses to lease yet. ``reason``: "learning" who owns what, or "claiming" its first block.
-    ``seconds``: how much longer that takes, unless something new is heard."""
+    """Why a node cannot lease addresses yet ("learning" or "claiming"), and the estimated seconds left."""
 
     reason: str
     seconds: float
@@ -188,8 +183,11 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class Census:
-    """Who owns how much of a part of the pool: for each cell that is not empty, (owner's address, state) to how many
-    blocks. ``node_ids``: the node id of each owner. ``next_index``: where to go on, None if the part is done."""
+    """Block ownership counts for a part of the pool.
+
+    ``cells``: for each non-empty cell, the number of blocks by (owner address, state). ``node_ids``: the id of each
+    owner. ``next_index``: where to continue, None at the end.
+    """
 
     cells: dict[int, dict[tuple[bytes, int], int]]
     node_ids: dict[bytes, bytes]

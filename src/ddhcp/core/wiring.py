@@ -98,7 +98,7 @@ class Components(State):
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
         super().__init__(config, rng)
 
-        # membership: who is there, and what is remembered of them
+        # membership: peer discovery and failure detection
         discovery = self.discovery = PeerDiscovery(self)
         self.usage = AddressUsage(self)
         self.subnet_exchange = SubnetExchange(self)
@@ -110,7 +110,7 @@ class Components(State):
         detector = self.detector = FailureDetector(self)
         self.peer_log = PeerLog(self)
 
-        # ownership: which block is whose
+        # ownership: block claims
         keepers = self.keepers = Keepers(self, discovery, placement, persisted_claims)
         registry = self.registry = Registry(self)
         announcer = Announcer(self, discovery, registry)
@@ -154,7 +154,7 @@ class Components(State):
         self.sync_receiver = SyncReceiver(self, foreign_claims, channels, encoder, data_loss, merger)
         ack_gate = self.ack_gate = AckGate(self, publisher)
 
-        # failover: who is a member, who announces, who allocates
+        # failover: replica selection, takeover and address balancing
         selector = ReplicaSelector(self, placement, detector, channels)
         announcement = Announcement(self, announcer, inquirer, own_blocks, registry, channels)
         takeover = Takeover(self, publisher)
@@ -162,7 +162,7 @@ class Components(State):
         self.supervisor = Supervisor(self, holds, channels, agreement, selector, announcement, takeover, balancer)
         self.restorer = Restorer(self, own_blocks, publisher)
 
-        # bindings: how an address is bound to a client, and how that ends
+        # bindings: granting and ending leases
         termination = self.termination = Termination(self, authority, publisher, agreement)
         self.address_space = AddressSpace(self)
         granting = Granting(self, authority, publisher, ack_gate, selector, termination, self.usage)
@@ -213,7 +213,7 @@ class Components(State):
         )
 
     def settle(self, now: float) -> None:
-        """Process what an event has set off in the lower layers."""
+        """Finish an event: dispatch internal events, then review and publish changed replica sets."""
         sets = self.replica_sets
         self._dispatch(now)
         if sets.to_review or self.table.changed:

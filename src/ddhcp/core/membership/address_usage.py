@@ -86,7 +86,7 @@ class AddressUsage(Component):
             counts[zone] = counts.get(zone, 0) + count
 
     def on_report(self, message: Subnets, peer: Peer) -> None:
-        """Take a peer's counts. ``total`` is set in the first message of a full report."""
+        """Store a peer's address usage counts. ``total`` is set in the first message of a full report."""
         if self._context.authenticator.is_outsider(peer.address):
             return
         report = self._reports.setdefault(peer.address, {})
@@ -103,7 +103,7 @@ class AddressUsage(Component):
             self._full_at, self._sent_version = -math.inf, -1
 
     def deadline(self) -> float:
-        """When :meth:`run` is due; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         context = self._context
         if len(self._peers) <= context.config.replicas or not context.link_up:
             return math.inf

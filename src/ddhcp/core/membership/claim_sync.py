@@ -1,8 +1,7 @@
-"""A node that comes up asks all others who owns what. They answer within seconds (``Announcer.refresh_soon``).
+"""Request all peers' claims at startup and after a partition.
 
-The question is an INQUIRE for no block at all, which classic nodes take for a valid packet that asks for nothing. Who
-hears it asked need not ask again: the answers are for everybody. So N newcomers at once cost a few questions and N
-answers, not N x N.
+The request is an empty INQUIRE, which classic nodes ignore. Replies are multicast, so a node that sees another's
+request skips one of its own. N starting nodes thus cause about N replies rather than N x N.
 """
 
 from __future__ import annotations
@@ -14,16 +13,16 @@ from ..state.component import Component, State
 from ..state.peers import Peer
 from .reply_jitter import spread_s
 
-ASKINGS = 3  # questions of a newcomer: at 10 % loss each answer arrives by one of them in 99 of 100 cases
-ASK_WITHIN_S = 0.5  # the first question waits up to this, so that of many newcomers few need to ask
-ASK_AGAIN_AFTER_S = 0.7  # then twice as long
-ASK_PAUSE_S = 30.0  # between two rounds of questions: a flapping link, or a swarm that heals, does not make a storm
-RETURNS_WITHIN_S = 30.0  # at least, and within a refresh: owners that return together were cut off together,
-RETURNING_SHARE = 50  # if they are more than one in so many, and than one: at high loss some return by chance
+ASKINGS = 3  # requests per round; at 10 % loss, 99 % of the replies arrive
+ASK_WITHIN_S = 0.5  # random delay of the first request, so that most can be suppressed
+ASK_AGAIN_AFTER_S = 0.7  # doubles each time
+ASK_PAUSE_S = 30.0  # minimum time between rounds, which limits the traffic on a flapping link
+RETURNS_WITHIN_S = 30.0  # owners that reappear within this time indicate a healed partition
+RETURNING_SHARE = 50  # provided that they are more than one in this many peers
 
 
 class ClaimSync(Component):
-    """Asks for everybody's claims."""
+    """Multicasts requests that make all peers announce their claims."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -32,20 +31,19 @@ class ClaimSync(Component):
         self._is_first = False
         self._wait_s = ASK_AGAIN_AFTER_S
         self._asked_at = -math.inf
-        self._returned: dict[bytes, float] = {}  # owners that were heard again after their claims had lapsed; when
+        self._returned: dict[bytes, float] = {}  # when owners with expired claims reappeared
 
     def deadline(self) -> float:
-        """When :meth:`run` has something to do while the link works; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         return self._ask_at
 
     @property
     def is_asking(self) -> bool:
-        """Whether some of this node's questions are still to come: it need not know of all claims yet."""
+        """Whether a round of requests is in progress, so that some claims may still be unknown."""
         return self._askings_left > 0
 
     def ask(self, now: float) -> None:
-        """There may be claims that this node does not know. Begin a round of questions, unless one is under way or
-        ended not long ago."""
+        """Start a round of claim requests, unless one is running or has just ended."""
         if self._askings_left or now - self._asked_at < ASK_PAUSE_S or not self._context.has(Remedy.SYNC):
             return
         self._askings_left = ASKINGS
@@ -53,15 +51,13 @@ class ClaimSync(Component):
         self._ask_at = now + self._context.rng.random() * (ASK_WITHIN_S + spread_s(self._peers))
 
     def restart(self, now: float) -> None:
-        """The server link came up: whatever was asked before may not have been heard."""
+        """Start a new round of claim requests after the server link has come up."""
         self._askings_left, self._is_first = 0, True
         self._asked_at = -math.inf
         self.ask(now)
 
     def on_return(self, peer: Peer, now: float) -> None:
-        """An owner whose claims had lapsed is heard again. If that is the second one within a refresh or so, and in a
-        large swarm one of several, a link has healed, and more may come; a few were missed by chance, as happens all
-        the time."""
+        """Record that an owner with expired claims is back, and request all claims if several are."""
         since = now - max(RETURNS_WITHIN_S, peer.expected_s)
         self._returned = {address: at for address, at in self._returned.items() if at > since}
         self._returned[peer.address] = now
@@ -69,16 +65,16 @@ class ClaimSync(Component):
             self.ask(now)
 
     def run(self, now: float) -> None:
-        """Ask if that is due. The link works."""
+        """Send the next claim request if it is due. The server link must be up."""
         if now >= self._ask_at:
-            # Earlier versions hear the classic group alone. Who has just come up does not know whether there are any.
+            # Version 0.1 joins only the classic group, and at startup the peers' versions are unknown.
             for_ddhcp = not self._is_first and not self._peers.earlier(now)
             self._context.multicast(self._context.codec.inquire(()), "sync", for_ddhcp=for_ddhcp)
             self._is_first = False
             self._asked(now)
 
     def _asked(self, now: float) -> None:
-        """Somebody, perhaps this node, asked everybody: the answers are for us too."""
+        """Count a claim request from any node towards the current round."""
         self._asked_at = now
         if self._askings_left:
             self._askings_left -= 1
@@ -87,7 +83,7 @@ class ClaimSync(Component):
             self._wait_s *= 2
 
     def on_asked(self, now: float) -> None:
-        """Another node asked for everybody's claims."""
+        """Record a peer's request for all claims, which replaces one of this node's."""
         self._context.count("swarm.recv_sync")
         if now - self._asked_at > ASK_WITHIN_S:
             self._asked(now)

@@ -1,10 +1,9 @@
-"""Finding out which peers are ddhcp nodes, what they can do, and when one has started anew (HELLO).
+"""Discover ddhcp peers, their capabilities and their restarts (HELLO).
 
-A node that comes up asks everybody. The answers come in random slots, and one to all if several nodes asked meanwhile:
-when a whole swarm comes up at once, that is a few packets from each node, and not one for each pair of nodes.
+A starting node multicasts a HELLO. Replies are jittered, and merged into one multicast if several nodes have asked.
 
-Whoever is heard later without having told what it is, is asked for among the ddhcp nodes: a classic one could not read
-the question, and would log that. Only one that is about to be taken for classic is asked itself, once.
+An unidentified peer is queried on the ddhcp group, because a classic node would log the unknown message. It gets one
+unicast HELLO before it is assumed to be classic.
 """
 
 from __future__ import annotations
@@ -33,12 +32,12 @@ from ..state.component import Component, State
 from ..state.peers import GREETINGS, Peer
 from .reply_jitter import MAX_SPREAD_S, spread_s
 
-HELLO_INTERVAL_S = 30.0  # between the first HELLOs to a peer of unknown kind; then it doubles with each,
-MOST_DOUBLINGS = 7  # up to an hour, because a partition may have swallowed all of them
-ANSWER_PAUSE_S = 5.0  # at least, between two answers to HELLOs that asked everybody
-ANSWERED_WITHIN_S = ANSWER_PAUSE_S + MAX_SPREAD_S  # after this node asked everybody
-TOGETHER_S = 1.0  # nodes that are heard within this are asked for together
-ALL_FROM = 3  # nodes that asked meanwhile are told by one HELLO to all, fewer each by itself
+HELLO_INTERVAL_S = 30.0  # initial interval between HELLOs to an unidentified peer
+MOST_DOUBLINGS = 7  # back off to an hour but never stop, since a partition may have dropped all attempts
+ANSWER_PAUSE_S = 5.0  # minimum interval between replies to multicast HELLOs
+ANSWERED_WITHIN_S = ANSWER_PAUSE_S + MAX_SPREAD_S  # the longest wait for replies to a multicast HELLO
+TOGETHER_S = 1.0  # queries for peers seen within this time are batched
+ALL_FROM = 3  # from this many requesters on, the reply is multicast
 # A stopping 0.1 node hands its leases to any peer that answers its HELLO within 0.4 s, going by the capabilities that
 # the peer had before its upgrade, and then deletes them. This version takes no HANDOVER, so it answers later.
 HANDOVER_PROBE_S = 1.0
@@ -48,20 +47,20 @@ CAPABILITIES = (
 
 
 class PeerDiscovery(Component):
-    """Says who this node is and notes who the others are."""
+    """Sends this node's HELLO messages, and records those of its peers."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._asked_by: dict[bytes, None] = {}  # addresses of those who asked everybody, and are to be answered
+        self._asked_by: dict[bytes, None] = {}  # peers that await a reply
         self._answer_at = math.inf
         self._answered_at = -math.inf
         self._asked_at = -math.inf
-        self._wanted: dict[bytes, None] = {}  # addresses of those that are to tell what they are
+        self._wanted: dict[bytes, None] = {}  # peers to query
         self._ask_at = math.inf
         self._named_at = -math.inf
 
     def _hello(self, *, wants_answer: bool) -> Hello:
-        """Who this node is."""
+        """Build a HELLO that describes this node."""
         context = self._context
         return Hello(
             wants_answer, CAPABILITIES, context.incarnation, context.config.software, plan=self._leases.plan.digest,
@@ -72,32 +71,31 @@ class PeerDiscovery(Component):
         self._context.tell_all(hello, for_ddhcp=not self._peers.earlier(now))
 
     def greet_all(self, now: float) -> None:
-        """Make ourselves known to whoever of ours is there."""
+        """Multicast a HELLO that asks all ddhcp peers to reply."""
         self._asked_at = now
         self._tell_all(self._hello(wants_answer=True), now)
 
     def say_here(self, now: float) -> None:
-        """Tell everybody that we are there, owning nothing that would be announced."""
+        """Multicast the keepalive HELLO of a node without blocks."""
         self._tell_all(replace(self._hello(wants_answer=False), owns_nothing=True), now)
 
     def say_goodbye(self, now: float) -> None:
-        """Tell everybody that we stop."""
+        """Multicast a HELLO that announces this node's shutdown."""
         if self._context.link_up:
             self._tell_all(replace(self._hello(wants_answer=False), is_leaving=True), now)
 
     def greet(self, peer: Peer, now: float) -> None:
-        """Ask for a peer that did not tell whether it is one of ours, ever less often. All that are there told when
-        this node came up, or when they did; but that gets lost."""
+        """Request a HELLO from a peer that is still unidentified, with exponential backoff."""
         if not self._is_due(peer, now):
             return
-        if peer.hello_count == GREETINGS:  # what is said to all may not get through to it
+        if peer.hello_count == GREETINGS:  # multicasts may not reach it
             self.probe(peer.address)
         else:
             self._wanted[peer.address] = None
             self._ask_at = min(self._ask_at, max(now + TOGETHER_S, self._named_at + HELLO_INTERVAL_S))
 
     def _is_due(self, peer: Peer, now: float) -> bool:
-        """Whether to ask what a peer is; that is counted."""
+        """Return whether to request a HELLO from a peer now, and if so count the attempt."""
         if now < max(self._due_at(peer), self._asked_at + ANSWERED_WITHIN_S) or self._context.stopping:
             return False
         peer.hello_count += 1
@@ -106,21 +104,20 @@ class PeerDiscovery(Component):
 
     @staticmethod
     def _due_at(peer: Peer) -> float:
-        """When a peer is to be asked next, if it is heard; infinity if it told what it is."""
+        """Return the earliest time of the next HELLO request to a peer; infinity once it is identified."""
         if peer.is_ours:
             return math.inf
         doublings = min(max(0, peer.hello_count - GREETINGS + 1), MOST_DOUBLINGS)
         return peer.hello_at + HELLO_INTERVAL_S * 2.0**doublings
 
     def greet_again(self, peer: Peer, now: float) -> None:
-        """A peer that did not tell what it is said something that only nodes of ours say: its answers were lost."""
+        """Request a HELLO by unicast from an unidentified peer that has sent an extension message."""
         peer.hello_count = min(peer.hello_count, GREETINGS - 1)
         if self._is_due(peer, now):
             self.probe(peer.address)
 
     def probe(self, address: bytes, blocks: tuple[int, ...] = (), *, are_owned: bool = False) -> None:
-        """Ask the peer at ``address`` what it is, if it still is there, and whether it consents to our claiming these
-        blocks, or agrees that they are ours."""
+        """Unicast a HELLO that requests a reply, and consent to this node's claims of ``blocks``."""
         self._context.tell(address, replace(self._hello(wants_answer=True), blocks=blocks, are_owned=are_owned))
 
     def doubt(self, address: bytes, blocks: tuple[int, ...]) -> None:
@@ -128,11 +125,11 @@ class PeerDiscovery(Component):
         self._context.tell(address, replace(self._hello(wants_answer=True), blocks=blocks, are_doubted=True))
 
     def deadline(self) -> float:
-        """When :meth:`run` wants to be called next; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         return min(self._answer_at, self._ask_at) if self._context.link_up else math.inf
 
     def run(self, now: float) -> None:
-        """Answer those who asked everybody, and ask for others, when that is due."""
+        """Send the batched HELLO requests and replies that are due."""
         if self._context.link_up and now >= self._ask_at:
             self._ask_for_wanted(now)
         if self._context.link_up and now >= self._answer_at:
@@ -155,7 +152,7 @@ class PeerDiscovery(Component):
         self._answer_at, self._answered_at = math.inf, now
 
     def _answer_later(self, peer: Peer, now: float) -> None:
-        if len(self._asked_by) < ALL_FROM:  # any more change nothing
+        if len(self._asked_by) < ALL_FROM:  # enough to choose a multicast
             self._asked_by[peer.address] = None
         if self._answer_at == math.inf:
             answer_at = now + spread_s(self._peers) * self._context.rng.random()
@@ -164,13 +161,15 @@ class PeerDiscovery(Component):
     def on_hello(
         self, message: Hello, peer: Peer, now: float, consents: tuple[int, ...] = (), *, is_to_all: bool = False
     ) -> bool:
-        """A peer tells who it is, this node alone or all. ``consents``: to which of the blocks that it names this node
-        consents, if it asks. Whether it was not known to be a ddhcp node, or has started anew since."""
+        """Record a peer's HELLO and reply if asked. Returns whether the peer is new or has restarted.
+
+        ``consents``: the blocks to list in the reply.
+        """
         peer.software = message.software
         if peer.name != message.name:
             self._peers.call(peer, message.name)
         if message.lowest > VERSION:
-            # It speaks only versions that came after ours: to each other we are classic nodes.
+            # Without a common extension version, fall back to the classic protocol.
             self._context.count("swarm.drop.incompatible-hello")
             if not peer.is_ours and peer.hello_count < GREETINGS:
                 peer.hello_count = GREETINGS
@@ -193,25 +192,24 @@ class PeerDiscovery(Component):
             self._answer_later(peer, now + HANDOVER_PROBE_S)
         elif message.wants_answer:
             answer = replace(self._hello(wants_answer=False), blocks=consents, are_doubted=message.are_doubted)
-            self._context.tell(peer.address, answer, durable=bool(consents))  # what it says must outlast a crash
+            self._context.tell(peer.address, answer, durable=bool(consents))  # consent must survive a crash
         if is_new and not peer.has_left:
             self._peers.turned_out_ours(peer)
         return is_new
 
     def plan_changed(self, now: float) -> None:
-        """Our address plan is another one: compare it with those of the peers, and let them do the same."""
+        """Compare a changed address plan with those of the peers, and advertise it."""
         for peer in self._peers:
             self._compare(peer.plans[1], peer)
         self.tell_news(now)
 
     def tell_news(self, now: float) -> None:
-        """Tell everybody who we are: they asked, or something about us has changed."""
+        """Multicast a HELLO with this node's current description."""
         if self._context.link_up:
             self._tell_all(self._hello(wants_answer=False), now)
 
     def _compare(self, plan: bytes, peer: Peer) -> None:
-        """Whether the peer reserves the same addresses for the same hosts, and knows the same subnets: what one node
-        keeps for somebody, another would give to anyone. Told once for each change at either side."""
+        """Warn, once per change, if an older peer has different subnets or reservations."""
         before, peer.plans = peer.plans, (self._leases.plan.digest, plan)
         if not peer.can(CAN_SUBNETS) and peer.plan_differs and peer.plans != before:
             self._context.count("swarm.plans_differ")

@@ -10,12 +10,12 @@ from ..effects import RunHook
 from ..remedies import Remedy
 from ..state.component import Component, State
 
-LISTENED_S: Final = 3.0  # by then a newcomer has asked three times who owns what, and been answered
-QUIET_S: Final = 1.0  # and if something new was heard meanwhile, until so long nothing was
+LISTENED_S: Final = 3.0  # minimum duration: enough for three claim requests and their replies
+QUIET_S: Final = 1.0  # learning ends after this long without a new peer or claim
 
 
 class Learning(Component):
-    """``until``: when learning ends at the latest; None once it has ended, infinity before the link is up."""
+    """Times the learning phase. ``until``: its latest end; infinity before the link is up, None afterwards."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -25,11 +25,11 @@ class Learning(Component):
 
     @property
     def is_under_way(self) -> bool:
-        """Whether the node still only listens."""
+        """Whether the learning phase is still in progress."""
         return self.until is not None
 
     def link_up(self, now: float) -> None:
-        """The server link works: from now on there is something to listen to."""
+        """Start the learning phase when the server link first comes up."""
         if self.until != math.inf:
             return
         self.until = now + self._context.config.block_timeout_s
@@ -38,7 +38,7 @@ class Learning(Component):
             self._look_at = now + LISTENED_S - QUIET_S
 
     def left_s(self, now: float) -> float:
-        """How much longer it takes, unless something new is heard."""
+        """Estimate the remaining seconds of the learning phase."""
         if self.until is None:
             return 0.0
         is_settled = self._known == (len(self._peers), len(self._table.known))
@@ -46,12 +46,11 @@ class Learning(Component):
         return max(0.0, min(self.until, soon) - now)
 
     def deadline(self) -> float:
-        """When :meth:`run` has something to do; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         return math.inf if self.until is None else min(self.until, self._look_at)
 
     def run(self, now: float) -> None:
-        """End the learning phase if it is time. A classic node says nothing when it is asked: while there is one, that
-        takes T."""
+        """End the learning phase when due. Classic peers ignore claim requests, so they take a block timeout."""
         if self.until is None:
             return
         if now >= self._look_at:

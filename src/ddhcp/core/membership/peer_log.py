@@ -1,7 +1,4 @@
-"""Which other nodes are there: told when one is first heard, and when it has been silent for long.
-
-For people and their hooks only: nothing is decided by it. What a silent node claimed holds for as long as it promised.
-"""
+"""Log when peers appear and disappear. This is for operators and hooks only, and affects no decision."""
 
 from __future__ import annotations
 
@@ -11,30 +8,29 @@ from ..pool import Pool
 from ..state.component import Component, State
 from ..state.peers import Peer
 
-MAX_OTHERS = 16  # swarms on the same link that are told apart
-OTHERS_COUNT_S = 300.0  # so long after one of its nodes was heard a swarm counts as there
-SILENT_PERIODS = 3  # block timeouts, or expected refreshes if these are further apart, without a word
+MAX_OTHERS = 16  # foreign swarms tracked
+OTHERS_COUNT_S = 300.0  # a foreign swarm is reported for this long after its last message
+SILENT_PERIODS = 3  # block timeouts or refresh intervals, whichever are longer, before peer-down is logged
 
 
 class PeerLog(Component):
-    """Looks at the peers whenever the node wakes, once in a block timeout at most. A node that owns nothing has nothing
-    to say, and counts as gone after a while."""
+    """Emits the peer-up, peer-down and other-swarm log events."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._present: dict[bytes, None] = {}
         self._look_at = 0.0
-        self._others: dict[str, float] = {}  # parameters of other swarms, and when one of their nodes was heard last
+        self._others: dict[str, float] = {}  # time of the last message, by swarm parameters
 
     def heard(self, peer: Peer) -> None:
-        """A peer spoke that was not there."""
+        """Log peer-up for a peer that is new or has returned."""
         peer.is_up = True
         if peer.address not in self._present:
             self._present[peer.address] = None
             self._tell("peer-up", peer)
 
     def heard_elsewhere(self, pool: Pool, now: float) -> None:
-        """A node of another swarm spoke: one with another pool, or with blocks of another size."""
+        """Record a message from a swarm with another prefix or block size, and warn the first time."""
         swarm = _parameters(pool)
         if swarm not in self._others:
             if len(self._others) >= MAX_OTHERS:
@@ -45,11 +41,11 @@ class PeerLog(Component):
         self._others[swarm] = now
 
     def other_swarms(self, now: float) -> list[str]:
-        """The parameters of the swarms of which nodes were heard lately."""
+        """Return the prefix and block size of each recently seen foreign swarm."""
         return [swarm for swarm, at in self._others.items() if now - at <= OTHERS_COUNT_S]
 
     def run(self, now: float) -> None:
-        """Tell who has fallen silent."""
+        """Log peer-down for silent peers, checking at most once per block timeout."""
         if now < self._look_at:
             return
         self._look_at = now + self._context.config.block_timeout_s
@@ -58,7 +54,7 @@ class PeerLog(Component):
             if peer is not None and now - peer.heard_at <= self._patience_s(peer):
                 continue
             del self._present[address]
-            if peer is not None:  # else it was forgotten for others, who are more recent
+            if peer is not None:  # otherwise it was evicted from the peer table
                 peer.is_up = False
                 self._tell("peer-down", peer)
 
@@ -70,5 +66,5 @@ class PeerLog(Component):
 
 
 def _parameters(pool: Pool) -> str:
-    """What all nodes of a swarm have in common."""
+    """Format the prefix and block size that identify a swarm."""
     return f"{pool} in blocks of {pool.block_size}"

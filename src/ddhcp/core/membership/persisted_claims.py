@@ -1,9 +1,7 @@
-"""What is written down of other nodes' claims, so that a node which starts where it hears nobody (its peers are down,
-or cut off) does not take their blocks for free.
+"""Persist other nodes' claims, so that a node that restarts in a partition does not take their blocks for free.
 
-A row says more than was announced, so that it need not be written at each refresh: as much longer as a block with
-leases is announced for. When one row has to be written, those that would have to be soon are written with it. In a
-swarm at rest that is one commit in half of that time, whatever the number of nodes.
+A row expires later than its claim, so most refreshes need no write. Rows that are nearly due are written in the same
+commit, which makes the commit rate independent of the number of nodes.
 """
 
 from __future__ import annotations
@@ -17,25 +15,25 @@ from ..remedies import Remedy
 from ..state.blocks import Block, BlockState
 from ..state.component import Component, State
 
-SAVE_AFTER_S = 1.0  # what is to be written waits so long for company,
-SAVE_PAUSE_S = 5.0  # and so long after the commit before: flash wears out by writing
-MOST_SLACK = 1.25  # of what a row is to outlast a claim by; one that outlasts it by more is written anew in time
-MAX_ROWS_AT_ONCE = 4096  # in one commit; more follow in the next ones
-MAX_REMEMBERED = 65536  # rows in the store, some 5 MB; claims beyond that are not remembered
+SAVE_AFTER_S = 1.0  # delay for batching writes
+SAVE_PAUSE_S = 5.0  # minimum interval between commits, to spare flash memory
+MOST_SLACK = 1.25  # a row that exceeds its intended slack by this factor is rewritten
+MAX_ROWS_AT_ONCE = 4096  # per commit
+MAX_REMEMBERED = 65536  # rows in the store, about 5 MB; further claims are not persisted
 
 
 class PersistedClaims(Component):
-    """Has the claims of others written down."""
+    """Writes the claims of peers to the store in batches."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._rows: dict[int, tuple[bytes, float]] = {}  # by block: whose it is and until when, as the store has it
+        self._rows: dict[int, tuple[bytes, float]] = {}  # persisted owner and expiry, by block
         self._stale: dict[int, None] = {}
         self._save_at = math.inf
         self._saved_at = -math.inf
 
     def rows(self) -> list[StoredClaim]:
-        """What the store was given of the claims that still hold."""
+        """Return the persisted claims that are still in force."""
         claimed = ((self._table.get(index), until) for index, (_, until) in self._rows.items())
         return [
             StoredClaim(block.index, block.owner_id, block.owner_address, until)
@@ -44,34 +42,32 @@ class PersistedClaims(Component):
         ]
 
     def deadline(self) -> float:
-        """When :meth:`run` has something to do; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         return self._save_at
 
     def restored(self, claim: StoredClaim) -> None:
-        """The store has this row."""
+        """Record that the store contains this claim."""
         self._rows[claim.index] = (claim.owner, claim.closed_until)
 
     def forgotten(self, index: int, now: float, *, is_free: bool = False) -> None:
-        """Block ``index`` is no other node's any more: a row that says so goes in time. ``is_free``: its owner gave it
-        up, so that a restart would keep it closed for no reason."""
+        """Schedule the deletion of a block's persisted claim; promptly if its owner released it (``is_free``)."""
         if index in self._rows:
             self._stale[index] = None
             self._save_by(now + (SAVE_AFTER_S if is_free else self._context.longest_lease_s))
 
     def may_be_anothers(self, claim: StoredClaim) -> None:
-        """A block that is ours, or nobody's, may be that node's until then, unless :meth:`forgotten` is called before:
-        a node that starts anew has to know."""
+        """Persist at once that a peer may own a block, by this node's consent or as its former owner."""
         if self._context.has(Remedy.CLAIM_MEMORY) and self._rows.get(claim.index) != (claim.owner, claim.closed_until):
             self._stale.pop(claim.index, None)
             self.restored(claim)
             self._context.effects.append(SaveClaim(claim))
 
     def _slack_s(self, block: Block) -> int:
-        """By how much a row outlasts the claim. What was told by others is that much longer already."""
+        """Return by how long a row outlasts its claim. Relayed claims already include slack."""
         return 0 if block.is_hearsay else self._context.silence_s
 
     def heard(self, block: Block, now: float) -> None:
-        """Another node owns ``block`` (CLAIMED) up to its ``expires_at``."""
+        """Schedule a write if the persisted row no longer matches a peer's claim of ``block``."""
         owner, until = self._rows.get(block.index, (b"", -math.inf))
         slack_s = self._slack_s(block)
         is_too_long = until > block.expires_at + MOST_SLACK * slack_s and not block.is_hearsay
@@ -87,7 +83,7 @@ class PersistedClaims(Component):
         self._save_at = min(self._save_at, max(at, self._saved_at + SAVE_PAUSE_S))
 
     def run(self, now: float) -> None:
-        """Write what is due, and what would be soon."""
+        """Write a batch of outdated claims when one is due."""
         if now < self._save_at:
             return
         self._saved_at, self._save_at = now, math.inf
@@ -96,7 +92,7 @@ class PersistedClaims(Component):
             self._save_by(now)
 
     def save_all(self) -> None:
-        """The node stops: write what is left to write."""
+        """Write all outdated claims at shutdown."""
         self._save_some(len(self._stale))
 
     def _save_some(self, count: int) -> None:
@@ -109,7 +105,7 @@ class PersistedClaims(Component):
             return
         block = self._table.get(index)
         if block is not None and block.state is BlockState.ORPHAN:
-            return  # the row covers that time
+            return  # the row covers the quarantine
         if block is None or block.state is not BlockState.CLAIMED:
             if self._rows.pop(index, None) is not None:
                 self._context.effects.append(ForgetClaim(index))

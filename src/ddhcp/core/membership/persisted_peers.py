@@ -1,9 +1,7 @@
-"""What is written down of the other nodes of this kind. Whoever starts anew where it hears only some of them, or is not
-heard itself, has to know of the others: one that owns nothing yet may come to own blocks beyond a parted link, and one
-that does not answer is not taken for a classic node, whose consent to a claim cannot be asked for.
+"""Persist the ddhcp peers, so that a node that restarts in a partition still requires their consent to claims.
 
-A row says up to when its node may be at work: for a promise after its last word. All rows are written together, when
-other work is done, twice in a promise; a node that is new, soon. So a row counts in what is heard until the next time.
+A row records until when its peer may be active, including the time to the next write. New peers are written promptly,
+and all rows are refreshed together.
 """
 
 from __future__ import annotations
@@ -17,16 +15,16 @@ from ..state.component import Component, State
 from ..state.peers import Peer
 from .persisted_claims import SAVE_AFTER_S, SAVE_PAUSE_S
 
-WRITTEN_EVERY = 0.5  # promises
-MAX_ROWS = 1024  # nodes beyond that are not remembered
+WRITTEN_EVERY = 0.5  # refresh interval, as a fraction of the time for which a silent peer counts as active
+MAX_ROWS = 1024  # further peers are not persisted
 
 
 class PersistedPeers(Component):
-    """Has the nodes of this kind written down."""
+    """Writes the known ddhcp peers to the store, and restores them at startup."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._rows: dict[bytes, float] = {}  # by address: up to when, as the store has it
+        self._rows: dict[bytes, float] = {}  # persisted expiry, by peer address
         self._states: dict[bytes, tuple[int, bool]] = {}  # the stored partner address, and whether it is down
         self._new: dict[bytes, None] = {}
         self._save_new_at = math.inf
@@ -34,17 +32,16 @@ class PersistedPeers(Component):
         self._save_all_at = -math.inf
 
     def rows(self) -> list[StoredPeer]:
-        """What the store was given."""
+        """Return the persisted peers."""
         known = ((self._peers.get(address), until) for address, until in self._rows.items())
         return [_row(peer, until) for peer, until in known if peer is not None]
 
     def deadline(self) -> float:
-        """When :meth:`run` has something to do that does not wait for other work; infinity if never."""
+        """Return when new peers must be written. Periodic refreshes need no wakeup of their own."""
         return self._save_new_at
 
     def restore(self, row: StoredPeer, now: float) -> None:
-        """The store has this row. Its node may be at work beyond a link that parted while this one was down: until it
-        is heard, or for a promise from now."""
+        """Load a persisted peer, and assume for a limited time that it is active beyond a partition."""
         if (row.known_until <= now and not row.partner_address) or len(self._rows) >= MAX_ROWS:
             self._context.effects.append(ForgetPeer(row.address))
             return
@@ -72,13 +69,13 @@ class PersistedPeers(Component):
         self._context.effects.append(SavePeer(_row(peer, until)))
 
     def heard(self, peer: Peer, now: float) -> None:
-        """A node of ours said who it is. One that stops is remembered as well: it may come back beyond a cut."""
+        """Schedule a new peer to be persisted, even a stopping one, which may restart beyond a partition."""
         if peer.address not in self._rows and peer.address not in self._new and self._context.has(Remedy.CLAIM_MEMORY):
             self._new[peer.address] = None
             self._save_new_at = min(self._save_new_at, max(now + SAVE_AFTER_S, self._saved_at + SAVE_PAUSE_S))
 
     def run(self, now: float) -> None:
-        """Write what is due."""
+        """Write new peers, or refresh and expire all rows, when due."""
         if now >= self._save_new_at:
             new, self._new, self._save_new_at = self._new, {}, math.inf
             for address in new:

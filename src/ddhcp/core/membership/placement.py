@@ -14,25 +14,23 @@ from ..state.component import Component, State
 from ..state.hash_ring import RING, RING_BITS, HashRing
 from ..state.peers import Peers
 
-MAX_STAND_INS: Final = 4  # peers that are asked in a silent owner's place
-_SPREAD: Final = 0x9E3779B1  # odd, and near the golden section of the ring: multiples of it lie far from each other
+MAX_STAND_INS: Final = 4  # replicas asked per attempt when an owner does not reply
+_SPREAD: Final = 0x9E3779B1  # multiplier for Fibonacci hashing
 
 
 class Placement(Component):
-    """The ring, kept in step with who is there. A peer that is heard for the first time is counted in at once, and
-    now
-    and then who has long been silent is left out. ``version``: changes with the nodes that are counted."""
+    """Keeps the hash ring in step with the peer table. ``version`` changes whenever its members do."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._shift = RING_BITS + 1 - self._context.pool.home_blocks.bit_length()
         self._ring = HashRing()
-        self._ddhcp_nodes = HashRing()  # this node, and those of the others that may be of its kind
-        self._shared_by: bytes | None = None  # the own address for which that is the share
+        self._ddhcp_nodes = HashRing()  # the ring without classic nodes
+        self._shared_by: bytes | None = None  # this node's address when the ring was built
         self.version = 0
 
     def look(self, now: float) -> None:
-        """Find out which other nodes may claim blocks; to be called before anything else is asked."""
+        """Add new peers to the ring and remove expired ones."""
         if self._peers.has_sharing_ended(now) or self._context.address != self._shared_by:
             self._shared_by = self._context.address
             sharing = [peer for peer in self._peers if peer.has_share]
@@ -48,19 +46,16 @@ class Placement(Component):
                 self._ddhcp_nodes.add(peer.address)
 
     def first_before(self, place: int, count: int, may_count: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
-        """The first ``count`` ddhcp nodes at or before a place on the ring that ``may_count``, perhaps with this
-        one.
-        Among hundreds of classic nodes they are found as fast as among few."""
+        """Return the first ``count`` ddhcp nodes at or before a ring position that satisfy ``may_count``."""
         self.look(now)
         return self._ddhcp_nodes.before(place, count, may_count)
 
     def keepers(self, index: int, count: int, may_count: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
-        """The same for block ``index``."""
+        """Return the first ``count`` eligible nodes that arbitrate the claims of block ``index``."""
         return self.first_before(self._place(index), count, self._among_sharers(index, may_count), now)
 
     def heirs(self, index: int, count: int, may_count: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
-        """The same of those that keep copies of the leases in block ``index``, and own it when its owner is gone.
-        Neighbouring blocks, of which a node often owns many, go to many nodes."""
+        """Return the first ``count`` eligible nodes to replicate or adopt a block. Adjacent blocks are spread out."""
         place = index * _SPREAD % RING if self._has_common_index(index) else self._place(index)
         return self.first_before(place, count, self._among_sharers(index, may_count), now)
 
@@ -87,9 +82,7 @@ class Placement(Component):
         return counts
 
     def stand_ins(self, index: int, owner: bytes, now: float, count: int = MAX_STAND_INS) -> tuple[bytes, ...]:
-        """Who probably keeps copies of the leases in block ``index`` of ``owner``, b"" if that is not known; the
-        most
-        probable first."""
+        """Return the likely replicas of block ``index`` other than ``owner``, the most likely first."""
 
         def may_keep(address: bytes) -> bool:
             peer = self._peers.get(address)
@@ -98,7 +91,7 @@ class Placement(Component):
         return self.heirs(index, count, may_keep, now)
 
     def is_ours(self, index: int, now: float) -> bool:
-        """Whether block ``index`` is of this node's share."""
+        """Return whether the ring assigns block ``index`` to this node's share."""
         self.look(now)
         first = self._context.pool.first_address(index)
         if any(peer.knows(first) and peer.is_unaware_of(first) for peer in self._peers.unconfirmed.values()):
@@ -115,7 +108,7 @@ class Placement(Component):
         block_count, inside = self._context.pool.home_blocks, (1 << self._shift) - 1
         for start, end in self._ring.stretches(self._shared_by):
             begin, behind = (start + inside) >> self._shift, (end + inside) >> self._shift
-            for around in (0, block_count):  # one stretch leads from the end of the pool to its beginning
+            for around in (0, block_count):  # one arc wraps around
                 blocks = range(max(first, begin - around), min(last + 1, behind - around, block_count))
                 if blocks:
                     found.append(blocks)

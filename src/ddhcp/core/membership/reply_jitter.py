@@ -1,13 +1,13 @@
-"""The answers of a swarm to one question are spread over some time: each node draws when its own leaves."""
+"""Spread the replies to a multicast request over time."""
 
 from __future__ import annotations
 
 from ..state.peers import Peers
 
-SLOT_S = 0.01  # for each node that may answer,
-MAX_SPREAD_S = 3.0  # and for all together no more than this
+SLOT_S = 0.01  # per node that may reply
+MAX_SPREAD_S = 3.0
 
 
 def spread_s(peers: Peers) -> float:
-    """Within how many seconds this node and its ``peers`` answer."""
+    """Return the length of the window from which each node picks its reply delay."""
     return min(MAX_SPREAD_S, SLOT_S * (1 + len(peers)))

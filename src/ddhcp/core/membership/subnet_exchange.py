@@ -154,7 +154,7 @@ class SubnetExchange(Component):
         self._due_at = min(self._due_at, request.due_at)
 
     def deadline(self) -> float:
-        """When :meth:`run` is due; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         return self._due_at if self._requests or self._warn_at else math.inf
 
     def run(self, now: float) -> None:

@@ -1,1 +1,1 @@
-"""Which block belongs to whom."""
+"""Claim, announce, adopt and release address blocks."""

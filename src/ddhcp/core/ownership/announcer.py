@@ -1,8 +1,7 @@
-"""Telling the swarm which blocks are ours, and keeping within what it was told.
+"""Announce this node's block claims (UPDATECLAIM), and track when they expire.
 
-One packet names all own blocks (as many as a packet holds) and one jittered timer decides when it is sent; hearing
-something never is a reason to send, but for a claim that somebody contests, whose answers are rationed. What a packet
-announces for a block is a promise: other nodes keep off until it ends, and no lease here may outlast it.
+One jittered timer refreshes all claims together, and replies to contested claims are rate limited. Other nodes stay out
+of a block until its announced claim expires.
 """
 
 from __future__ import annotations
@@ -36,25 +35,24 @@ from .claim_lifetime import (  # fmt: skip
 )
 from .registry import Registry
 
-SOON_S = 1.0  # after which the swarm is told that a block, promised for long enough, has its first lease
-REPEAT_S = 2.0  # between two announcements of what should not be missed, and at least between two answers to all
-RETRY_S = 1.0  # after a multicast that did not leave; doubled each time that the next one does not either,
-MAX_RETRY_S = 30.0  # up to this
-TOLD_WITHIN_S = 1.0  # a driver tells within this that a multicast did not leave,
-SLOW_DISK_S = 10.0  # within this if it waits for the disk first
-ALL_AT_ONCE = 32  # own blocks up to which all are announced where one has to be
-ANSWER_BURST = 4.0  # how many INQUIREs for one block are answered at once,
-ANSWERS_PER_S = 2.0  # and how many a second after that: three inquiries of a classic burst are, a flood is not
-FIRST_OBJECTION_AFTER_S = 1.0  # between two answers to a weaker claim of one block; doubled each time that node goes on
+SOON_S = 1.0  # delay before announcing that a block has its first lease
+REPEAT_S = 2.0  # between repeats of an important announcement; also the minimum between requested ones
+RETRY_S = 1.0  # after a failed multicast; doubles with each failure
+MAX_RETRY_S = 30.0
+TOLD_WITHIN_S = 1.0  # the driver reports a send failure within this time
+SLOW_DISK_S = 10.0  # or within this time, if the multicast waits for a commit
+ALL_AT_ONCE = 32  # with up to this many blocks, every announcement lists them all
+ANSWER_BURST = 4.0  # INQUIREs per block that are answered at once; classic nodes send bursts of three
+ANSWERS_PER_S = 2.0  # sustained rate of those answers
+FIRST_OBJECTION_AFTER_S = 1.0  # between objections to a weaker claim; doubles each time
 MAX_OBJECTION_AFTER_S = 3600.0
-CLAIMS_PER_MESSAGE = MAX_EXTENSION_TARGET // HEARD_CLAIM_SIZE  # in what is told to one node alone
+CLAIMS_PER_MESSAGE = MAX_EXTENSION_TARGET // HEARD_CLAIM_SIZE  # in one HEARSAY
 
 _AT_ONCE: Final = 1 << 62  # greater than the number of any multicast
 
 
 class _Raise(NamedTuple):
-    """More was promised for ``block``, by the durable multicast ``number`` (_AT_ONCE if it did not wait for the disk);
-    before it was promised until ``before``."""
+    """An extension of a claim's expiry from ``before``, to be undone if durable multicast ``number`` fails."""
 
     block: Block
     number: int
@@ -63,7 +61,7 @@ class _Raise(NamedTuple):
 
 
 def tell_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> None:
-    """Tell one node whose blocks are, and for how long; a classic one could not read it."""
+    """Send claims to one peer in HEARSAY messages, if it supports them."""
     told = [claim for claim in claims if claim.closed_s > 0]
     if peer.can(CAN_HEARSAY) and not context.stopping:
         for start in range(0, len(told), CLAIMS_PER_MESSAGE):
@@ -71,8 +69,7 @@ def tell_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> N
 
 
 class Announcer(Component):
-    """Sends the claims of one node, and knows how long each of its blocks is promised for. ``refresh_at``: when all own
-    blocks are to be announced again, or while there are none that this node is there."""
+    """Sends and refreshes this node's claims. ``refresh_at``: when the next full announcement is due."""
 
     def __init__(self, state: State, discovery: PeerDiscovery, registry: Registry) -> None:
         super().__init__(state)
@@ -81,17 +78,17 @@ class Announcer(Component):
         self._answers = RateLimiter(ANSWERS_PER_S, ANSWER_BURST)
         self.refresh_at = math.inf
         self._refreshed_at = -math.inf
-        self._failed_at = -math.inf  # when a multicast last did not leave,
-        self._retry_s = 0.0  # and after how many seconds that is tried again
-        self._raised: dict[int, list[_Raise]] = {}  # by block, in order: what may not have left yet
+        self._failed_at = -math.inf  # time of the last send failure
+        self._retry_s = 0.0  # current retry interval
+        self._raised: dict[int, list[_Raise]] = {}  # possibly unsent extensions by block, oldest first
         self._last_sent_at = -math.inf
         self._leasing: Block | None = None  # the block that is about to get a lease
-        self._waits_until = -math.inf  # what is announced before this leaves after something that waits for the disk
+        self._waits_until = -math.inf  # until then, announcements queue behind one that waits for a commit
 
-    # --- promises -------------------------------------------------------------------------------
+    # --- claim lifetimes --------------------------------------------------------------------------
 
     def timeout_s(self, block: Block) -> int:
-        """For how long a block of ours is to be announced."""
+        """Return the claim lifetime to announce for an own block."""
         if self._is_empty(block) or not self._context.has(PROMISE):
             return empty_timeout_s(self._context, len(self._table.free))
         return full_timeout_s(self._context)
@@ -105,11 +102,10 @@ class Announcer(Component):
         )
 
     def promise(self, block: Block, lease_s: int, now: float) -> int:
-        """How long a lease in ``block`` (ours) may run, in seconds, at most
-        ``lease_s``. Announces the block first if what is promised so far does not cover it."""
+        """Return how many of ``lease_s`` seconds a block's claim covers, extending the claim first if needed."""
         if not self._context.has(PROMISE):
             return lease_s
-        # By the registry it may not be possible to promise more.
+        # A claim cannot outlast its registry entry.
         last_at = now + min(lease_s + PROMISE_MARGIN_S, self._registry.left_s(block.index, now) - 1)
         if block.expires_at < last_at and self._may_be_heard(now):
             self._leasing = block
@@ -123,19 +119,16 @@ class Announcer(Component):
         return self._context.link_up and not self._has_just_failed(now)
 
     def _announced_s(self, block: Block, now: float) -> int:
-        """For how long to announce an own block now: for no longer than it stands in the registry, if there is one. 0
-        if that is not known, as after a restart: others remember what was announced before."""
+        """Return a block's claim lifetime, capped by its registry entry; 0 while that is unconfirmed."""
         wanted_s, left_s = self.timeout_s(block), self._registry.left_s(block.index, now)
-        return wanted_s if left_s >= wanted_s else max(0, int(left_s / 2) * 2)  # an even number tells of leases
+        return wanted_s if left_s >= wanted_s else max(0, int(left_s / 2) * 2)  # an even lifetime signals leases
 
     def margin_s(self, block: Block, now: float) -> float:
-        """The least time between the end of a lease and the end of what is promised for its block. While nothing can be
-        announced no refresh makes up for a clock here that is slower than others'."""
+        """Return the margin between lease and claim expiry, which includes clock drift while sending fails."""
         return PROMISE_MARGIN_S + (0.0 if self._may_be_heard(now) else DRIFT * block.timeout_s)
 
     def counts_on(self, index: int, lease_s: int, now: float) -> int:
-        """The number of the durable multicast that a lease of ``lease_s`` seconds in block ``index`` counts on, if that
-        may still wait for the disk: an answer that need not wait itself would leave before it. Else 0."""
+        """Return the number of the pending durable multicast that must precede the ACK of a lease, or 0."""
         if now >= self._waits_until or index not in self._raised:
             return 0
         until = now + lease_s + PROMISE_MARGIN_S
@@ -143,12 +136,11 @@ class Announcer(Component):
         return numbers[-1] if numbers else 0
 
     def forget_promises(self) -> None:
-        """Nothing counts on what was announced before."""
+        """Discard the record of claim extensions that may not have been sent."""
         self._raised.clear()
 
     def announce_all(self, now: float) -> None:
-        """Announce every block of ours and restart the timer. Without any: say that this node is there, and may own
-        some soon."""
+        """Announce all own blocks, or send a keepalive HELLO if there are none, and restart the refresh timer."""
         blocks = list(self._table.ours.values())
         if blocks:
             self._announce(blocks, now)
@@ -158,16 +150,14 @@ class Announcer(Component):
         self.refresh_at = now + self._period_s(blocks, now)
 
     def refresh_soon(self, now: float) -> None:
-        """Announce all blocks again before long, as somebody asks who owns what, or may have missed a new one. That
-        serves all who ask before it. Not all nodes do so at once."""
+        """Bring the next full announcement forward, with jitter, so that one answers several requests."""
         within_s = spread_s(self._peers)
         if self.refresh_at > now + within_s:
             answer_at = max(now + within_s * self._context.rng.random(), self._refreshed_at + REPEAT_S)
             self.refresh_at = min(self.refresh_at, answer_at)
 
     def announce(self, blocks: list[Block], now: float) -> None:
-        """Announce these blocks of ours. Few are announced all together, which costs no more; of many the others are
-        refreshed as before."""
+        """Announce these blocks, together with all others if this node owns few."""
         if len(self._table.ours) <= ALL_AT_ONCE:
             self.announce_all(now)
         else:
@@ -181,14 +171,14 @@ class Announcer(Component):
         if now > self._last_sent_at and now >= self._waits_until:
             self._raised.clear()
         self._last_sent_at = now
-        # What is said next must not leave before what waits for the disk, as a block may not be there yet.
+        # Keep announcements in order: an earlier one may wait for its block to be persisted.
         waits = now < self._waits_until or not all(block.is_saved for block, _ in announced)
         if waits:
             self._waits_until = now + SLOW_DISK_S
         number = self._context.durable_multicasts + 1 if waits else _AT_ONCE
         for block, timeout_s in announced:
             until, is_unused = now + timeout_s, self._is_empty(block)
-            # Of a block with leases what earlier announcements promised: this one may yet fail to leave.
+            # For a block with leases, persist the previous expiry, since this announcement may fail.
             stored_until = until if is_unused or not block.is_saved else block.expires_at
             if not is_unused or not block.is_saved or block.expires_at > until:
                 self._context.effects.append(SaveBlock(StoredBlock(block.index, stored_until)))
@@ -204,8 +194,10 @@ class Announcer(Component):
         self._raised[index] = [*(x for x in earlier if x.block is latest.block and x.sent_at >= since), latest]
 
     def _send(self, claims: Sequence[tuple[int, int]], *, durable: bool = True) -> None:
-        """Multicast (block index, timeout in s) pairs, in as many packets as they need. What changes an owner is
-        ``durable``; a refresh is not, so that a disk that fails does not cost us blocks whose leases run."""
+        """Multicast (block index, timeout in s) pairs in as many packets as needed.
+
+        Ownership changes are ``durable``. Refreshes are not, so that claims survive a failing disk.
+        """
         context = self._context
         for is_home in (True, False):  # classic nodes know only the home prefix
             group = [claim for claim in claims if context.pool.is_home(claim[0]) == is_home]
@@ -214,9 +206,7 @@ class Announcer(Component):
                 context.multicast(data, "updateclaim", durable, for_ddhcp=not is_home)
 
     def _period_s(self, blocks: list[Block], now: float) -> float:
-        """Time to the next refresh of ``blocks``, jittered: short enough that a receiver which misses the tolerated
-        number in a row still holds every block, and every lease in it is still covered. Without blocks: others reckon
-        with this node for a promise after its last word."""
+        """Return the jittered refresh interval, short enough for claims to cover their leases despite packet loss."""
         context = self._context
         jitter = 1 - REFRESH_JITTER * context.rng.random()
         if not blocks:
@@ -231,62 +221,58 @@ class Announcer(Component):
             period_s = min(period_s, empty_s / CLASSIC_NEWCOMER_FACTOR)
         return period_s * jitter
 
-    # --- answers --------------------------------------------------------------------------------
+    # --- replies ----------------------------------------------------------------------------------
 
     def tell_one(self, blocks: Iterable[Block], peer: Peer, now: float) -> None:
-        """Tell one ddhcp node alone that these blocks are owned here. A link that loses multicasts, as radios do, need
-        not lose this. Of a block that was taken over a moment ago nothing is promised before the first announcement."""
+        """Unicast this node's claims of ``blocks`` to a peer, since wireless links often lose multicasts."""
         context = self._context
         if context.has(Remedy.STICKY_CLAIMS):
             promised = ((block.index, math.ceil(block.expires_at - now)) for block in blocks)
             tell_claims(context, peer, [HeardClaim(x, s, context.node_id, context.address) for x, s in promised])
 
     def may_answer(self, block: Block, now: float) -> bool:
-        """Whether an INQUIRE for ``block`` is to be answered: a few at once, then two a second."""
+        """Return whether the rate limit allows a reply to an INQUIRE for ``block``."""
         may_answer = self._answers.allows(block.index, now)
         if not may_answer:
             self._context.count("swarm.replies_suppressed")
         return may_answer
 
     def may_object(self, block: Block, now: float) -> bool:
-        """Whether a weaker claim of ``block`` is to be answered. Each answer that changes nothing doubles the time to
-        the next: the other node may be deaf on this link, and our refreshes say the same (a one-way link)."""
+        """Return whether to object to a weaker claim now. Backs off exponentially, as the link may be one-way."""
         since_s = now - block.objected_at
         if since_s < block.objection_wait_s:
             self._context.count("swarm.replies_suppressed")
             return False
         if since_s > 2 * block.objection_wait_s + full_timeout_s(self._context):
-            block.objection_wait_s = 0.0  # a dispute of its own
+            block.objection_wait_s = 0.0  # a new dispute
         block.objected_at = now
         block.objection_wait_s = min(MAX_OBJECTION_AFTER_S, 2 * block.objection_wait_s or FIRST_OBJECTION_AFTER_S)
         return True
 
-    # --- life -----------------------------------------------------------------------------------
+    # --- server link ------------------------------------------------------------------------------
 
     def link_up(self, now: float) -> None:
-        """The server link works: announce what is ours, twice, because a link that just came up often loses what is
-        sent first."""
+        """Announce all own blocks twice, since a link that has just come up often loses the first packet."""
         if self._table.ours:
             self.announce_twice(now)
-        else:  # everybody was greeted just now
+        else:  # a HELLO has just been sent
             self.refresh_at = now + self._period_s([], now)
 
     def announce_twice(self, now: float) -> None:
-        """Announce every block of ours now and again in a moment, because it matters that everybody hears it."""
+        """Announce all own blocks now and again after ``REPEAT_S``."""
         self.announce_all(now)
         self.refresh_at = min(self.refresh_at, now + REPEAT_S)
 
     def send_failed(self, left: int, now: float) -> float:
-        """What was announced after the first ``left`` durable multicasts did not leave: it counts as not promised, and
-        is tried again, ever less often. Returns in how many seconds that is."""
-        # Else another packet failed, not the announcement.
+        """Undo the claim extensions after the first ``left`` durable multicasts. Returns the retry delay."""
+        # A later failure concerns some other packet.
         is_recent = now <= max(self._last_sent_at + TOLD_WITHIN_S, self._waits_until)
         for raises in self._raised.values() if is_recent else ():
             first = next((each for each in raises if each.number > left), None)
             if first and self._table.ours.get(first.block.index) is first.block:
                 self._table.set_lapse(first.block, first.before)
         self._raised.clear()
-        self._waits_until = -math.inf  # nothing that waits is overtaken: a disk that fails must not hold up refreshes
+        self._waits_until = -math.inf  # a failing disk must not delay refreshes
         if now > self._failed_at:
             is_next_try = self._has_just_failed(now)
             self._retry_s = min(MAX_RETRY_S, 2 * self._retry_s) if is_next_try else RETRY_S
@@ -296,20 +282,22 @@ class Announcer(Component):
         return self._retry_s
 
     def _has_just_failed(self, now: float) -> bool:
-        """Whether nothing is known to have left since a multicast did not."""
+        """Return whether a multicast has failed and no retry is known to have succeeded."""
         return now <= self._failed_at + self._retry_s + TOLD_WITHIN_S
 
-    # --- giving up ------------------------------------------------------------------------------
+    # --- releasing blocks -------------------------------------------------------------------------
 
     def give_up(self, indices: Sequence[int]) -> None:
-        """Tell the swarm that these blocks, no longer ours, are free."""
+        """Announce that this node has released these blocks."""
         if self._context.link_up:
             self._send([(index, 0) for index in indices])
 
     def announce_last(self, now: float) -> None:
-        """The node stops and nobody took its blocks: promise each for as long as its longest lease runs, if that can be
-        said, and for no less than before if peers may prolong leases on the strength of that. Nothing is kept on disk
-        beyond what was promised before: who hears this is not known."""
+        """Announce each block at shutdown for as long as its longest lease runs.
+
+        Claims of replicated blocks are not shortened, since replicas renew leases under them. The persisted expiry is
+        not extended, since this announcement may be lost.
+        """
         claims = []
         for block in self._table.ours.values():
             longest = max((lease.expires_at for lease in self._leases.in_block(block.index)), default=now)

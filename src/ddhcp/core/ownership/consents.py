@@ -1,7 +1,4 @@
-"""Whose blocks may be: a HELLO that names blocks asks for this node's consent, or gives its sender's.
-
-Whose word a node needs, and how often it asks for that, is in ``keepers.py``.
-"""
+"""Handle the requests and replies for consent to block claims, which HELLO carries. See also ``keepers.py``."""
 
 from __future__ import annotations
 
@@ -17,7 +14,7 @@ from .relayed_claims import RelayedClaims
 
 
 class Consents(Component):
-    """Gives this node's consent, and takes that of others."""
+    """Answers peers' requests for consent to their claims, and records their consent to this node's."""
 
     def __init__(
         self,
@@ -36,7 +33,7 @@ class Consents(Component):
         self._claims = claims
 
     def on_hello(self, message: Hello, blocks: tuple[int, ...], peer: Peer, now: float) -> tuple[int, ...]:
-        """A ddhcp node names blocks. Returns those that the answer is to name, if it asks."""
+        """Process the blocks listed in a HELLO. Returns the blocks to list in the reply."""
         if not message.wants_answer:
             self._on_answer(message, blocks, peer, now)
             return ()
@@ -45,7 +42,7 @@ class Consents(Component):
         return self._consent_to(blocks, peer, now, are_owned=message.are_owned)
 
     def _on_answer(self, message: Hello, blocks: tuple[int, ...], peer: Peer, now: float) -> None:
-        """A node does not own these blocks. Unless only that was the question, they may be this node's."""
+        """Record that a peer does not own these blocks and, if it was asked to, consents to this node's claims."""
         for index in blocks:
             self._keepers.note_disclaimed(index, peer, now)
             if message.are_doubted:
@@ -56,9 +53,10 @@ class Consents(Component):
                 self._table.ours[index].consents |= {peer.address}
 
     def _consent_to(self, blocks: tuple[int, ...], peer: Peer, now: float, *, are_owned: bool) -> tuple[int, ...]:
-        """A node wants to own blocks, and needs this one's word. Returns those that may be its as far as this node is
-        concerned. It is told whose the others are: else it would ask on and on. ``are_owned``: it owns them already, or
-        did, and knows their leases. Who does not say so may have lost its memory."""
+        """Return the blocks that a peer may claim, and send it the owners of the others.
+
+        ``are_owned``: the peer owns or owned the blocks and still has their leases.
+        """
         if self._context.stopping:
             return ()
         known = [(index, self._table.get(index)) for index in blocks]
@@ -77,7 +75,6 @@ class Consents(Component):
 
     @staticmethod
     def _may_have(peer: Peer, block: Block, now: float, *, was_its: bool) -> bool:
-        """Whether a block that a peer has just inquired is closed to it for no reason: it is nobody's, or an orphan
-        that was the peer's own. That may not be remembered, if this node was about to adopt it and yielded."""
+        """Return whether an inquired block is unowned, or an orphan that this peer owned before."""
         is_nobodys = block.state is BlockState.TENTATIVE and (was_its or block.orphan_until <= now)
         return is_nobodys or (was_its and block.state is BlockState.ORPHAN and block.owner_address == peer.address)

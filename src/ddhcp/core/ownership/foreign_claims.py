@@ -1,7 +1,7 @@
-"""What other nodes say about blocks, and what follows: who owns what, and whether an own block stays one.
+"""Process other nodes' inquiries and claims, and resolve disputes over blocks.
 
-A claim that is known is not weakened by somebody else's INQUIRE. What one node tells of another's block keeps it closed
-for as long as the owner promised. Who has the higher node id, then the higher address, wins a dispute.
+An INQUIRE never weakens a known claim. A relayed claim lasts only as long as reported. Within a replica set, seniority
+decides a dispute; otherwise the higher node id wins, then the higher address.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from .unreachable_owners import UnreachableOwners
 
 
 class ForeignClaims(Component):
-    """Takes what other nodes ask, claim, give up and tell."""
+    """Updates the block table from INQUIRE, UPDATECLAIM and HEARSAY messages."""
 
     def __init__(
         self,
@@ -65,8 +65,10 @@ class ForeignClaims(Component):
     # --- the store ----------------------------------------------------------------------------------
 
     def restore(self, claim: StoredClaim, now: float) -> None:
-        """Another node owned this block before the restart, or had this node's consent to own it. If it is there it
-        will say what holds now. If the block is this node's it was adopted, and may be another's too."""
+        """Load a persisted claim of a peer, or a consent given to it.
+
+        If this node owns the block too, it had adopted it, and the block is put on hold again.
+        """
         self._persisted_claims.restored(claim)
         is_closed = claim.index < self._context.pool.index_limit and claim.closed_until > now
         replicas = self._replica_sets.get(claim.index)
@@ -86,21 +88,21 @@ class ForeignClaims(Component):
     # --- inquiries ----------------------------------------------------------------------------------
 
     def on_inquire(self, peer: Peer, indices: tuple[int, ...], now: float) -> None:
-        """Another node wants blocks; none: it asks who owns what."""
+        """Handle an INQUIRE. One without blocks requests all claims."""
         if indices:
             self._relayed.on_inquired(indices, peer, now)
             self.on_wanted(peer, indices, now)
-        elif self._context.config.has_registry:  # everybody else knows, and each would be told alone
+        elif self._context.config.has_registry:  # a multicast would be sent as one unicast per node
             self._announcer.tell_one(self._table.ours.values(), peer, now)
         elif self._context.has(Remedy.SYNC):
-            has_news = self._table.ours or not self._learning.is_under_way  # else it is a newcomer itself
+            has_news = self._table.ours or not self._learning.is_under_way  # otherwise this node has just started too
             self._sync.on_asked(now)
             if has_news:
                 self._announcer.refresh_soon(now)
             self._relayed.on_asked_for_all(peer, now)
 
     def on_wanted(self, peer: Peer, indices: Iterable[int], now: float) -> None:
-        """Another node wants these blocks: object if they are this node's."""
+        """Record a peer's intent to claim blocks, and object for those that this node owns."""
         stronger = self._context.outranks_us(peer.node_id, peer.address)
         event = BlockEvent.INQUIRED_BY_STRONGER if stronger else BlockEvent.INQUIRED_BY_WEAKER
         claims: list[Block] = []
@@ -117,7 +119,7 @@ class ForeignClaims(Component):
         self._inquirer.ensure_supply(now)
 
     def _is_tracked(self, index: int, peer: Peer) -> bool:
-        """Whether to record what a peer says about a block. Its subnets count too: a reload may add them here."""
+        """Return whether to track a block that a peer names. A reload may add the peer's subnets here."""
         return self._context.pool.has_block(index) or (peer.can(CAN_SUBNETS) and self._table.has_room_for(index))
 
     def _inquired(self, index: int, event: BlockEvent, peer: Peer, now: float) -> Block:
@@ -142,15 +144,17 @@ class ForeignClaims(Component):
     # --- claims and objections ----------------------------------------------------------------------
 
     def on_update_claim(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
-        """Another node owns, or gives up, blocks."""
+        """Handle an UPDATECLAIM, in which a peer announces or releases blocks."""
         self._note_presence(peer, claims, now)
         self._contest(self._take(peer, claims, now), now)
         self._inquirer.ensure_supply(now)
 
     def on_told_own(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
-        """A node tells this one alone that blocks are its own: its announcements may not arrive, nor those of this node
-        there. If this one owns some of them, it answers alone too, however often it did before: if nothing came back
-        the other would take them for its own alone, and lease from them."""
+        """Handle claims that their owner sent by unicast.
+
+        Objections are unicast too, without backoff: multicasts may not reach the peer, which takes silence for
+        agreement.
+        """
         contested = self._take(peer, claims, now, is_hearsay=True)
         self._contest(contested, now)
         self._announcer.tell_one([block for block in contested if self._announcer.may_answer(block, now)], peer, now)
@@ -172,8 +176,10 @@ class ForeignClaims(Component):
             self._take(peer, [Claim(replicas.index, claim_s)], now, is_hearsay=True)
 
     def _take(self, peer: Peer, claims: Sequence[Claim], now: float, *, is_hearsay: bool = False) -> list[Block]:
-        """Enter a node's claims; returns the own blocks among them that stay this node's. ``is_hearsay``: each is for
-        what is left of its promise, and does not tell whether there are leases."""
+        """Record a peer's claims, and return the disputed blocks that this node keeps.
+
+        ``is_hearsay``: the timeouts are remaining times, whose parity does not signal leases.
+        """
         context = self._context
         stronger = context.outranks_us(peer.node_id, peer.address, is_claim=True)
         contested: list[Block] = []
@@ -194,13 +200,13 @@ class ForeignClaims(Component):
                 event = BlockEvent.CLAIMED_BY_STRONGER if wins else BlockEvent.CLAIMED_BY_WEAKER
                 block = self._claimed(claim, event, peer, now, is_hearsay=is_hearsay)
                 if block.state is BlockState.OURS and not context.stopping:
-                    if not context.authenticator.is_outsider(peer.address):  # whose word keeps nobody from leasing
+                    if not context.authenticator.is_outsider(peer.address):  # only trusted peers can pause allocation
                         self._hold_contested(block, peer.address, now)
                     contested.append(block)
         return contested
 
     def _contest(self, blocks: list[Block], now: float) -> None:
-        """Announce own blocks that a weaker node claimed too, unless that was done in vain not long ago."""
+        """Announce own blocks that a weaker node has also claimed, subject to backoff."""
         contested = [block for block in blocks if self._announcer.may_object(block, now)]
         if contested:
             self._context.count("swarm.disputes_won", len(contested))
@@ -219,7 +225,7 @@ class ForeignClaims(Component):
         is_rival = before is BlockState.CLAIMED and block.owner_address != peer.address
         if (
             is_rival and not self._replica_sets.is_shared(block.index) and not self._unreachable.is_missing(block, now)
-        ):  # else this is an adoption, as it should be
+        ):  # otherwise this is a regular takeover
             self._sync.ask(now)
             self._relayed.on_rival(block, peer, now)
         self._table.enter_claim(block, peer.node_id, peer.address, claim.timeout_s, now, is_hearsay=is_hearsay)
@@ -236,7 +242,7 @@ class ForeignClaims(Component):
             self._holds.hold(block.index, now + self._context.longest_lease_s + PROMISE_MARGIN_S)
 
     def _free(self, index: int, now: float) -> None:
-        """The owner of a block has given it up, as it said, or as what it says instead shows."""
+        """Mark a block as free because its owner has released it."""
         self._table.apply(index, BlockEvent.GIVEN_UP)
         self._keepers.forget_owner(index, now, is_free=True)
 
@@ -249,12 +255,12 @@ class ForeignClaims(Component):
             return
         self._free(index, now)
         if peer.address not in self._table.claims_of:
-            peer.claimed_until = -math.inf  # it has said goodbye
+            peer.claimed_until = -math.inf  # it has released its last block
 
-    # --- what third nodes tell ----------------------------------------------------------------------
+    # --- relayed claims ---------------------------------------------------------------------------
 
     def told_own(self, message: Hearsay, peer: Peer) -> tuple[Claim, ...]:
-        """Those of the told claims that are the peer's own, and not known to be."""
+        """Return the sender's own claims in a HEARSAY that are new to this node."""
         own = (claim for claim in message.claims if claim.owner == peer.address and claim.closed_s)
         return tuple(
             Claim(claim.index, min(MAX_TIMEOUT_S, claim.closed_s))
@@ -263,20 +269,19 @@ class ForeignClaims(Component):
         )
 
     def on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
-        """A peer tells of others' blocks. What this node knows itself, it knows better."""
+        """Handle the third-party claims in a HEARSAY. First-hand information takes precedence."""
         for claim in message.claims:
             if not self._is_tracked(claim.index, peer) or not claim.closed_s:
                 self._context.count("swarm.drop.bad-index")
-            elif claim.owner != peer.address:  # its own are taken as announced (``told_own``)
+            elif claim.owner != peer.address:  # the sender's own claims go through ``on_told_own``
                 self._hear_of(claim, now)
         self._inquirer.ensure_supply(now)
 
     def _hear_of(self, claim: HeardClaim, now: float) -> None:
-        """A third node tells of a claim. It counts if this node knows of no other, and makes it wary of what is its
-        own."""
+        """Accept a relayed claim of an unowned block, or put a restored own block on hold if it is disputed."""
         block, own_address = self._table.get(claim.index), self._context.address
         if block is not None and claim.owner == UNKNOWN_ADDRESS and self._orphans.is_adopting(block, now):
-            pass  # whoever tells is asked for its consent before anything new is leased from the block
+            pass  # consent is requested before anything is allocated from an adopted block
         elif block is not None and block.state is BlockState.OURS:
             if block.is_resumed and claim.owner not in (own_address, UNKNOWN_ADDRESS):
                 self._hold_contested(block, claim.owner, now)
@@ -284,29 +289,29 @@ class ForeignClaims(Component):
             if claim.owner != own_address:
                 self._enter(claim, now)
             elif not self._leases.has_block(claim.index):
-                # This node's before it lost its memory: leases that it does not know may run in it.
+                # This node owned the block before it lost its store, so unknown leases may run in it.
                 self._enter(replace(claim, owner_id=ZERO_ID, owner=UNKNOWN_ADDRESS), now)
 
     def refused(self, index: int, owner_id: bytes, owner: bytes, now: float) -> None:
-        """A block that this node wants, or owned, stands in the registry as another's."""
+        """Record that the registry lists another owner for a block that this node claims or owns."""
         block = self._table.get(index)
         claim = HeardClaim(index, self._context.config.block_timeout_s, owner_id, owner)
         if block is not None and block.state is BlockState.OURS:
             self._enter(claim, now)
         elif block is not None and (block.was_free or block.owner_address != owner):
-            self._hear_of(claim, now)  # else its owner has fallen silent, and stands there for a while
+            self._hear_of(claim, now)  # otherwise the entry of the unreachable owner has yet to expire
 
     def _enter(self, heard: HeardClaim, now: float) -> None:
-        """A block is closed for as long as a peer, or the store, says of its silent owner, and for no longer."""
+        """Record a claim that comes from a third node, the store or the registry."""
         closed_s = min(MAX_TIMEOUT_S, heard.closed_s)
         owner = self._peers.note_missing(heard.owner, heard.owner_id, now + closed_s, now)
         self._claimed(Claim(heard.index, closed_s), BlockEvent.CLAIMED_BY_STRONGER, owner, now, is_hearsay=True)
         self._context.count("swarm.hearsay_taken")
 
-    # --- who is there -------------------------------------------------------------------------------
+    # --- peer liveness ----------------------------------------------------------------------------
 
     def _note_presence(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
-        """Note for how long an owner is to be reckoned with."""
+        """Update a peer's claim expiry and expected refresh interval from its announcement."""
         if -math.inf < peer.claimed_until <= now:
             self._sync.on_return(peer, now)
         timeouts = [claim.timeout_s for claim in claims if claim.timeout_s]
@@ -315,7 +320,6 @@ class ForeignClaims(Component):
             self._peers.note_claim(peer, now + max(timeouts))
 
     def note_owns_nothing(self, peer: Peer, now: float) -> None:
-        """A ddhcp node says that it has nothing to announce: as good as an announcement. What it was heard to promise
-        before is kept to all the same."""
+        """Count a keepalive HELLO as an empty announcement. The peer's earlier claims stay valid."""
         peer.claims_at = now
         peer.expected_s = longest_silence_s(self._context)

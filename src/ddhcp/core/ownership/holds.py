@@ -1,12 +1,10 @@
-"""Own blocks that are held: leases in them are renewed, and none is given to a client that has none.
+"""Put own blocks on hold: their leases are renewed, but no address is allocated.
 
-A block is held while another node's leases may run in it that this node does not know of: because it was adopted from
-an owner that fell silent, or because another node claimed it too. Whoever renews an address there that nobody is known
-to hold is believed to hold it.
+A block that was adopted or disputed may contain unknown leases of another node. Until these have expired, any client
+that renews an unbound address there is accepted.
 
-An adopted block is held for another reason as well, and nobody is believed for it. A link may have parted, and beyond
-it the owner be at work, or another survivor have adopted the block. So it is held until all who have a say in it have
-agreed by name that it is this node's (``keepers.py``).
+An adopted block may also be in use beyond a partition. It stays on hold until its keepers and its former owner have
+consented or timed out (``keepers.py``).
 """
 
 from __future__ import annotations
@@ -21,12 +19,12 @@ from ..state.timers import Timers
 from .announcer import Announcer
 from .keepers import MAX_ASKED, Keepers
 
-ASK_AGAIN_S = 5.0  # who has not agreed to an adopted block is asked so often,
-FIRST_AGAIN_S = 1.0  # but sooner at first: most answers are there by then
+ASK_AGAIN_S = 5.0  # the longest interval between consent requests for an adopted block
+FIRST_AGAIN_S = 1.0  # the shortest
 
 
 class Holds(Component):
-    """The held blocks of one node."""
+    """Tracks the blocks in which allocation is suspended, and resumes it when that is safe."""
 
     def __init__(
         self,
@@ -42,7 +40,7 @@ class Holds(Component):
         self._keepers = keepers
         self._announcer = announcer
         self._look_at: Timers[int] = Timers()  # when a hold may end
-        self._adopted_at: dict[int, float] = {}  # by block, of those that were adopted
+        self._adopted_at: dict[int, float] = {}  # adoption time by block
         self._believing = set[int]()  # blocks in which there may be leases that are not known here
 
     def __len__(self) -> int:
@@ -52,7 +50,7 @@ class Holds(Component):
         return index in self._look_at
 
     def is_believing(self, index: int) -> bool:
-        """Whether who renews an address of block ``index`` that nobody is known to hold is believed to hold it."""
+        """Return whether block ``index`` may contain unknown leases, so that renewals of them are accepted."""
         return index in self._believing
 
     def is_adopted(self, index: int) -> bool:
@@ -60,17 +58,16 @@ class Holds(Component):
         return index in self._adopted_at
 
     def deadline(self) -> float:
-        """When :meth:`run` has something to do; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         return self._look_at.next_at()
 
     def hold(self, index: int, until: float) -> None:
-        """Hold an own block up to ``until``, or longer if it is held for longer already: leases of others may run in it
-        as long."""
+        """Suspend allocation in a block until at least ``until``, when unknown leases in it have expired."""
         self._believing.add(index)
         self._hold(index, until)
 
     def hold_adopted(self, index: int, now: float) -> None:
-        """Hold an own block, which this node has just adopted, until it is certain that nobody else has it."""
+        """Suspend allocation in an adopted block until the required peers have consented."""
         self._adopted_at[index] = now
         self._hold(index, now)
 
@@ -84,19 +81,19 @@ class Holds(Component):
             self._look_at.set(index, now)
 
     def forget(self, index: int) -> None:
-        """A block is no longer this node's, or no longer to be held."""
+        """Discard the hold on a block."""
         self._look_at.cancel(index)
         self._adopted_at.pop(index, None)
         self._believing.discard(index)
 
     def run(self, now: float) -> None:
-        """End the holds that are over."""
+        """End expired holds, and repeat the consent requests for adopted blocks."""
         asked: dict[bytes, tuple[Peer, list[Block]]] = {}
         while (index := self._look_at.pop(now)) is not None:
             if index in self._believing and self._leases.has_block(index):
                 self._believing.remove(index)
-                self._leases.taint_block(index)  # clients that nobody here knows of may still be about
-            block = self._table.ours.get(index) or self._table.claiming.get(index)  # anew, as its promise ran out
+                self._leases.taint_block(index)  # unknown clients may still use addresses
+            block = self._table.ours.get(index) or self._table.claiming.get(index)  # it may be fenced
             lacking = self._keepers.lacking(block, now) if block is not None and self.is_adopted(index) else []
             if block is not None and lacking:
                 for peer in lacking:
@@ -113,7 +110,6 @@ class Holds(Component):
             self._ask(peer, blocks[:MAX_ASKED], now)
 
     def _ask(self, peer: Peer, blocks: list[Block], now: float) -> None:
-        """Tell a node alone that these blocks are owned here, as it may hear unicasts only, and ask whether it
-        agrees."""
+        """Unicast this node's claims of adopted blocks to a peer, and request its consent."""
         self._announcer.tell_one(blocks, peer, now)
         self._discovery.probe(peer.address, tuple(block.index for block in blocks), are_owned=True)

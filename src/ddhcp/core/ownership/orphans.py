@@ -1,12 +1,8 @@
-"""Orphans: blocks whose owner fell silent while clients may still hold leases in them.
+"""Quarantine and adopt orphans: blocks whose claim expired while leases in them may still run.
 
-A foreign claim that lapses without having been given up leaves the block closed until the last lease that its owner can
-have granted has ended. Meanwhile one of the survivors, the guardian, owns it in order to renew those leases, so that
-clients keep their addresses and newcomers see the block taken.
-
-Who that is needs no vote. The survivors rank by a hash over (block, node), by which the owner chose its replicas too.
-The first begins at once, each of the others a while after the one before it, and whoever hears another begin waits
-longer.
+An orphan cannot be claimed as free until its last possible lease has ended. One surviving node adopts it to renew those
+leases. Nodes try in the order of the hash ring, with staggered delays, and back off when they see another node's
+INQUIRE.
 """
 
 from __future__ import annotations
@@ -28,18 +24,18 @@ from .holds import Holds
 from .inquirer import URGENT_GAP_S, Inquirer
 from .unreachable_owners import UnreachableOwners
 
-MAX_RANK = 16  # survivors beyond this begin together, in the hope that one before them has
-URGENCY = 8  # by this factor the survivors follow each other more quickly if there are clients
-LAST_WORD_S = 4.0  # for so long an answer may be under way: stand-ins say nothing that ends sooner (``ASKING_S``)
-TOGETHER_S = 0.1  # blocks of which the turns come within this are inquired in one packet: an owner may leave thousands
-MAX_AT_ONCE = 256  # blocks of one packet; more than that have so many leases that clients would wait meanwhile
-FOREKNOWN_S = 2.0  # start that those have who know the leases in an orphan, before a node whose client waits for it
-SUCCESSION_S = 12.0  # within this after its end a block that others know leases of has an owner again, as a rule
-MAX_AWAITED = 1024  # blocks that clients wait for to have an owner again; clients of others ask again by themselves
+MAX_RANK = 16  # nodes of a higher rank share the last time slot
+URGENCY = 8  # divides the adoption delays if the block has clients
+LAST_WORD_S = 4.0  # the longest time for which a forwarded request is retried
+TOGETHER_S = 0.1  # adoptions within this time share one INQUIRE
+MAX_AT_ONCE = 256  # adoptions per batch, which bounds the delay for clients
+FOREKNOWN_S = 2.0  # head start for the nodes that store an orphan's leases
+SUCCESSION_S = 12.0  # how long after claim expiry clients wait for a new owner
+MAX_AWAITED = 1024  # blocks that clients can wait for; other clients have to retransmit
 
 
 class Orphans(Component):
-    """Keeps orphaned blocks closed, and adopts them when it is this node's turn."""
+    """Tracks blocks with expired claims, and schedules their adoption by this node."""
 
     def __init__(
         self,
@@ -54,22 +50,22 @@ class Orphans(Component):
         self._unreachable = unreachable
         self._inquirer = inquirer
         self._holds = holds
-        self._turns: Timers[int] = Timers()  # blocks that this node adopts when their time has come
-        self._awaited: Timers[int] = Timers()  # blocks that clients wait for; up to when, at the latest
-        self._in_vain: dict[int, float] = {}  # blocks that were waited for in vain; up to when nobody waits again
+        self._turns: Timers[int] = Timers()  # scheduled adoptions
+        self._awaited: Timers[int] = Timers()  # blocks that clients wait for, with timeouts
+        self._in_vain: dict[int, float] = {}  # after such a timeout: until when clients do not wait again
 
     def deadline(self) -> float:
-        """When :meth:`run` has something to do while the link works; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         return min(self._turns.next_at(), self._awaited.next_at())
 
-    # --- the owner fell silent ------------------------------------------------------------------
+    # --- claim expiry -----------------------------------------------------------------------------
 
     def is_adopting(self, block: Block, now: float) -> bool:
-        """Whether this node inquires a block as the one that keeps its leases."""
+        """Return whether this node is inquiring an orphaned block in order to adopt it."""
         return block.state is BlockState.CLAIMING and block.orphan_until > now
 
     def on_lapsed(self, block: Block, now: float) -> None:
-        """The time of a block that is not this node's ran out: it is free, an orphan, or its silent owner's still."""
+        """Handle the timeout of a foreign block: free it, orphan it, or keep it for an owner that may be alive."""
         if block.state is BlockState.CLAIMED:
             known_until = self._known_until(block.index) if self._context.has(Remedy.GUARDIAN) else 0.0
             block.orphan_until = max(self._unreachable.leases_end_at(block), known_until)
@@ -79,8 +75,8 @@ class Orphans(Component):
             outlasts_claim = at_work_until > block.promised_until + self._context.promise_s / 2 and had_leases
             if at_work_until > now and (outlasts_claim or not has_leases):
                 if outlasts_claim or block.index not in self._awaited:
-                    # There is nothing to guard, and who adopts it may dispute it with its owner. That may be heard to
-                    # announce others soon, and not this one.
+                    # Adoption could start a dispute with a partitioned owner. Check again soon, since its next
+                    # announcement may show that it released the block.
                     self._table.set_lapse(block, min(at_work_until, now + self._context.config.block_timeout_s))
                     return
                 block.orphan_until = at_work_until
@@ -101,13 +97,13 @@ class Orphans(Component):
         return max((lease.expires_at for lease in self._leases.in_block(index) if lease.state in TAKEN), default=0.0)
 
     def _has_clients(self, index: int, now: float) -> bool:
-        """Whether clients wait for a block, or may come any moment."""
+        """Return whether a block has waiting clients or running leases."""
         return index in self._awaited or self._knows_leases(index, now)
 
-    # --- the guardian's turn --------------------------------------------------------------------
+    # --- adoption order ---------------------------------------------------------------------------
 
     def rank(self, index: int, now: float) -> int:
-        """How many of the ddhcp nodes that are known to live come before this one as guardian of block ``index``."""
+        """Return how many live ddhcp nodes precede this one in adopting block ``index``."""
         own_address = self._context.address
 
         def is_living(address: bytes) -> bool:
@@ -119,7 +115,7 @@ class Orphans(Component):
         return first.index(own_address) if own_address in first else MAX_RANK
 
     def _plan(self, block: Block, now: float, *, is_urgent: bool, wait_s: float = 0.0) -> None:
-        """This node adopts the block when its turn comes: after ``wait_s``, and some time for each node before it."""
+        """Schedule the adoption of a block after ``wait_s`` plus a delay that grows with this node's rank."""
         pace_s = self._context.config.tentative_timeout_s / (URGENCY if is_urgent else 1)
         at = now + wait_s + pace_s * (self.rank(block.index, now) * 1.5 + 0.25 * self._context.rng.random())
         self._turns.set(block.index, math.ceil(at / TOGETHER_S) * TOGETHER_S)
@@ -134,7 +130,7 @@ class Orphans(Component):
         self._inquirer.begin([self._table.apply(index, BlockEvent.WE_INQUIRE)], now, gap_s)
 
     def run(self, now: float) -> None:
-        """Begin to adopt what it is this node's turn for; end waits that have lasted long enough."""
+        """Start the adoptions that are due, and time out waiting clients."""
         begun = 0
         while (index := self._turns.pop(now)) is not None:
             if (
@@ -154,12 +150,13 @@ class Orphans(Component):
                 self._in_vain[index] = now + self._context.config.block_timeout_s
             self._context.internal_events.append(BlockSettled(index))
 
-    # --- clients that wait ----------------------------------------------------------------------
+    # --- waiting clients --------------------------------------------------------------------------
 
     def await_owner(self, index: int, now: float) -> bool:
-        """A client here wants an address in block ``index`` that it had. If that is an orphan, adopt it at once; if it
-        is about to become one, wait for that. Whether it is worth waiting: then ``BlockSettled`` tells when this node
-        or another owns the block, or nobody is going to."""
+        """Expedite the adoption of a block that a client needs. Returns whether the client should wait.
+
+        If so, ``BlockSettled`` follows when the block has an owner or the wait times out.
+        """
         if not self._may_adopt() or self._in_vain.get(index, now) > now or not self._has_no_owner(index, now):
             return False
         block = self._table.get(index)
@@ -171,40 +168,41 @@ class Orphans(Component):
         if block is not None and block.state is BlockState.ORPHAN:
             if not self._is_best_known_elsewhere(block, now):
                 self._adopt(index, now)
-            elif now + FOREKNOWN_S < self._turns.at(index):  # others begin
+            elif now + FOREKNOWN_S < self._turns.at(index):  # replicas go first
                 self._turns.set(index, now + FOREKNOWN_S)
         return True
 
     def _is_best_known_elsewhere(self, block: Block, now: float) -> bool:
-        """Whether others were told of the leases in an orphan, and this node was not."""
+        """Return whether peers probably store an orphan's leases while this node does not."""
         owner = self._peers.get(block.owner_address)
         is_replicated = owner is not None and owner.is_ours and self._context.is_replicated
         return is_replicated and not self._knows_leases(block.index, now)
 
     def _has_no_owner(self, index: int, now: float) -> bool:
-        """Whether a block is nobody's, is being adopted, or its owner fell silent and nobody can stand in for it any
-        more: what it promised holds for too short a time."""
+        """Return whether a block is unowned, being adopted, or claimed by a missing node and about to expire."""
         block = self._table.get(index)
         if block is None or block.state in (BlockState.TENTATIVE, BlockState.ORPHAN):
             return True
         if block.is_overdue or not self._unreachable.is_missing(block, now):
-            return self.is_adopting(block, now)  # else its owner may have leased what was free when it was heard last
-        promise_s = min(block.timeout_s, self._context.promise_s)  # hearsay does not say how long it was
+            return self.is_adopting(block, now)  # otherwise the owner may still be allocating
+        promise_s = min(block.timeout_s, self._context.promise_s)  # a relayed claim omits the original lifetime
         margin_s = 2 * TRANSIT_S + DRIFT * promise_s + SHORTEST_GRANT_S + LAST_WORD_S
         return now > block.promised_until - margin_s
 
     def settle(self, index: int) -> None:
-        """Block ``index`` has an owner that is announced: clients wait for it no longer."""
+        """Resume the clients that waited for block ``index`` to get an owner."""
         if index in self._awaited:
             self._awaited.cancel(index)
             self._context.internal_events.append(BlockSettled(index))
 
-    # --- what others do -------------------------------------------------------------------------
+    # --- peers' inquiries -------------------------------------------------------------------------
 
     def is_to_be_adopted_at_once(self, index: int, peer: Peer, now: float) -> bool:
-        """Somebody inquires block ``index``. If that is an orphan, a ddhcp node is about to adopt it, so this one waits
-        longer. Any other never heard of its owner, which is silent, and is about to use it, so the guardian owns it
-        now. That is an objection which every node understands."""
+        """React to an INQUIRE for a possibly orphaned block. Returns whether to adopt it immediately.
+
+        A ddhcp peer is adopting the block, so this node backs off. A classic peer takes it for free, and only a claim
+        will stop it.
+        """
         block = self._table.get(index)
         if (
             block is None
@@ -229,11 +227,10 @@ class Orphans(Component):
         return is_due
 
     def on_yielded(self, block: Block) -> None:
-        """This node yields its claim of a block to somebody who inquired it too. Leases it gave there before may still
-        run: as long as nobody claims the block, they are an orphan's."""
+        """Keep a block quarantined for its known leases after yielding it to another inquirer."""
         block.orphan_until = max(block.orphan_until, self._known_until(block.index) - block.missed_s)
 
-    # --- adopted --------------------------------------------------------------------------------
+    # --- new owner --------------------------------------------------------------------------------
 
     def on_owned(self, block: Block, now: float, *, is_complete: bool) -> None:
         """Hold an adopted block while unknown leases may run in it. ``is_complete``: its owner was a fellow member."""
@@ -252,8 +249,7 @@ class Orphans(Component):
         )  # fmt: skip
 
     def on_claimed(self, block: Block, now: float) -> None:
-        """Somebody else owns the block now. Clients that wait for it are asked about there, unless that owner is only
-        told of and its promise is about to end."""
+        """Cancel the adoption of a block that has an owner again, and resume its waiting clients."""
         block.orphan_until = 0.0
         self._turns.cancel(block.index)
         if not self._has_no_owner(block.index, now):

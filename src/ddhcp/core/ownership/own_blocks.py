@@ -1,6 +1,6 @@
-"""The blocks of this node: how they come to be its own, and how they cease to be.
+"""Acquire, fence and release this node's blocks.
 
-Which blocks are claimed, and when, is decided in ``inquirer.py``; for how long they are promised in ``announcer.py``.
+``inquirer.py`` decides when to claim a block, and ``announcer.py`` for how long.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from .spare_addresses import SpareAddresses
 
 
 class OwnBlocks(Component):
-    """Gains and gives up blocks."""
+    """Applies the gain or loss of a block to the block table, the lease table and the store."""
 
     def __init__(
         self,
@@ -48,14 +48,14 @@ class OwnBlocks(Component):
         self._holds = holds
         self._orphans = orphans
 
-    # --- gained ---------------------------------------------------------------------------------
+    # --- acquiring --------------------------------------------------------------------------------
 
     def own(self, block: Block, now: float) -> None:
-        """A block has become this node's, whether it was inquired, adopted, handed over or resumed."""
+        """Initialise a block that this node has claimed, adopted, taken over or restored."""
         former_id, former = block.owner_id, block.owner_address
         self._table.set_owner(block, self._context.node_id, self._context.address)
         block.timeout_s = 0
-        block.expires_at = now  # what a former owner promised, or another node told of it, is not promised by this one
+        block.expires_at = now  # the previous owner's claim does not carry over
         block.empty_since = now
         block.is_resumed = block.is_forfeited = block.was_free = False
         block.missed_s = 0.0
@@ -79,7 +79,7 @@ class OwnBlocks(Component):
             self._persisted_claims.may_be_anothers(StoredClaim(block.index, former_id, former, until))
 
     def own_inquired(self, blocks: list[Block], now: float) -> None:
-        """Nobody objected to these."""
+        """Take ownership of blocks whose inquiries met no objection, and announce them."""
         for block in blocks:
             self.own(self._table.apply(block.index, BlockEvent.UNCONTESTED), now)
         self._context.log(logging.INFO, "blocks-claimed", blocks=[block.index for block in blocks])
@@ -94,7 +94,7 @@ class OwnBlocks(Component):
         block = self._table.apply(stored.index, BlockEvent.WE_RESUME)
         self.own(block, now)
         block.is_resumed = True
-        block.is_saved = True  # so its announcement waits for no commit, which a renewal that needs none would pass
+        block.is_saved = True  # otherwise an ACK could overtake an announcement that waits for a commit
         self._table.set_lapse(block, max(now, stored.promised_until))
         if stored.promised_until <= now and not self._context.has_partner:
             self._holds.hold_adopted(stored.index, now)
@@ -105,7 +105,7 @@ class OwnBlocks(Component):
         self._orphans.on_claimed(block, now)
         self.own(block, now)
 
-    # --- given up -------------------------------------------------------------------------------
+    # --- releasing --------------------------------------------------------------------------------
 
     def _disown(self, block: Block) -> None:
         self._leases.set_own(block.index, False)
@@ -130,8 +130,7 @@ class OwnBlocks(Component):
             context.log(logging.WARNING, "leases-moved", block=block.index, leases=active)
 
     def fence(self, blocks: list[Block], now: float) -> None:
-        """Stop serving from blocks whose promise ran out unheard (the link was down, or this machine slept): others may
-        have taken them. Their leases are kept, and they are inquired anew."""
+        """Stop serving own blocks whose claims have expired, keep their leases, and inquire them again."""
         if not self._context.has(Remedy.FENCING):
             for block in blocks:
                 self._table.set_lapse(block, now + self._announcer.timeout_s(block))
@@ -147,7 +146,7 @@ class OwnBlocks(Component):
         self._inquirer.begin(blocks, now, SOON_GAP_S if self._context.has_partner else math.inf)
 
     def give_up_needless(self, now: float) -> None:
-        """Give up blocks that no client needed for the needless timeout, latest claimed first, keeping the spares."""
+        """Release blocks that were unused for the needless timeout, newest first, keeping enough spare addresses."""
         config = self._context.config
         keep = self._supply.needed(self._demand.at_home, now)
         given_up: list[int] = []
@@ -166,25 +165,24 @@ class OwnBlocks(Component):
         return is_all_ours and replicas is not None and replicas.is_connected()
 
     def _has_hosts(self, index: int) -> bool:
-        """Whether hosts had their reserved addresses in an own block. They come back, and are not to wait until it is
-        claimed again, unless others may need it by now."""
+        """Return whether to keep an empty block because reserved hosts have used it and other blocks are free."""
         hosts = self._leases.plan.reserved_in(index)
         return bool(hosts and self._table.free) and any(self._leases.at(address) is not None for address in hosts)
 
     def _tell_given_up(self, indices: list[int]) -> None:
-        """Tell the swarm that these blocks (already dropped) are free."""
+        """Announce and log the release of these blocks."""
         if indices:
             self._announcer.give_up(indices)
             self._context.log(logging.INFO, "blocks-given-up", blocks=indices)
 
     def _drop(self, block: Block) -> None:
-        """An own block is free again, its history forgotten."""
+        """Mark an own block as free and delete its records."""
         self._table.apply(block.index, BlockEvent.WE_GIVE_UP)
         self._disown(block)
         self._replica_sets.drop(block.index)
 
     def abandon(self) -> None:
-        """Stop inquiring and give up the blocks that have no leases (the node stops)."""
+        """Cancel pending claims and release empty blocks at shutdown."""
         for block in list(self._table.claiming.values()):
             self._table.apply(block.index, BlockEvent.WE_GIVE_UP)
         unused = [block for block in self._table.ours.values() if self._may_give_up(block.index)]

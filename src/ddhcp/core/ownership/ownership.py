@@ -1,5 +1,4 @@
-"""Who owns which block: the front of this room. It answers the questions of the rooms above, and has everything done
-when it is time."""
+"""The entry point of the ownership layer: queries, timers and server link events."""
 
 from __future__ import annotations
 
@@ -22,7 +21,7 @@ MAX_REGISTERED_S = 366 * 86400  # the longest TTL in a registry, which also boun
 
 
 class Ownership(Component):
-    """The blocks of one node and of the others, as it knows them."""
+    """Coordinates the components that claim, announce and expire blocks."""
 
     def __init__(
         self,
@@ -50,16 +49,15 @@ class Ownership(Component):
         self._own_blocks = own_blocks
         self._registry = registry
 
-    # --- questions ------------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     def is_nobodys(self, index: int, now: float) -> bool:
-        """Whether block ``index`` certainly has no owner: all that may own it said what is theirs."""
+        """Return whether block ``index`` is certainly unowned, because all peers have announced their claims."""
         hears = self._context.link_up and not self._learning.is_under_way and not self._registry.is_used
         return hears and self._table.state(index) is BlockState.FREE and self._peers.have_all_announced(now)
 
     def find_owner(self, index: int, now: float, *, is_needed: bool) -> None:
-        """A client had an address in block ``index``, whose owner is not known here, if it has one: that objects when
-        this node wants the block. ``is_needed``: it is to be this node's else; a registry tells without that."""
+        """Inquire a block so that an unknown owner objects; without a registry only if it ``is_needed`` here."""
         if is_needed or self._registry.is_used:
             self._inquirer.want(index, now)
 
@@ -70,13 +68,13 @@ class Ownership(Component):
 
     @property
     def is_asking(self) -> bool:
-        """Whether the node has yet to hear who owns what, having just come up."""
+        """Whether the node is still requesting its peers' claims."""
         return self._sync.is_asking
 
-    # --- time -----------------------------------------------------------------------------------
+    # --- timers -----------------------------------------------------------------------------------
 
     def deadline(self) -> float:
-        """When :meth:`run` wants to be called next; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         at = min(self._holds.deadline(), self._persisted_claims.deadline())
         at = min(at, self._table.next_lapse_at)
         at = min(at, self._learning.deadline())
@@ -89,7 +87,7 @@ class Ownership(Component):
         return at
 
     def catch_up(self, now: float) -> None:
-        """End what ran out before ``now``. To be called before anything is decided: after a pause there is much."""
+        """Expire overdue claims. Called before every event, since the process may have been paused."""
         fenced = []
         while (block := self._table.pop_lapsed(now)) is not None:
             if block.state is BlockState.OURS:
@@ -102,7 +100,7 @@ class Ownership(Component):
             self._own_blocks.fence(fenced, now)
 
     def run(self, now: float) -> None:
-        """Do what has fallen due."""
+        """Run the due timers for learning, claiming, adopting and announcing blocks."""
         self._learning.run(now)
         self._holds.run(now)
         self._persisted_claims.run(now)
@@ -123,28 +121,28 @@ class Ownership(Component):
         if uncontested:
             self._own_blocks.own_inquired(uncontested, now)
 
-    # --- the link -------------------------------------------------------------------------------
+    # --- server link ------------------------------------------------------------------------------
 
     def link_up(self, now: float) -> None:
-        """The server link works: announce what is owned here, ask what is others', listen before claiming more."""
+        """Announce this node's blocks and request its peers' claims when the server link comes up."""
         self._learning.link_up(now)
-        for block in self._table.ours.values():  # this node may have another address since
+        for block in self._table.ours.values():  # this node's address may have changed
             self._table.set_owner(block, self._context.node_id, self._context.address)
         self._inquirer.restart(now)
         self._registry.ask_soon(now)
         self._announcer.link_up(now)
         if self._table.ours:
-            self._context.internal_events.append(
-                AddressesFree()
-            )  # what could not be promised while the link was away can be now
+            self._context.internal_events.append(AddressesFree())
         self._sync.restart(now)
         self._inquirer.ensure_supply(now)
 
     def clock_stood_still(self, seconds: float, now: float) -> None:
-        """What this node promised ends so many seconds sooner than its clock says. What has ended is inquired anew
-        before anything is served from it; the rest is announced, as the others may take this node for gone."""
+        """Shorten this node's claims by the time that its clock was stopped.
+
+        Expired claims are inquired again before their blocks are served; the others are announced.
+        """
         self._context.stood_still_at = now
-        if seconds > self._context.promise_s / 2:  # it need not have said anything just before
+        if seconds > self._context.promise_s / 2:  # its last message may be much older than the pause
             self._context.counted_out_until = now + self._context.promise_s
         self._announcer.forget_promises()
         self._registry.clock_stood_still(seconds)
@@ -158,11 +156,11 @@ class Ownership(Component):
             self.link_up(now)
 
     def send_failed(self, left: int, now: float) -> None:
-        """No multicast left after the first ``left`` durable ones: neither a promise nor an inquiry was heard."""
+        """Roll back and retry the announcements and inquiries after the first ``left`` durable multicasts."""
         self._inquirer.restart(now + self._announcer.send_failed(left, now))
 
     def registered(self, now: float) -> None:
-        """The registry told how things stand there."""
+        """Continue claiming blocks after a reply from the registry."""
         self._claim(now)
         self._inquirer.ensure_supply(now)
 
@@ -170,11 +168,11 @@ class Ownership(Component):
 
     @property
     def longest_promise_s(self) -> int:
-        """For how long a block with leases is announced."""
+        """The claim lifetime of a block with leases, in seconds."""
         return full_timeout_s(self._context)
 
     def announce_last(self, now: float) -> None:
-        """The node stops: promise each block that nobody took for as long as its longest lease runs."""
+        """Send the final announcement and persist the peers' claims at shutdown."""
         if self._table.ours:
             self._announcer.announce_last(now)
         self._persisted_claims.save_all()

@@ -1,8 +1,6 @@
-"""Telling a node about blocks whose owners cannot tell it themselves (HEARSAY).
+"""Relay the claims of unreachable owners (HEARSAY), so that new nodes do not take their blocks for free.
 
-An owner answers for its blocks itself. One that is down, or cut off, does not, though leases in its blocks run; a
-newcomer would take them for free. So two of the nodes that remember the owner's claim tell whoever asks: those that
-keep the block, as far as they are there.
+For each block, only the first two live nodes on the hash ring reply.
 """
 
 from __future__ import annotations
@@ -20,12 +18,12 @@ from .announcer import CLAIMS_PER_MESSAGE, tell_claims
 from .keepers import Keepers
 from .unreachable_owners import UnreachableOwners
 
-MAX_TOLD = 8 * CLAIMS_PER_MESSAGE  # blocks told in answer to one question: a newcomer asks about the others by INQUIRE
-TELL_PAUSE_S = 1.0  # at least, between two answers to one node's question for everything
+MAX_TOLD = 8 * CLAIMS_PER_MESSAGE  # claims per reply; the others are relayed when they are inquired
+TELL_PAUSE_S = 1.0  # minimum interval between full replies to one peer
 
 
 class RelayedClaims(Component):
-    """Tells what this node knows of other nodes' blocks."""
+    """Informs peers about blocks that third nodes own."""
 
     def __init__(self, state: State, keepers: Keepers, unreachable: UnreachableOwners) -> None:
         super().__init__(state)
@@ -33,11 +31,10 @@ class RelayedClaims(Component):
         self._unreachable = unreachable
         self._told_at: dict[bytes, float] = {}
 
-    # --- who asks -------------------------------------------------------------------------------
+    # --- requests ---------------------------------------------------------------------------------
 
     def on_asked_for_all(self, peer: Peer, now: float) -> None:
-        """A newcomer asked for everybody's claims: tell it those of silent owners, and its own, if it has not announced
-        any since it started anew: it may have lost its memory."""
+        """Send a new peer the claims of unreachable owners, and its own if it may have lost its store."""
         if now - self._told_at.get(peer.address, -math.inf) < TELL_PAUSE_S:
             return
         has_forgotten = peer.claimed_until > now and peer.claims_at < peer.started_anew_at
@@ -54,26 +51,23 @@ class RelayedClaims(Component):
         self.tell(list(islice(filter(is_news, self._table.known.values()), MAX_TOLD)), peer, now)
 
     def on_inquired(self, indices: Iterable[int], peer: Peer, now: float) -> None:
-        """A ddhcp node inquired blocks: tell it of those that others own. It has not heard them announced, and may not
-        hear their owners object."""
+        """Send a peer the known claims of the blocks that it inquires, as it may not reach their owners."""
         blocks = (self._table.get(index) for index in indices)
         self.tell([block for block in blocks if block is not None and self._is_to_know(peer, block, now)], peer, now)
 
     def _is_to_know(self, peer: Peer, block: Block, now: float) -> bool:
-        """Whether this node has to tell a peer that a block is another's."""
+        """Return whether this node is responsible for relaying a block's claim to a peer."""
         is_owned = block.state is BlockState.CLAIMED and self._unreachable.may_still_own(block)
         return is_owned and self._keepers.speaks_for(block.index, peer, now)
 
     def on_rival(self, block: Block, peer: Peer, now: float) -> None:
-        """A ddhcp node claims a block of which another owner was heard, and is there. The two may not hear each other:
-        tell the one that claims."""
+        """Send the existing claim of a block to a second claimant, since the two may not reach each other."""
         owner = self._peers.get(block.owner_address)
         if owner is not None and not owner.has_left and self._is_to_know(peer, block, now):
             self.tell([block], peer, now)
 
     def answer_for(self, address: int, xid: int, chaddr: bytes, peer: Peer, now: float) -> None:
-        """A ddhcp node asked this one about an address in another's block. If its owner is silent, tell what it was
-        heard to promise: the asking node may have missed that, and its client is to wait."""
+        """Answer a request about a third node's address with a REDIRECT, or with its claim if it is unreachable."""
         block = self._table.get(self._context.pool.index_of(address))
         if block is not None and block.state is BlockState.CLAIMED and self._unreachable.is_silent(block, now):
             self.tell([block], peer, now)
@@ -81,7 +75,7 @@ class RelayedClaims(Component):
             self.redirect(address, xid, chaddr, peer)
 
     def redirect(self, address: int, xid: int, chaddr: bytes, peer: Peer) -> bool:
-        """Tell a ddhcp node who owns the address that it asked about, if that is known. Whether it is."""
+        """Send a peer a REDIRECT to the owner of ``address``. Returns False if that is not possible."""
         block = self._table.get(self._context.pool.index_of(address))
         if block is None or block.state is not BlockState.CLAIMED or not peer.can(CAN_REDIRECT):
             return False
@@ -90,20 +84,22 @@ class RelayedClaims(Component):
         self._context.tell(peer.address, Redirect(address, xid, chaddr, block.owner_address))
         return True
 
-    # --- what is told ---------------------------------------------------------------------------
+    # --- replies ----------------------------------------------------------------------------------
 
     def tell(self, blocks: Iterable[Block], peer: Peer, now: float) -> None:
-        """Tell a node whose these blocks are, and for how long they are closed."""
+        """Send a peer the owners and remaining claim lifetimes of these blocks."""
         if self._context.has(Remedy.GUARDIAN):
             tell_claims(self._context, peer, [self._claim(block, peer, now) for block in blocks])
 
     def _claim(self, block: Block, peer: Peer, now: float) -> HeardClaim:
-        """What to tell a node of a block. Rounded down: two nodes that tell each other what they were told must not
-        make it longer. Of an orphan its former owner alone is told whose it was: it may know what is in it."""
+        """Build the relayed claim of a block. An orphan's former owner is named only to that owner.
+
+        The time is rounded down, so that relaying a claim back and forth cannot extend it.
+        """
         is_orphan, is_its_own = block.state is BlockState.ORPHAN, block.owner_address == peer.address
         if is_orphan:
             until = block.orphan_until
-        elif block.is_overdue and is_its_own:  # it is heard: leases alone may keep it off
+        elif block.is_overdue and is_its_own:  # the owner is reachable, so only leases matter
             until = self._unreachable.leases_end_at(block)
         else:
             until = self._unreachable.owned_until(block, now)

@@ -1,1 +1,1 @@
-"""The tables that all other parts of the core read."""
+"""The tables that the components of a node share."""

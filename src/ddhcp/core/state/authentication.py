@@ -1,14 +1,11 @@
-"""Whom to believe when the swarm has a key: sealing what is sent, opening what comes, and telling a message from its
-recording.
+"""Authenticate peers with the swarm key, and reject replayed or delayed messages.
 
-Every run of a node is an epoch, within which it numbers its messages. A number that a receiver has accepted of an epoch
-it does not accept again. An epoch that it does not know may be a recording as a whole, so its sender is challenged:
-only who lives now can seal the nonce of the challenge. The answer also says which numbers are a few seconds old at
-most, so that what made the receiver ask need not be sent again.
+Each run of a node is an epoch with its own sequence numbers, which receivers check against a sliding window (as in RFC
+4303 3.4.3). The sender of an unknown epoch must answer a challenge. Its response names the oldest fresh sequence
+number, so that messages buffered meanwhile can be accepted.
 
-A message that was kept from its receiver has a number that was not accepted yet. But its stamp tells when it was
-sealed, on its sender's clock, and the answer to the challenge told what that clock showed. Who is late is challenged
-anew. So nobody's wall clock matters, and what clocks drift apart costs a challenge now and then.
+The response also yields the offset between the two monotonic clocks. A message with an old timestamp triggers a new
+challenge, so wall clocks need not agree.
 """
 
 from __future__ import annotations
@@ -36,21 +33,21 @@ from ...swarm import (
 from .limits import remember
 from .peers import MAX_PEERS
 
-WINDOW = 1024  # numbers looked back at: all that a busy node sends to all others while one message is under way
+WINDOW = 1024  # anti-replay window; one sequence covers a sender's messages to all peers
 CHALLENGE_INTERVAL_S = 0.5  # one peer is challenged at most this often
-ANSWER_WITHIN_S = 3.0  # an answer that takes longer may have been held back; a message waits for it as long
-FLOOR_S = 1.0  # numbers given out within one to two of these are told to be fresh
-FRESH_S = 5.0  # a message may be on its way for so long: time for a slow disk, and for a busy mesh
-MAX_HELD = 8  # messages of one sender that wait for its proof
-PROOF_LASTS_S = 8 * 3600.0  # less than half a cycle of the stamps; clocks drift apart by less than FRESH_S meanwhile
-UNSTAMPED_PROOF_LASTS_S = 600.0  # the same of a sender that does not say when it sealed
+ANSWER_WITHIN_S = 3.0  # timeout for a challenge response, and for the messages buffered until then
+FLOOR_S = 1.0  # sequence numbers from the last one or two such intervals are reported as fresh
+FRESH_S = 5.0  # maximum message age, allowing for a slow disk and a busy mesh
+MAX_HELD = 8  # messages buffered per sender during a challenge
+PROOF_LASTS_S = 8 * 3600.0  # less than half the timestamp cycle; clock drift stays below FRESH_S
+UNSTAMPED_PROOF_LASTS_S = 600.0  # for senders without timestamps
 NO_NONCE = bytes(NONCE_SIZE)
 _ALL_SEEN = (1 << WINDOW) - 1
 
 
 @dataclass(slots=True)
 class _Held:
-    """A message that waits for its sender's proof."""
+    """A message that is buffered until its sender answers a challenge."""
 
     opened: Opened
     is_multicast: bool
@@ -59,9 +56,12 @@ class _Held:
 
 @dataclass(slots=True)
 class _Session:
-    """What is known of one sender. ``epoch``: the one that it proved, b"" while it has not. ``highest``, ``seen``: the
-    highest number accepted and a bit for each of the WINDOW before it. ``proved_at``: when it last proved that it
-    lives. ``ahead_s``: how far this node's clock is ahead of its stamps. ``nonce``: what its answer must hold."""
+    """The anti-replay state for one sender.
+
+    ``epoch``: its verified epoch, or b"". ``proved_at``: the time of its last valid response.
+    ``highest``, ``seen``: the highest accepted sequence number, and a bitmap of the window below it.
+    ``ahead_s``: the local clock minus its timestamps. ``nonce``: the outstanding challenge.
+    """
 
     epoch: bytes = b""
     highest: int = 0
@@ -73,7 +73,7 @@ class _Session:
     held: list[_Held] = field(default_factory=list)
 
     def accept(self, number: int) -> bool:
-        """Whether that number was not accepted before; notes it if so."""
+        """Record a sequence number. Returns False if it is a duplicate or older than the window."""
         ahead = number - self.highest
         if ahead > 0:
             self.seen = (self.seen << ahead | 1 << (ahead - 1)) & _ALL_SEEN if ahead <= WINDOW else 0
@@ -86,30 +86,28 @@ class _Session:
         return True
 
     def begin(self, epoch: bytes, number: int, floor: int) -> None:
-        """The sender proved its epoch with its message ``number``; from ``floor`` on its messages are fresh."""
+        """Adopt the epoch verified by message ``number``, and reject sequence numbers below ``floor``."""
         if epoch != self.epoch:
             self.epoch, self.highest, self.seen = epoch, number, 0
         fresh = max(0, min(WINDOW, self.highest - floor))
         self.seen |= _ALL_SEEN >> fresh << fresh
 
     def is_recent(self, stamp: int, now: float) -> bool:
-        """Whether a message of the proved epoch, which was not accepted before, had been sealed just before it came."""
+        """Return whether a message's timestamp is fresh and the sender's last challenge response is still valid."""
         if now >= self.proved_at + _lasts_s(stamp):
             return False
         if not stamp:
             return True
         late_s = (now - stamp - self.ahead_s + MAX_STAMP / 2) % MAX_STAMP - MAX_STAMP / 2
-        self.ahead_s += min(0.0, late_s)  # it was quicker than the one by which the clocks were compared
+        self.ahead_s += min(0.0, late_s)  # a faster message improves the offset estimate
         return late_s <= FRESH_S
 
 
 class Authenticator:
-    """The seal of one node. Without a key ring everything goes through as it is.
+    """Authenticates a node's outgoing and incoming peer messages. Without a key ring they pass unchanged.
 
-    ``has_key``: whether messages are sealed; ``is_mixed``: whether others are heard as well. ``own_address()``: this
-    node's on the server link. ``send(data, destination)`` sends a datagram to one peer as it is. ``write(challenge)``
-    gives the bytes of a challenge. ``on_trusted(address, now)`` is called when the node at ``address`` has proved that
-    it holds the key and lives.
+    ``is_mixed``: unauthenticated messages are accepted too. ``write`` encodes a challenge, and ``send`` unicasts a raw
+    datagram. ``on_trusted`` is called when a peer's new epoch has been verified.
     """
 
     def __init__(
@@ -135,7 +133,7 @@ class Authenticator:
         self._floor_at = 0.0
 
     def renew(self, ring: KeyRing) -> None:
-        """Go on with other keys. A node that was started without any does not begin to seal."""
+        """Switch to a new key ring. Has no effect on a node that started without keys."""
         if self._sealer is not None:
             self._sealer.renew(ring)
             self.is_mixed = ring.is_mixed
@@ -146,15 +144,15 @@ class Authenticator:
         return session is not None and bool(session.epoch)
 
     def is_outsider(self, address: bytes) -> bool:
-        """Whether, in mixed mode, the node at ``address`` is heard though it has not proved that it holds the key."""
+        """Return whether the node at ``address`` is unauthenticated, but accepted because of mixed mode."""
         return self.is_mixed and not self.is_trusted(address)
 
     def forget(self, address: bytes) -> None:
-        """The node at ``address`` has given the key up."""
+        """Discard the session of a peer that no longer uses the key."""
         self._sessions.pop(address, None)
 
     def catch_up(self, now: float) -> None:
-        """Note the time. To be called before anything is sealed or opened at this instant."""
+        """Advance the timestamp and the freshness floor. Call this before handling each event."""
         if self._sealer is None:
             return
         self._sealer.stamp = int(now) % MAX_STAMP + 1
@@ -164,22 +162,21 @@ class Authenticator:
             self._floor_at = now
 
     def doubt_time(self) -> None:
-        """This node's clock stood still: who is late cannot be told before each peer has proved itself anew."""
+        """Require a new challenge of every peer, because a clock stop has invalidated the clock offsets."""
         for session in self._sessions.values():
             session.proved_at = -math.inf
 
     # --- sending --------------------------------------------------------------------------------
 
     def for_all(self, data: bytes) -> list[bytes]:
-        """The datagrams to send for one multicast message. In mixed mode the sealed one goes first, so that who can
-        read it knows better than to believe the other."""
+        """Return the datagrams for a multicast. In mixed mode a plain copy follows the authenticated one."""
         if self._sealer is None:
             return [data]
         sealed = self._sealer.seal(data, self._own_address(), MULTICAST_GROUP)
         return [sealed, data] if self.is_mixed else [sealed]
 
     def for_one(self, data: bytes, destination: bytes) -> bytes:
-        """The datagram to send to one peer."""
+        """Return the datagram for a unicast, authenticated unless the peer has no key."""
         if self._sealer is None or self.is_outsider(destination):
             return data
         return self._sealer.seal(data, self._own_address(), destination)
@@ -187,7 +184,7 @@ class Authenticator:
     # --- receiving ------------------------------------------------------------------------------
 
     def incoming(self, data: bytes, source: bytes, is_multicast: bool, now: float) -> list[tuple[bytes, bool]]:
-        """The messages to handle now, each with whether it came by multicast. Why there is none has been counted."""
+        """Verify a datagram. Returns the (message, is_multicast) pairs to handle now, and counts drops."""
         if self._sealer is None:
             return [(data, is_multicast)]
         if not is_sealed(data):
@@ -216,7 +213,7 @@ class Authenticator:
         return []
 
     def _session(self, source: bytes) -> _Session:
-        """Only who holds the key, or recordings of who does, get this far, so that nobody else fills the table."""
+        """Return or create a sender's session. Only messages with a valid tag get here and can fill the table."""
         session = self._sessions.get(source)
         if session is None:
             session = _Session()
@@ -236,7 +233,7 @@ class Authenticator:
     def _on_challenge(
         self, session: _Session, source: bytes, opened: Opened, is_recent: bool, now: float
     ) -> list[tuple[bytes, bool]]:
-        """A challenge, the answer to ours, or both. Who asks, and may be a recording, is asked in return."""
+        """Handle a challenge or response. An unverified challenger is challenged in return."""
         challenge = _read_challenge(opened.data)
         if challenge is None:
             return []
@@ -249,7 +246,7 @@ class Authenticator:
     def _on_proof(
         self, session: _Session, source: bytes, opened: Opened, floor: int, now: float
     ) -> list[tuple[bytes, bool]]:
-        """A node proved that it lives. What was held of it is heard if it is fresh."""
+        """Accept a valid challenge response, and return the buffered messages that are fresh."""
         is_new = session.epoch != opened.epoch
         session.begin(opened.epoch, opened.number, floor)
         session.proved_at, session.ahead_s, session.nonce = now, now - opened.stamp, NO_NONCE
@@ -281,7 +278,7 @@ class Authenticator:
 
 
 def _lasts_s(stamp: int) -> float:
-    """For how long a sender that seals such stamps, 0 if none, need not prove itself again."""
+    """Return how long a challenge response stays valid, which is shorter for senders without timestamps."""
     return PROOF_LASTS_S if stamp else UNSTAMPED_PROOF_LASTS_S
 
 

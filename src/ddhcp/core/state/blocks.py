@@ -1,4 +1,4 @@
-"""Blocks: their states, the transition table, and the sparse bookkeeping of a pool of millions of them."""
+"""The block table: block states, their transitions, and claim expiry."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ _SCAN_BELOW = 16  # ranges are scanned if fewer than one in so many random draws
 
 ZERO_ID = bytes(8)
 UNKNOWN_ADDRESS = bytes(16)
-DRIFT = 0.02  # by which two clocks may differ over a lease's time: each a hundredth fast or slow
-MAX_TIMEOUT_S = 65535  # for which a block can be announced: two bytes
-TRANSIT_S = 10.0  # the longest that a message is under way to us, repetitions included
-LOOK_AHEAD_S = 5.0  # claims that seem to end within this are looked at together
-MAX_FREED = 65536  # free blocks remembered as once owned; the longest free are forgotten beyond this
+DRIFT = 0.02  # maximum relative drift between two clocks, 1 % each
+MAX_TIMEOUT_S = 65535  # the claim lifetime field has 16 bits
+TRANSIT_S = 10.0  # maximum message delay, including retransmissions
+LOOK_AHEAD_S = 5.0  # expiry entries within this time are updated together
+MAX_FREED = 65536  # previously owned free blocks that are tracked; the oldest are evicted
 
 
 class BlockState(enum.IntEnum):
-    """The state of a block as this node sees it; the numbers up to 5 are those that classic tools print.
+    """The state of a block at this node. Values up to 5 match those of ddhcpd.
 
-    ORPHAN: another node's claim lapsed without having been given up, and leases in the block may still run.
+    ORPHAN: another node's claim has expired, and leases in the block may still run.
     """
 
     FREE = 0
@@ -41,12 +41,12 @@ class BlockState(enum.IntEnum):
 
     @property
     def classic(self) -> int:
-        """The number that classic tools know for it. To them an orphan is TENTATIVE: not to be had yet."""
+        """The state number shown by classic tools, with ORPHAN mapped to TENTATIVE."""
         return int(BlockState.TENTATIVE if self is BlockState.ORPHAN else self)
 
 
 class BlockEvent(enum.Enum):
-    """What can change a block's state. "Stronger" and "weaker" compare (node id, source address) with ours."""
+    """An input of the block state machine. A "stronger" node wins a dispute with this one."""
 
     INQUIRED_BY_STRONGER = "INQUIRE from a stronger node"
     INQUIRED_BY_WEAKER = "INQUIRE from a weaker node"
@@ -67,9 +67,8 @@ _F, _T, _D = BlockState.FREE, BlockState.TENTATIVE, BlockState.CLAIMED
 _C, _O, _B, _X = BlockState.CLAIMING, BlockState.OURS, BlockState.BLOCKED, BlockState.ORPHAN
 _E = BlockEvent
 
-# The one table of transitions. An absent pair cannot happen: the caller's own logic is wrong if it does.
-# Unlike a classic node, an INQUIRE never weakens a claim we know of (S7), and an objection is heeded until
-# the very moment of owning (S6).
+# A missing pair is a programming error. Unlike in ddhcpd, an INQUIRE never weakens a known claim, and an objection
+# counts until the moment of ownership.
 TRANSITIONS: dict[tuple[BlockState, BlockEvent], BlockState] = {
     (_F, _E.INQUIRED_BY_STRONGER): _T,
     (_F, _E.INQUIRED_BY_WEAKER): _T,
@@ -85,7 +84,7 @@ TRANSITIONS: dict[tuple[BlockState, BlockEvent], BlockState] = {
     (_T, _E.CLAIMED_BY_WEAKER): _D,
     (_T, _E.GIVEN_UP): _F,
     (_T, _E.TIMED_OUT): _F,
-    (_T, _E.LAPSED): _X,  # it was an orphan, and whoever inquired it did not claim it
+    (_T, _E.LAPSED): _X,  # an inquired orphan was not claimed
     (_T, _E.WE_TAKE_OVER): _O,
     (_D, _E.INQUIRED_BY_STRONGER): _D,
     (_D, _E.INQUIRED_BY_WEAKER): _D,
@@ -94,7 +93,7 @@ TRANSITIONS: dict[tuple[BlockState, BlockEvent], BlockState] = {
     (_D, _E.GIVEN_UP): _F,
     (_D, _E.TIMED_OUT): _F,
     (_D, _E.LAPSED): _X,
-    (_D, _E.WE_ADOPT): _O,  # its owner has long been silent, and somebody who never heard of it wants it (S12)
+    (_D, _E.WE_ADOPT): _O,  # the owner is unreachable, and a classic node inquires the block
     (_D, _E.WE_TAKE_OVER): _O,
     (_C, _E.INQUIRED_BY_STRONGER): _T,
     (_C, _E.INQUIRED_BY_WEAKER): _C,
@@ -110,7 +109,7 @@ TRANSITIONS: dict[tuple[BlockState, BlockEvent], BlockState] = {
     (_O, _E.CLAIMED_BY_STRONGER): _D,
     (_O, _E.CLAIMED_BY_WEAKER): _O,
     (_O, _E.GIVEN_UP): _O,
-    (_O, _E.TIMED_OUT): _C,  # our own promise ran out unheard: ask again before serving from it (S8, S13)
+    (_O, _E.TIMED_OUT): _C,  # fencing: inquire again before serving
     (_O, _E.WE_TAKE_OVER): _O,
     (_O, _E.WE_GIVE_UP): _F,
     (_B, _E.INQUIRED_BY_STRONGER): _B,
@@ -122,7 +121,7 @@ TRANSITIONS: dict[tuple[BlockState, BlockEvent], BlockState] = {
     (_X, _E.INQUIRED_BY_WEAKER): _X,
     (_X, _E.CLAIMED_BY_STRONGER): _D,
     (_X, _E.CLAIMED_BY_WEAKER): _D,
-    (_X, _E.GIVEN_UP): _F,  # by its owner, who is back
+    (_X, _E.GIVEN_UP): _F,  # the owner has returned
     (_X, _E.TIMED_OUT): _F,
     (_X, _E.WE_INQUIRE): _C,  # to adopt it
     (_X, _E.WE_ADOPT): _O,
@@ -135,26 +134,27 @@ _LAPSING = (BlockState.TENTATIVE, BlockState.CLAIMED, BlockState.OURS, BlockStat
 
 @dataclass(slots=True, eq=False)
 class Block:
-    """What this node knows of one block that is not simply FREE.
+    """The state of one block that is not FREE.
 
-    ``state``; ``expires_at``: when a TENTATIVE, CLAIMED or ORPHAN block ends being that; for an own block, the end of
-    what was promised.
+    ``expires_at``: when the state times out; for an own block, the claim expiry.
+    ``owner_id``, ``owner_address``: zeros if unknown.
+    ``announced_at``, ``timeout_s``, ``promised_until``: time, lifetime and expiry of the last announcement.
+    ``is_hearsay``: the claim was relayed or restored from the store.
+    ``missed_s``: how long the local clock has been stopped since the announcement.
+    ``orphan_until``: when the last lease of an unreachable owner can end, else 0.
 
-    Its owner: ``owner_id``, ``owner_address`` (zeros when nobody is known). It announced the block at ``announced_at``,
-    for ``timeout_s``, up to ``promised_until``. ``is_hearsay``: that was not heard from the owner, but from a third
-    node or the store, and holds exactly that long. ``missed_s``: for how long this node's clock has stood still since.
+    While CLAIMING:
+    ``claimed_since``, ``was_free``: when the claim began, and whether the block was FREE then.
+    ``claim_count``, ``next_inquiry_at``, ``inquiry_gap_s``: number and schedule of the inquiries.
+    ``is_forfeited``: the claim expired during a clock stop, and needs consent again.
+    ``consents``: the peers that have consented to the claim or adoption.
 
-    An orphan: ``orphan_until``: up to when leases of an owner that fell silent may run in it, 0 if none do.
-
-    CLAIMING: ``claimed_since``: when this node began. ``was_free``: whether the block was FREE then. ``claim_count``:
-    inquiries sent; ``next_inquiry_at``: when the next one, or owning, is due; ``inquiry_gap_s``: between two of them.
-    ``is_forfeited``: it was this node's until its clock stood still, so others have to agree before it is again.
-    ``consents``: who agreed to this node's owning it since then, or since it adopted the block.
-
-    An own block: ``is_saved``: whether the store says so. ``is_resumed``: whether it is owned because the store said
-    so: another may have won it while the disk failed. ``former_owner``: of an adopted one. ``empty_since``: since when
-    it has had no lease. ``objected_at``, ``objection_wait_s``: when a weaker claim was last
-    answered, and how long none is after that.
+    While OURS:
+    ``is_saved``: ownership is persisted.
+    ``is_resumed``: ownership was restored from the store, which may be outdated.
+    ``former_owner``: the node from which it was adopted.
+    ``empty_since``: when it was last in use.
+    ``objected_at``, ``objection_wait_s``: the backoff of objections to weaker claims.
     """
 
     index: int
@@ -186,18 +186,17 @@ class Block:
     objection_wait_s: float = 0.0
 
     def is_claimed_by(self, address: bytes) -> bool:
-        """Whether the node at ``address`` owns it, as far as is known."""
+        """Return whether the peer at ``address`` is the known owner of this block."""
         return self.state is BlockState.CLAIMED and self.owner_address == address
 
     @property
     def is_overdue(self) -> bool:
-        """Whether a CLAIMED block remains so after the announced time, as its owner may be at work out of hearing."""
+        """Whether the block stays CLAIMED past its claim expiry, because the owner may be beyond a partition."""
         return self.state is BlockState.CLAIMED and self.expires_at > self.promised_until
 
     @property
     def certain_until(self) -> float:
-        """Up to when another node's claim holds for certain: what it announced was under way, and is counted by a
-        clock that may be slower than its own."""
+        """The earliest time at which a peer's claim can expire, allowing for message delay and clock drift."""
         transits = 2 if self.is_hearsay else 1
         return (
             self.promised_until
@@ -264,12 +263,9 @@ class BlockTable:
         self.claiming: dict[int, Block] = {}
         self.changed: list[int] = []  # blocks with another state or owner
         self.counts = [0] * len(BlockState)
-        self.freed: OrderedDict[int, None] = (
-            OrderedDict()
-        )  # FREE blocks that somebody owned before, the longest free first
+        self.freed: OrderedDict[int, None] = OrderedDict()  # previously owned FREE blocks, oldest first
         self.claims_of: dict[bytes, int] = {}  # how many blocks are CLAIMED by the node at each address
-        # (instant, index): when a block may lapse, or what we promised for one of ours may run out. A refreshed claim
-        # leaves its old entry in place, to be looked at again when it comes up, so that there is one entry each.
+        # Heap of (expiry, index). A refresh leaves the old entry, which is requeued when it surfaces.
         self._lapses: list[tuple[float, int]] = []
         self._queued_at: dict[int, float] = {}
 
@@ -284,7 +280,7 @@ class BlockTable:
         return index in self.known or (index < self.pool.index_limit and outside < MAX_OUTSIDE)
 
     def get(self, index: int) -> Block | None:
-        """The block if it is anything but FREE."""
+        """Return the entry of block ``index``, or None if it is FREE."""
         return self.known.get(index)
 
     def state(self, index: int) -> BlockState:
@@ -298,7 +294,7 @@ class BlockTable:
         self._enter(block, BlockState.BLOCKED)
 
     def apply(self, index: int, event: BlockEvent) -> Block:
-        """Move block ``index`` by ``event`` and return it. Raises KeyError if the table has no such transition."""
+        """Apply a state machine event to a block and return the block. Raises KeyError for an invalid event."""
         block = self.known.get(index) or Block(index)
         state = TRANSITIONS[block.state, event]
         if state is not block.state:
@@ -315,7 +311,7 @@ class BlockTable:
         return changed
 
     def set_owner(self, block: Block, node_id: bytes, address: bytes) -> None:
-        """A block is claimed by this node."""
+        """Set the owner of a block, and update the claim counts per node."""
         if block.state is BlockState.CLAIMED:
             self._count_claim(block.owner_address, -1)
             self._count_claim(address, 1)
@@ -326,9 +322,9 @@ class BlockTable:
     def enter_claim(
         self, block: Block, node_id: bytes, address: bytes, timeout_s: int, now: float, *, is_hearsay: bool = False
     ) -> None:
-        """Another node has announced a CLAIMED block for so long. ``is_hearsay``: a third one says so, or the store."""
+        """Record the owner and lifetime of a peer's claim. ``is_hearsay``: it was relayed or restored."""
         self.set_owner(block, node_id, address)
-        # Nothing is left to add when the time of what was only told is over.
+        # A relayed time includes quarantine; the maximum timeout prevents adding it again.
         block.timeout_s = MAX_TIMEOUT_S if is_hearsay else timeout_s
         block.is_hearsay, block.announced_at, block.missed_s = is_hearsay, now, 0.0
         block.promised_until = now + timeout_s
@@ -342,7 +338,7 @@ class BlockTable:
             self.claims_of.pop(address, None)
 
     def set_lapse(self, block: Block, at: float) -> None:
-        """The time of a block (TENTATIVE, CLAIMED, ORPHAN or OURS) runs out at ``at`` unless this is called again."""
+        """Set when a TENTATIVE, CLAIMED, ORPHAN or OURS block times out."""
         block.expires_at = at
         queued_at = self._queued_at.get(block.index)
         if queued_at is None or at < queued_at:
@@ -353,11 +349,11 @@ class BlockTable:
         heapq.heappush(self._lapses, (block.expires_at, block.index))
 
     def pop_lapsed(self, now: float) -> Block | None:
-        """The next block in a state that ends whose time has run out, or None."""
+        """Remove and return the next block that has timed out, or None."""
         while self._lapses and self._lapses[0][0] <= now:
             at, index = heapq.heappop(self._lapses)
             if self._queued_at.get(index) != at:
-                continue  # an earlier end was set meanwhile and has been looked at
+                continue  # superseded by an earlier entry
             del self._queued_at[index]
             block = self.known.get(index)
             if block is None or block.state not in _LAPSING:
@@ -368,8 +364,7 @@ class BlockTable:
         return None
 
     def look_at_lapses(self, now: float) -> None:
-        """Queue those blocks anew that were to lapse by now, or soon, and do not because their claims were refreshed,
-        so that :attr:`next_lapse_at` is not in vain, nor soon in vain again."""
+        """Requeue imminent expiry entries of refreshed claims, to avoid needless wakeups."""
         while self._lapses and self._lapses[0][0] <= now + LOOK_AHEAD_S:
             at, index = self._lapses[0]
             block = self.known.get(index)
@@ -382,7 +377,7 @@ class BlockTable:
 
     @property
     def next_lapse_at(self) -> float:
-        """A lower bound of the instant at which :meth:`pop_lapsed` may find something; infinity if never."""
+        """A lower bound for the next block timeout; infinity if there is none."""
         return self._lapses[0][0] if self._lapses else math.inf
 
     def _leave(self, block: Block) -> None:

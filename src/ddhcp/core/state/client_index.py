@@ -1,5 +1,4 @@
-"""The bindings of one subnet by client: which address a client has there, and how many the clients behind one hardware
-address have. Every answer is a lookup, however many clients there are."""
+"""Index the bindings of a zone by client identity and hardware address."""
 
 from __future__ import annotations
 
@@ -7,15 +6,14 @@ from typing import Final
 
 from .lease import HELD, ITS_CLIENTS, OFFERED, Lease, belongs, twin_identity
 
-CROWD: Final = 8  # clients behind one hardware address that make room for others when no address is free
+CROWD: Final = 8  # from this many bindings on one MAC, idle ones are reclaimed when the pool is full
 
 
 class ClientIndex:
-    """A client is found by its identity, or by its hardware address when either side has no client identifier: some
-    clients send one only in some messages (rule G2, Q10). Two different client identifiers are two clients.
+    """Finds a client's binding in constant time.
 
-    A client has one binding. The exception is a client that is offered another address: it has both until it chooses,
-    and finds the one that it had again if it does not take the offer.
+    The hardware address is used if either side lacks a client identifier, since some clients send it only in some
+    messages. A client has one binding, except that it keeps its old one while another address is on offer.
     """
 
     __slots__ = ("_by_chaddr", "_by_identity", "_crowds", "_large_crowds", "_several")
@@ -23,14 +21,13 @@ class ClientIndex:
     def __init__(self) -> None:
         self._by_identity: dict[bytes, Lease] = {}
         self._by_chaddr: dict[bytes, Lease] = {}
-        # By identity, of clients that have several addresses: bindings in a state of ITS_CLIENTS, the latest last.
+        # The current bindings of identities that have several, the latest last.
         self._several: dict[bytes, dict[int, Lease]] = {}
-        # Of hardware addresses that have several addresses: their bindings, the longest unused first. Of all others the
-        # only binding in a state of ITS_CLIENTS is the one in _by_chaddr.
+        # The current bindings of MACs that have several, least recently used first.
         self._crowds: dict[bytes, dict[int, Lease]] = {}
         self._large_crowds: dict[bytes, None] = {}
 
-    # --- questions ------------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     def of(self, identity: bytes, chaddr: bytes) -> Lease | None:
         """This client's binding, of any state."""
@@ -42,7 +39,7 @@ class ClientIndex:
         return lease if lease is not None and belongs(lease, identity, chaddr) else None
 
     def all_of(self, identity: bytes, chaddr: bytes) -> dict[int, Lease]:
-        """The bindings of everybody with this identity or this hardware address, by address."""
+        """Return all bindings with this identity or hardware address, by address."""
         found = dict(self._several.get(identity, ()))
         found.update(self._crowds.get(chaddr, ()))
         for lease in (self._by_identity.get(identity), self._by_chaddr.get(chaddr)):
@@ -51,8 +48,7 @@ class ClientIndex:
         return found
 
     def beside(self, address: int, identity: bytes) -> Lease | None:
-        """The binding of another address that the client with just this identity has: what it holds comes before
-        what it is offered."""
+        """Return a binding of this identity to an address other than ``address``, preferring leases to offers."""
         several = self._several.get(identity)
         if several is None:
             lease = self._by_identity.get(identity)
@@ -61,12 +57,12 @@ class ClientIndex:
         return next((lease for lease in others if lease.state in HELD), others[0])
 
     def longest_unused(self, chaddr: bytes) -> Lease | None:
-        """Of several clients behind one hardware address the binding that was not made or prolonged for longest."""
+        """Return the least recently renewed binding of a hardware address that has several."""
         crowd = self._crowds.get(chaddr)
         return next(iter(crowd.values())) if crowd is not None else None
 
     def crowd(self) -> bytes | None:
-        """A hardware address behind which there are at least ``CROWD`` clients."""
+        """Return a hardware address with at least ``CROWD`` bindings, if there is one."""
         return next(iter(self._large_crowds), None)
 
     def count(self, chaddr: bytes) -> int:
@@ -78,14 +74,14 @@ class ClientIndex:
         return 1 if lease is not None and lease.state in ITS_CLIENTS else 0
 
     def has_served(self, chaddr: bytes) -> bool:
-        """Whether a client with this hardware address has an address, or had one; an offer is none."""
+        """Return whether a hardware address has or had a lease; offers do not count."""
         lease = self._by_chaddr.get(chaddr)
         return lease is not None and lease.state is not OFFERED
 
-    # --- change ---------------------------------------------------------------------------------
+    # --- updates ----------------------------------------------------------------------------------
 
     def bound(self, lease: Lease) -> None:
-        """A client got this binding, or another state of it, or prolonged it."""
+        """Index a binding that was created, renewed or changed."""
         identity, chaddr = lease.identity, lease.chaddr
         is_its_clients = lease.state in ITS_CLIENTS
         before = self._by_identity.get(identity)
@@ -108,8 +104,7 @@ class ClientIndex:
                 self._large_crowds[chaddr] = None
 
     def restored(self, lease: Lease) -> bool:
-        """Enter a binding that may be older than those that are known: of several the latest one is its client's, and
-        any that it holds before one that is over. False if it had another one."""
+        """Index a binding loaded in any order, preferring current ones. Returns False if its client has another."""
         before = self._by_identity.setdefault(lease.identity, lease)
         latest = self._by_chaddr.setdefault(lease.chaddr, lease)
         if before is lease and latest is lease:
@@ -119,7 +114,7 @@ class ClientIndex:
         return False
 
     def ended(self, lease: Lease) -> None:
-        """The address is the client's no more, and may still be remembered as its former one."""
+        """Stop counting a binding as current. It can still be found as the client's previous address."""
         several = self._several.get(lease.identity)
         if several is not None and several.pop(lease.address, None) is not None:
             if self._by_identity.get(lease.identity) is lease:
@@ -135,7 +130,7 @@ class ClientIndex:
                 del self._crowds[lease.chaddr]
 
     def forget(self, lease: Lease) -> None:
-        """This binding is no more."""
+        """Remove a binding from the index."""
         self.ended(lease)
         if self._by_identity.get(lease.identity) is lease:
             del self._by_identity[lease.identity]

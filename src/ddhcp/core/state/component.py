@@ -1,4 +1,4 @@
-"""What all parts of a node share: the tables of its state."""
+"""The shared state of a node, and the base class of its components."""
 
 from __future__ import annotations
 
@@ -17,8 +17,7 @@ from .replica_sets import ReplicaSets
 
 
 class State:
-    """``table``: whose the blocks are. ``leases``: in the blocks of its ``replica_sets``. ``peers``: the
-    other nodes. ``decisions``: what clients were told lately. ``demand``: how many clients wait for an address."""
+    """The tables of one node: blocks (``table``), leases, peers, replica sets, recent decisions and demand."""
 
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
         context = self.context = Context(config, rng)
@@ -32,7 +31,10 @@ class State:
 
 
 class Component:
-    """A part of a node decides one thing. It reads and changes the state, and calls the parts that it was given."""
+    """Base class that gives a component access to the shared tables.
+
+    Any component may read them; ``tests/test_table_writers.py`` lists which layers may change them.
+    """
 
     def __init__(self, state: State) -> None:
         self._context = state.context

@@ -1,4 +1,4 @@
-"""What the parts of a node share: who it is, what it was told, and where its effects and counts go."""
+"""A node's identity, configuration, counters and outgoing effects."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ from ..remedies import Remedy
 from .authentication import Authenticator
 from .blocks import UNKNOWN_ADDRESS, ZERO_ID
 
-PROMISE_SLACK_S = 100  # a block with leases is announced for 2 L + this, which leaves (L + slack) / 3 between refreshes
+PROMISE_SLACK_S = 100  # a block with leases is claimed for twice the lease time plus this
 
-# The names of messages of ours in the statistics.
+# Counter names of the extension messages.
 _KINDS: dict[type, str] = {
     kind: "".join(f"_{x.lower()}" if x.isupper() else x for x in kind.__name__.removesuffix("Message")).lstrip("_")
     for kind in get_args(ExtensionMessage)
@@ -33,8 +33,7 @@ _KINDS: dict[type, str] = {
 
 
 class Tally:
-    """What every exchange with a client and every multicast of a peer counts, as plain attributes: to count by name
-    would take as long as to choose the address. :meth:`named` gives the counters that these belong to."""
+    """The counters of the packet path, as attributes because dictionary updates are too slow there."""
 
     __slots__ = (
         "acks", "claims_heard", "discovers", "heard", "heard_bytes", "offers", "received", "received_bytes", "requests",
@@ -47,7 +46,7 @@ class Tally:
         self.heard = self.heard_bytes = self.claims_heard = 0
 
     def named(self) -> dict[str, int]:
-        """By the names of classic nodes."""
+        """Return the packet counters under the names that ddhcpd uses."""
         return {
             "dhcp.recv_pkg": self.received, "dhcp.recv_byte": self.received_bytes, "dhcp.send_pkg": self.sent,
             "dhcp.send_byte": self.sent_bytes, "dhcp.recv_discover": self.discovers, "dhcp.send_offer": self.offers,
@@ -57,20 +56,20 @@ class Tally:
 
 
 class Context:
-    """Shared by the parts of one node. ``address``: of the server link (16 bytes); ``link_up``: whether it can carry
-    packets, and ``link_up_at``: since when; ``is_replicated``: whether peers are told of this node's leases.
-    ``served``: the client links, as others are told of them. ``nodes``: the other nodes, if no multicast reaches them.
+    """Holds the node-wide values that all components use, and collects their effects.
 
-    ``lease_time_s``: what clients get now. ``longest_lease_s``: the longest that any running lease may have been given,
-    which what we promise for a block must cover even after the lease time was lowered. ``longest_term_s``: the same
-    without the limit of a claim. ``has_carrier``: the server link really works; with ``has_partner`` it counts as up
-    regardless, since a dead partner takes the carrier of a direct cable with it. ``has_node_list``: ``nodes`` is the
-    registry's current list.
-    ``past_until``: up to when what this node promised
-    before it was restarted may hold. ``stood_still_at``: when this machine went on after its clock had stood still;
-    ``counted_out_until``: up to when others may reckon without this node, as that lasted long.
-    ``incarnation``: 8 random bytes that tell one run of this node from the next. ``counters``: by name, those of
-    ``tally`` not up to date; see :meth:`statistics`.
+    ``address``: this node's 16-byte server link address. ``incarnation``: 8 random bytes that identify this run.
+    ``link_up``, ``link_up_at``: whether and since when the server link counts as up.
+    ``has_carrier``: the link really works. With ``has_partner`` it counts as up regardless, since a dead partner takes
+        down the carrier of a direct cable.
+    ``served``: the client links advertised in HELLO.
+    ``nodes``: the peers to reach by unicast instead of multicast; ``has_node_list``: the registry's list is current.
+    ``lease_time_s``: the current default lease time.
+    ``longest_term_s``: the longest lease that may be running; ``longest_lease_s``: the same, capped to fit a claim.
+    ``past_until``: when claims from before the last restart expire at the latest.
+    ``stood_still_at``: when the last clock stop ended; ``counted_out_until``: until when peers may ignore this node
+        because of it.
+    ``counters``: by name, without the values in ``tally``; see :meth:`statistics`.
     """
 
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
@@ -101,14 +100,14 @@ class Context:
         self.internal_events: list[object] = []
         self.counters: dict[str, int] = dict.fromkeys(CLASSIC_COUNTERS, 0)
         self.tally = Tally()
-        self.durable_multicasts = 0  # so many wait for the disk first, or did
+        self.durable_multicasts = 0  # running count
         self.authenticator = Authenticator(
             config.keys, self.incarnation, own_address=lambda: self.address, write=lambda m: self.codec.write(m),
             send=self._unicast_as_is, count=self.count,
         )  # fmt: skip
 
     def reconfigure(self, config: NodeConfig) -> None:
-        """Take a changed configuration with the same block size."""
+        """Apply a changed configuration with the same block size."""
         if config.lease_time_s != self.config.lease_time_s:
             self.lease_time_s = config.lease_time_s
             self.cover_lease(self.lease_time_s)
@@ -118,7 +117,7 @@ class Context:
         self.is_replicated = config.replicas > 0 and self.has(Remedy.REPLICATION)
 
     def identify(self, mac: bytes, address: bytes) -> None:
-        """Take the server link's identity: node id is its MAC followed by two zero bytes."""
+        """Set this node's address and id from the server link. The id is the MAC followed by two zero bytes."""
         self.node_id = mac + b"\0\0"
         self.address = address
         self.codec = self._make_codec()
@@ -132,25 +131,25 @@ class Context:
         return effects
 
     def has(self, remedy: Remedy) -> bool:
-        """Whether a remedy is in force; always true outside the simulator."""
+        """Return whether a safety mechanism is enabled; always true outside the simulator."""
         without = self.config.without
         return not without or remedy not in without
 
     @property
     def promise_s(self) -> int:
-        """For how long a node of our kind announces a block with leases, unless T is longer."""
+        """The claim lifetime that covers the longest lease despite lost refreshes, in seconds."""
         return 2 * self.longest_lease_s + PROMISE_SLACK_S
 
     @property
     def is_careful(self) -> bool:
-        """Whether nodes that fell silent are taken to be at work out of our hearing, rather than dead."""
-        is_told = self.config.has_registry  # which has the last word, whoever hears whom
+        """Whether silent peers are assumed to be partitioned rather than dead."""
+        is_told = self.config.has_registry  # the registry arbitrates claims even in a partition
         return self.has(Remedy.MISSING_PEERS) and not self.config.prefer_availability and not is_told
 
     def outranks_us(self, node_id: bytes, source: bytes, *, is_claim: bool = False) -> bool:
-        """Whether that node wins a dispute with us: higher node id, then higher source address.
+        """Return whether a peer wins a block dispute with this node: by higher node id, then higher address.
 
-        Without the tie-break, as among classic nodes: of two equal ids nobody yields to an inquiry, both to a claim.
+        Without the tie-break, as in ddhcpd, nodes with equal ids both yield to a claim and neither to an inquiry.
         """
         if self.config.has_registry or self.authenticator.is_outsider(source):
             return False
@@ -160,7 +159,7 @@ class Context:
 
     @property
     def claims_per_packet(self) -> int:
-        """How many claims fit into one packet, a seal included."""
+        """The number of claims that fit into one packet, allowing for authentication."""
         return SEALED_CLAIMS_PER_PACKET if self.authenticator.has_key else MAX_CLAIMS_PER_PACKET
 
     def down_after_s(self, lease_s: int) -> int:
@@ -187,7 +186,7 @@ class Context:
         return address in self.served_addresses
 
     def cover_lease(self, lease_s: float) -> None:
-        """A lease of this length exists or may be given from now on."""
+        """Raise the longest known lease time to ``lease_s``, so that claims cover it."""
         if lease_s > self.longest_term_s:
             self.longest_term_s = min(math.ceil(lease_s), NEVER)
             self.longest_lease_s = min(math.ceil(lease_s), LONGEST_GRANT_S)
@@ -201,7 +200,7 @@ class Context:
         return self.counters | self.tally.named()
 
     def reset_statistics(self) -> None:
-        """Count from 0 again."""
+        """Reset all counters to zero."""
         self.counters = dict.fromkeys(self.counters, 0)
         self.tally = Tally()
 
@@ -210,8 +209,7 @@ class Context:
         self.effects.append(Log(level, event, fields))
 
     def multicast(self, data: bytes, kind: str, durable: bool = False, *, for_ddhcp: bool = False) -> None:
-        """Send to the swarm; ``kind`` names the message in the statistics. ``for_ddhcp``: classic nodes, and earlier
-        versions of ddhcp, need not hear it."""
+        """Multicast a message, counted under ``kind``. ``for_ddhcp``: use the group without classic nodes."""
         if self.link_up and not self.has_carrier:
             return
         counters = self.counters
@@ -241,9 +239,9 @@ class Context:
         self.effects.append(SendUnicast(data, destination, durable, binding))
 
     def tell(self, destination: bytes, message: ExtensionMessage, durable: bool = False) -> None:
-        """Send a message of ours to one peer."""
+        """Send an extension message to one peer."""
         self.unicast(self.codec.write(message), destination, _KINDS[type(message)], durable)
 
     def tell_all(self, message: ExtensionMessage, *, for_ddhcp: bool) -> None:
-        """Send an extension message to the swarm. ``for_ddhcp``: no node of an earlier version has to hear it."""
+        """Multicast an extension message. ``for_ddhcp``: use the group without classic and version 0.1 nodes."""
         self.multicast(self.codec.write(message), _KINDS[type(message)], for_ddhcp=for_ddhcp)

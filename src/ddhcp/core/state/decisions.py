@@ -1,4 +1,4 @@
-"""What was lately decided about each client, for the operator who asks why one has no address."""
+"""Record recent decisions about each client, so that operators can see why one has no address."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Final
 
-MAX_CLIENTS: Final = 4096  # remembered, the longest silent forgotten first
+MAX_CLIENTS: Final = 4096  # the least recently seen client is evicted first
 KEPT_PER_CLIENT: Final = 8  # decisions; some 200 bytes each, so that all together stay below 7 MB
 
 # (at, message, outcome, reason, address, times), as in Decision
@@ -15,11 +15,14 @@ _Entry = tuple[float, str, str, str, int, int]
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Decision:
-    """``at``: when, on the node's clock. ``message``: what the client had sent, "DISCOVER" and so on, or "RENEWLEASE"
-    if another node asked for it. ``outcome``: "offered", "granted", "refused", "ignored", "waiting" (for an address),
-    "asking" (another node), "checking" (who uses an address) or "ended" (its lease). ``reason``: a stable name for why,
-    "" if there is nothing to explain. ``address``: what it was about, 0 if none. ``times``: how often in a row; ``at``
-    is the last time."""
+    """The outcome of one client message.
+
+    ``message``: the message type, or "RENEWLEASE" if a peer forwarded it.
+    ``outcome``: "offered", "granted", "refused", "ignored", "waiting" (for an address), "asking" (a peer), "checking"
+        (for a conflict) or "ended".
+    ``reason``: a stable name, or "". ``address``: the address concerned, or 0.
+    ``times``: the number of consecutive occurrences, the last of them at ``at``.
+    """
 
     at: float
     message: str
@@ -35,16 +38,14 @@ class Decisions:
     __slots__ = ("_latest",)
 
     def __init__(self) -> None:
-        # Clients, the longest silent first; of each, the oldest first. A plain dictionary would look for its first
-        # entry among all that were taken out before.
+        # In LRU order. Repeatedly removing the first entry of a plain dict takes linear time.
         self._latest: OrderedDict[bytes, list[_Entry]] = OrderedDict()
 
     def __len__(self) -> int:
         return len(self._latest)
 
     def note(self, chaddr: bytes, at: float, message: str, outcome: str, reason: str = "", address: int = 0) -> None:
-        """Remember a decision. The same one again only counts, so that a client that goes on asking does not push out
-        what came before."""
+        """Record a decision about a client. Repeats are only counted, so that they do not displace its history."""
         latest = self._latest
         kept = latest.get(chaddr)
         if kept is None:
@@ -62,12 +63,12 @@ class Decisions:
             del kept[0]
 
     def latest(self, chaddr: bytes) -> Decision | None:
-        """What was last decided about this client."""
+        """Return the most recent decision about a client, if any."""
         kept = self._latest.get(chaddr)
         return Decision(*kept[-1]) if kept else None
 
     def of(self, chaddr: bytes) -> list[Decision]:
-        """What was decided about this client, the oldest first."""
+        """Return the recorded decisions about a client, oldest first."""
         return [Decision(*entry) for entry in self._latest.get(chaddr, ())]
 
     def repeated(self, reasons: frozenset[str], since: float, times: int) -> list[tuple[bytes, Decision]]:
@@ -90,8 +91,7 @@ class Decisions:
         return found
 
     def about(self, address: int) -> list[tuple[bytes, Decision]]:
-        """What was decided about an address, each with its client, the oldest first: the latest
-        :data:`KEPT_PER_CLIENT`. Looks through everything that is remembered."""
+        """Return the latest decisions about an address with their clients, oldest first. Scans the whole table."""
         found = [
             (chaddr, Decision(*entry)) for chaddr, kept in self._latest.items() for entry in kept if entry[4] == address
         ]

@@ -1,4 +1,4 @@
-"""Which binding ends next, among a hundred thousand that are renewed all the time."""
+"""Order bindings by expiry, at no cost per renewal."""
 
 from __future__ import annotations
 
@@ -9,31 +9,31 @@ from typing import Final
 
 from .lease import TAKEN, Lease
 
-LATER_PERIOD_S: Final = 16  # the end of a binding from the store is known to this exactly until it is near
+LATER_PERIOD_S: Final = 16  # width of the time buckets for restored bindings
 
-_heappush: Final = heapq.heappush  # by a name of its own: in compiled code looking it up takes as long as it does
+_heappush: Final = heapq.heappush  # avoids an attribute lookup in compiled code
 
 
 class ExpiryQueue:
-    """``at``: finds the latest binding of an address."""
+    """A lazily updated heap of binding expiries. ``at`` returns the latest binding of an address."""
 
     def __init__(self, at: Callable[[int], Lease | None]) -> None:
         self._at = at
         self._ends: list[tuple[float, int]] = []
-        # Bindings from the store by the period in which they end, and the earliest end of each: they come into the heap
-        # when it is time, since a start need not wait for all of them to be put in order.
+        # Restored bindings by time bucket, and the earliest expiry of each bucket. They enter the heap when due, which
+        # speeds up startup.
         self._later: dict[int, list[Lease]] = {}
         self._later_from: list[tuple[float, int]] = []
 
     def add(self, lease: Lease) -> None:
-        """``lease`` begins, or ends at another time than before."""
-        # A later end keeps the earlier entry, which is looked at again when it comes up: a renewal costs nothing here.
+        """Schedule the expiry of a new or changed binding."""
+        # A renewal keeps the earlier entry, which is requeued when it surfaces.
         if lease.scheduled_at == 0.0 or lease.expires_at < lease.scheduled_at:
             lease.scheduled_at = lease.expires_at
             _heappush(self._ends, (lease.expires_at, lease.address))
 
     def restore(self, leases: Iterable[Lease]) -> None:
-        """The same for many from the store; :meth:`end_restoring` is to follow."""
+        """Schedule the expiry of bindings loaded from the store. Call :meth:`end_restoring` afterwards."""
         latest = -1
         of_period: list[Lease] = []
         for lease in leases:
@@ -44,7 +44,7 @@ class ExpiryQueue:
             of_period.append(lease)
 
     def end_restoring(self) -> None:
-        """All from the store are there."""
+        """Queue the time buckets of the restored bindings."""
         for period, leases in self._later.items():
             earliest = math.inf
             for lease in leases:
@@ -53,7 +53,7 @@ class ExpiryQueue:
             _heappush(self._later_from, (earliest, period))
 
     def pop(self, now: float) -> Lease | None:
-        """The next binding in a TAKEN state whose time has run out, or None."""
+        """Remove and return the next expired binding, or None."""
         while self._later_from and self._later_from[0][0] <= now:
             for each in self._later.pop(heapq.heappop(self._later_from)[1]):
                 if each.scheduled_at:
@@ -72,7 +72,7 @@ class ExpiryQueue:
         return None
 
     def next_at(self) -> float | None:
-        """A lower bound of the instant at which :meth:`pop` may find something."""
+        """Return a lower bound for the next expiry, or None if the queue is empty."""
         at = self._ends[0][0] if self._ends else math.inf
         if self._later_from and self._later_from[0][0] < at:
             at = self._later_from[0][0]

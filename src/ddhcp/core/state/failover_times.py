@@ -17,7 +17,7 @@ def with_margin_s(lease_s: float) -> float:
 
 
 class FailoverTimes:
-    """Durations in seconds, by block."""
+    """Computes the lease and lead times that apply to a block, in seconds."""
 
     def __init__(self, context: Context, leases: LeaseTable) -> None:
         self._context = context

@@ -14,12 +14,12 @@ from .peers import Peer
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class AddressesFree:
-    """More addresses may be leased than before: clients may be waiting for them."""
+    """Addresses have become available, so queued clients can be served."""
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class BlockSettled:
-    """A block whose owner had fallen silent has an owner again, here or elsewhere, or will have none soon."""
+    """The wait for block ``index`` is over: it has an owner again, or will not get one soon."""
 
     index: int
 
@@ -41,8 +41,7 @@ class PeerChanged:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class RenewalAnswered:
-    """The owner of ``address`` has decided about the request of a client that is here: it may keep the address for
-    ``lease_s`` seconds, or must not (0). None: no owner was found. ``link``: the name of its client link."""
+    """The result of a forwarded REQUEST. ``lease_s``: the time granted, 0 for a NAK, None if no owner was found."""
 
     request: Message
     link: str
@@ -52,9 +51,10 @@ class RenewalAnswered:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class ClientLocated:
-    """It is known where a client has its address: its owner confirmed ``address``, or it has none (None), as far as
-    could be found out in time. ``identity``: the client's key. ``is_held``: the address is leased to it, or to another
-    card of the same host."""
+    """The result of looking for a client's address at peers.
+
+    ``address``: the confirmed address, or None. ``is_held``: it is currently leased to the client's host.
+    """
 
     request: Message
     link: str

@@ -28,37 +28,35 @@ class LeaseState(enum.Enum):
     DECLINED = "declined"
 
 
-# The members by name, for what every packet passes: Python 3.11 looks a member of an enum up by a property that is
-# written in Python, and a new client needs some thirty of them.
+# Aliases for the packet path: enum attribute access is slow in Python 3.11.
 OFFERED: Final = LeaseState.OFFERED
 LEASED: Final = LeaseState.LEASED
 KEPT: Final = LeaseState.KEPT
 DECLINED: Final = LeaseState.DECLINED
 
 ACTIVE: Final = (OFFERED, LEASED)
-HELD: Final = (LEASED, KEPT)  # by a client that was acknowledged it
+HELD: Final = (LEASED, KEPT)  # acknowledged to a client
 ITS_CLIENTS: Final = (OFFERED, LEASED, KEPT)
 TAKEN: Final = (OFFERED, LEASED, KEPT, DECLINED)
 
 
 def is_taken(state: LeaseState | None) -> bool:
-    """Whether it is one of TAKEN, for what every packet passes: ``in`` asks each member whether it is equal."""
+    """Return ``state in TAKEN``, faster than the tuple lookup."""
     return state is OFFERED or state is LEASED or state is KEPT or state is DECLINED
 
 
 class Lease:
-    """One address's binding. ``identity``: the client's key; ``chaddr``: 16 bytes as on the wire; ``expires_at``:
-    end of the offer, lease, keeping or probation; ``hostname``: what the client calls itself, b"" if it does not.
+    """The binding of one address to a client. Persisted fields are described in :class:`StoredLease`.
 
-    ``granted_s``, ``held_until``: what the store says about prolonging this lease (see :class:`StoredLease`); 0 if
-    it says nothing, or says it of another binding. Of an offer ``granted_s`` is the longest time that it is for, 0 if
-    there is none. ``since``: when the client got the address,
-    None if that is not known; ``renewed_at``: when any member granted it last. ``registered_at``,
-    ``registrations``: by which ring of nodes its registrars were told of it, and how often.
-
-    ``place``: the node in whose realm the client renewed last, b"" for this one; ``moved_at``: when it came there.
-    ``granted_at``: when this process granted it last. ``released_at``: grants before this instant are void.
-    ``agreed_by``: the members that accepted this node's proposal to end the binding, None if there is none.
+    ``expires_at``: the end of the offer, lease or probation.
+    ``granted_s``, ``held_until``: the renewals that the stored row covers, 0 for none. For an offer, ``granted_s``
+        limits the first lease, unless it is 0.
+    ``since``: when the binding began, None if unknown.
+    ``renewed_at``, ``granted_at``: the last grant by any member, and by this process.
+    ``registered_at``, ``registrations``: the ring version and count of its client directory registrations.
+    ``place``, ``moved_at``: the node at which the client last renewed (b"" for this one), and since when.
+    ``released_at``: grants before this time are void.
+    ``agreed_by``: the members that accepted this node's proposal to end the binding; None without a proposal.
     """
 
     __slots__ = (
@@ -89,7 +87,7 @@ class Lease:
         self.scheduled_at = 0.0  # instant of this lease's entry in the expiry heap, 0 if it has none
 
     def has_stayed(self) -> bool:
-        """Whether the client renewed this lease, as it does if it is there; or had it before this node started."""
+        """Return whether the lease has been renewed at least once, or predates this node's start."""
         return self.state is not OFFERED and (self.since is None or self.renewed_at > self.since)
 
     def describe(self, hostname: bytes, relay_info: bytes, fqdn_flags: int, term_s: int) -> None:
@@ -113,7 +111,7 @@ class Lease:
         )  # fmt: skip
 
     def is_covered(self, granted_s: int) -> bool:
-        """Whether the store already says that this lease, just prolonged by ``granted_s`` seconds, may run so long."""
+        """Return whether the stored row already covers a renewal for ``granted_s`` seconds."""
         return self.state is LEASED and granted_s <= self.granted_s and self.expires_at <= self.held_until
 
     def cover(self, granted_s: int, slack_s: int) -> None:
@@ -129,35 +127,37 @@ _MAX_IDENTITY: Final = 256
 
 
 def twin_identity(identity: bytes, chaddr: bytes) -> bytes:
-    """The identity of a second machine that sends the client identifier of another one: copies of one disk do."""
+    """Return a distinct identity for a machine that duplicates another's client identifier, such as a clone."""
     return (_TWIN + chaddr[:_MAC_SIZE] + identity)[:_MAX_IDENTITY]
 
 
 def is_twin(lease: Lease) -> bool:
-    """Whether ``lease`` is of such a machine."""
+    """Return whether a lease belongs to a machine with a duplicate client identifier."""
     return lease.identity[:1] == _TWIN
 
 
 def user_identity(mac: bytes) -> bytes:
-    """The identity of a device that uses an address without a lease. Its binding is DECLINED: it is to be found there,
-    and nobody else gets the address."""
+    """Return the identity under which a device that uses an address without a lease is recorded."""
     return _USER + mac
 
 
 def is_used_by(lease: Lease | StoredLease, chaddr: bytes) -> bool:
-    """Whether the client with this hardware address was found to use the address of ``lease`` without having one."""
+    """Return whether a binding records that this hardware address uses the address without a lease."""
     return lease.identity == _USER + chaddr[:_MAC_SIZE]
 
 
 def is_named_by(lease: Lease, identity: bytes, chaddr: bytes) -> bool:
-    """Whether a client that is done with ``lease`` shows that it is the one that has it. Everybody on its network knows
-    its hardware address, so that is enough only for a lease without a client identifier."""
+    """Return whether the sender of a RELEASE or DECLINE holds ``lease``.
+
+    A MAC is easy to forge, so it suffices only for a lease without a client identifier.
+    """
     return lease.identity == identity or (lease.identity[:1] != b"\0" and lease.chaddr == chaddr)
 
 
 def belongs(lease: Lease | StoredLease, identity: bytes, chaddr: bytes) -> bool:
-    """Whether ``lease`` is this client's: by its identity, or by its hardware address when either side has no client
-    identifier. Some clients send one only in some messages (rule G2, Q10); two different ones are two clients.
+    """Return whether a lease belongs to a client (RFC 2131 4.2).
+
+    The MAC decides if either side lacks a client identifier, since some clients send it only in some messages.
     """
     if lease.identity == identity:
         return True

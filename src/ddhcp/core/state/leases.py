@@ -31,8 +31,8 @@ from .lease import (
 from .limits import remember
 from .subnet_leases import SubnetLeases
 
-MAX_FORMER: Final = 16384  # clients remembered that had an address which is another's now, some 2 MB
-SHORTEST_GRANT_S: Final = 10  # less is not worth acknowledging: the client would do nothing but renew
+MAX_FORMER: Final = 16384  # former clients whose address was reassigned; about 2 MB
+SHORTEST_GRANT_S: Final = 10  # a shorter lease would keep the client renewing constantly
 
 
 class LeaseTable(FreeAddresses):
@@ -46,7 +46,8 @@ class LeaseTable(FreeAddresses):
         super().__init__(plan)
         self._size = 0
         self.usage_version = 0  # changes whenever own_in_zone() may have
-        self._former: OrderedDict[bytes, None] = OrderedDict()  # clients that stayed, whose address somebody else got
+        # MACs of established clients whose address was reassigned
+        self._former: OrderedDict[bytes, None] = OrderedDict()
         self._expiries = ExpiryQueue(self.at)
         self._is_restoring = False
         self.own_indices: set[int] = set()
@@ -209,7 +210,7 @@ class LeaseTable(FreeAddresses):
         block.bindings[address - block.first] = lease
 
     def of(self, identity: bytes, chaddr: bytes) -> Lease | None:
-        """This client's binding, in whichever subnet it has one; before all others one that it holds."""
+        """Return a client's binding in any zone, preferring a current lease."""
         found = self.all_of(identity, chaddr)
         return next((lease for lease in found if lease.state in HELD), found[0] if found else None)
 
@@ -223,7 +224,7 @@ class LeaseTable(FreeAddresses):
         return found
 
     def everywhere(self, identity: bytes, chaddr: bytes) -> list[Lease]:
-        """The leases of everybody with this identity or this hardware address, the latest renewed first."""
+        """Return all leases with this identity or hardware address, most recently renewed first."""
         found = [lease for subnet in self._subnets for lease in subnet.clients.all_of(identity, chaddr).values()]
         return sorted((x for x in found if x.state is LEASED), key=attrgetter("renewed_at", "expires_at"), reverse=True)
 
@@ -232,8 +233,7 @@ class LeaseTable(FreeAddresses):
         return self._subnets[zone].clients.of(identity, chaddr)
 
     def beside(self, address: int, identity: bytes) -> Lease | None:
-        """The binding of another address that the client with this identity has in the subnet of ``address``, which is
-        ours: what it holds comes before what it is offered."""
+        """Return a client's other binding in the zone of ``address``, preferring leases to offers."""
         return self._subnet_at(address).clients.beside(address, identity)
 
     @staticmethod
@@ -242,21 +242,23 @@ class LeaseTable(FreeAddresses):
         return belongs(lease, identity, chaddr)
 
     def is_its_hosts(self, lease: Lease, chaddr: bytes) -> bool:
-        """Whether the reserved address of ``lease`` is held by the host that it is reserved for, which comes under
-        another identity now: firmware and installed system send different client identifiers, a laptop has two cards.
-        ``chaddr``: of a client that was recognised as that host."""
+        """Return whether a reserved address is bound to its host, possibly under another identity.
+
+        Firmware and operating system may send different client identifiers, and a host may have several interfaces.
+        ``chaddr`` is that of a client that matched the reservation.
+        """
         reservation = self.plan.reservation(lease.address)
         if reservation is None or lease.state not in ITS_CLIENTS:
             return False
         return lease.chaddr == chaddr or reservation.lists(lease.identity, lease.chaddr)
 
     def holds_another(self, address: int, identity: bytes, chaddr: bytes) -> bool:
-        """Whether this client has an unexpired lease of ours on another address of the subnet of ``address``."""
+        """Return whether a client already leases a different address in the zone of ``address``."""
         other = self._subnet_at(address).clients.of(identity, chaddr)
         return other is not None and other.state is LEASED and other.address != address
 
     def is_unbound(self, address: int) -> bool:
-        """Whether ``address`` lies in a block of ours, handed out from or not, and is nobody's."""
+        """Return whether ``address`` is free at this node or reserved and unused, even in a suspended block."""
         block = self._blocks.get(self._pool.index_of(address)) if address in self._pool else None
         if block is None:
             return False
@@ -265,9 +267,10 @@ class LeaseTable(FreeAddresses):
         return address in block.free or is_reserved
 
     def is_open_to(self, address: int, identity: bytes, chaddr: bytes, *, is_vouched_for: bool = False) -> bool:
-        """Whether ``address``, in a block of ours, may be bound to this client now: it is free, or reserved for it and
-        taken by no other host. ``is_vouched_for``: another node of ours, which saw the whole request, has recognised
-        the client."""
+        """Return whether ``address`` is free, or reserved for this client and not bound to another host.
+
+        ``is_vouched_for``: a ddhcp peer that saw the whole request has matched the reservation.
+        """
         reservation = self.plan.reservation(address)
         if reservation is None:
             return self.is_free(address)
@@ -292,30 +295,29 @@ class LeaseTable(FreeAddresses):
         return self._subnets[zone].clients.count(chaddr)
 
     def has_served(self, chaddr: bytes, zone: int) -> bool:
-        """Whether a client with this hardware address has an address of a subnet, or had one."""
+        """Return whether a hardware address has or had a lease."""
         return self._subnets[zone].clients.has_served(chaddr) or chaddr in self._former
 
     def make_room(self, zone: int, chaddr: bytes = b"") -> Lease | None:
-        """Of the clients behind one hardware address in a subnet the binding that has been unused for longest. Without
-        ``chaddr``: of those behind any that has many."""
+        """Return the least recently used binding of a MAC with several; without ``chaddr``, of any MAC with many."""
         clients = self._subnets[zone].clients
         crowd = chaddr or clients.crowd()
         return clients.longest_unused(crowd) if crowd is not None else None
 
     def note_alive(self, lease: Lease) -> None:
-        """Somebody answered for the address of ``lease``: it is in use."""
+        """Mark a lease as recently used, because its address answered a probe."""
         self._subnet_at(lease.address).clients.bound(lease)
 
     def longest_out_of_service(self, zone: int, now: float) -> Lease | None:
-        """The DECLINED address of a subnet that may be tried again before all others."""
+        """Return the oldest quarantined binding of a zone that may be probed again."""
         address = self._subnets[zone].longest_out_of_service(now)
         return self.at(address) if address is not None else None
 
     def keep_out_of_service(self, address: int, until: float) -> None:
-        """A DECLINED address is not to be tried again before that, nor before all others."""
+        """Move a DECLINED address to the end of the quarantine queue, not to be probed before ``until``."""
         self._subnet_at(address).put_out_of_service(address, until)
 
-    # --- change ---------------------------------------------------------------------------------
+    # --- updates ----------------------------------------------------------------------------------
 
     def bind(
         self,
@@ -326,7 +328,7 @@ class LeaseTable(FreeAddresses):
         expires_at: float,
         hostname: bytes = b"",
     ) -> Lease:
-        """Bind ``address`` (in a block of ours) to a client, replacing whatever binding it had."""
+        """Bind an address of a stored block to a client, replacing its previous binding."""
         lease = self.at(address)
         clients = self._subnet_at(address).clients
         if lease is None:
@@ -345,7 +347,7 @@ class LeaseTable(FreeAddresses):
             if not is_taken(lease.state):
                 lease.granted_at, lease.term_s = -math.inf, 0
             if lease.state is not LEASED:
-                lease.held_until = 0.0  # what is in the store covers renewals, no lease that begins after it has ended
+                lease.held_until = 0.0  # the stored row covers only renewals of a running lease
             self._count(lease, lease.state, state)
             lease.state, lease.expires_at = state, expires_at
             lease.agreed_by = lease.released_at = None
@@ -390,7 +392,7 @@ class LeaseTable(FreeAddresses):
         self._size += len(leases)
 
     def _prefer_latest(self, subnet: SubnetLeases, lease: Lease) -> None:
-        """Of a client's stored leases, let it find the one that was written last."""
+        """Index a client's restored leases so that the most recently written one is found."""
         running = [x for x in subnet.clients.all_of(lease.identity, lease.chaddr).values() if x.state is LEASED]
         for each in sorted(running, key=attrgetter("held_until", "expires_at")):
             subnet.clients.bound(each)
@@ -415,13 +417,13 @@ class LeaseTable(FreeAddresses):
         lease.has_agreed = lease.is_pending = False
 
     def keep(self, lease: Lease, until: float) -> None:
-        """End a lease at this node; a grant of it can run until then."""
+        """Move a lease to the KEPT state; its client may use the address up to ``until``."""
         self._count(lease, lease.state, KEPT)
         lease.state, lease.expires_at = KEPT, until
         self._expiries.add(lease)
 
     def extend(self, lease: Lease, until: float) -> None:
-        """Let a binding last at least until then."""
+        """Extend a binding to at least ``until``."""
         if until > lease.expires_at:
             lease.expires_at = until
             self._expiries.add(lease)
@@ -432,17 +434,17 @@ class LeaseTable(FreeAddresses):
             lease.agreed_by = None
 
     def forget(self, lease: Lease) -> None:
-        """The address is free and nobody is remembered (a withdrawn offer)."""
+        """Free an address and delete its binding, leaving no record of the client."""
         self._count(lease, lease.state, None)
         self._put(lease.address, None)
         self._subnet_at(lease.address).clients.forget(lease)
 
     def pop_expired(self, now: float) -> Lease | None:
-        """The next binding in a TAKEN state whose time has run out, or None. The caller ends it."""
+        """Return the next expired binding, which the caller must end, or None."""
         return self._expiries.pop(now)
 
     def next_expiry_at(self) -> float | None:
-        """A lower bound of the instant at which :meth:`pop_expired` may find something."""
+        """Return a lower bound for the next expiry of a binding, or None."""
         return self._expiries.next_at()
 
     def _count(self, lease: Lease, old: LeaseState | None, new: LeaseState | None) -> None:

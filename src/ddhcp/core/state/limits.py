@@ -1,4 +1,4 @@
-"""Bounds: how often somebody may do something, and how much is remembered."""
+"""Token bucket rate limiting and size-limited tables."""
 
 from __future__ import annotations
 
@@ -8,12 +8,11 @@ from typing import TypeVar
 K = TypeVar("K")
 V = TypeVar("V")
 
-MAX_BUCKETS = 8192  # hardware addresses remembered by one limiter; whoever is forgotten begins with a full bucket
+MAX_BUCKETS = 8192  # keys per limiter; an evicted key starts with a full bucket
 
 
 def remember(table: OrderedDict[K, V], key: K, value: V, limit: int) -> None:
-    """Put something into a table of at most ``limit`` entries, as the latest; the earliest is forgotten for it. A plain
-    dictionary would look for that among all that were taken out before."""
+    """Insert an entry into an LRU table, evicting the oldest beyond ``limit``."""
     table[key] = value
     table.move_to_end(key)
     if len(table) > limit:
@@ -21,8 +20,7 @@ def remember(table: OrderedDict[K, V], key: K, value: V, limit: int) -> None:
 
 
 class RateLimiter:
-    """Events by key: each key may have ``burst`` at once and ``per_s`` a second after that, all keys together
-    ``total_burst`` and ``total_per_s``. A rate of 0 is no limit."""
+    """A token bucket per key, plus one for all keys together. A rate of 0 disables a limit."""
 
     __slots__ = ("_buckets", "_burst", "_per_s", "_total_at", "_total_burst", "_total_per_s", "_total_tokens")
 
@@ -37,7 +35,7 @@ class RateLimiter:
         return len(self._buckets)
 
     def allows(self, key: bytes | int, now: float, *, goes_first: bool = False) -> bool:
-        """Whether ``key`` may once more, which is then counted. ``goes_first``: whatever all others do."""
+        """Take a token for ``key`` and return whether there was one. ``goes_first`` bypasses the total limit."""
         if self._per_s:
             tokens = self._burst
             bucket = self._buckets.get(key)

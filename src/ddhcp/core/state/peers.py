@@ -1,4 +1,4 @@
-"""What a node remembers of the other nodes it heard."""
+"""The peer table: identity, capabilities and liveness of the other nodes."""
 
 from __future__ import annotations
 
@@ -14,50 +14,53 @@ from ..compat.classic import ClassicPresence
 from ..compat.older_versions import lacks_keepers, lacks_replica_sets
 from ..pool import Pool
 
-GREETINGS = 4  # HELLOs to a peer of unknown kind; one that answers none is taken for classic
-MISSING_AFTER = 1.5  # refresh periods without a word: one refresh was lost, or the peer is missing
-KNOWN_FOR_S = 600.0  # a peer without blocks is reckoned with for this long after it was heard, or for a promise
-LOOK_AGAIN_S = 5.0  # at least, between two looks at who is to be reckoned with no more
-MAX_PEERS = 4096  # the longest unheard is forgotten beyond this, so that a flood of senders costs bounded memory
-SAME_REFRESH_S = 1.0  # claims of a peer that come closer together are packets of one refresh, or answers in a dispute
-REFRESH_WEIGHT = 0.25  # of the latest interval in the running mean of a peer's refresh period
-ROUNDING_S = 1e-3  # by which a computed instant is taken to be earlier, rather than missed by a rounding
-PERIOD_SLACK = 0.25  # of a period, by which a refresh may be late without one before it having been lost
+GREETINGS = 4  # unanswered HELLOs after which a peer is assumed to be classic
+MISSING_AFTER = 1.5  # refresh intervals of silence after which a peer counts as missing
+KNOWN_FOR_S = 600.0  # minimum time for which a silent peer stays on the hash ring
+LOOK_AGAIN_S = 5.0  # minimum interval between scans of the table
+MAX_PEERS = 4096  # bounds memory under a flood of senders; long-silent peers are evicted
+SAME_REFRESH_S = 1.0  # announcements closer together than this count as one refresh
+REFRESH_WEIGHT = 0.25  # weight of the latest interval in the moving average
+ROUNDING_S = 1e-3  # margin for floating-point error
+PERIOD_SLACK = 0.25  # fraction of an interval by which a refresh may be late without implying a loss
 
 
 @lru_cache(maxsize=MAX_PEERS)
 def address_text(address: bytes) -> str:
-    """An IPv6 address of 16 bytes as people write it, and one of IPv4 that stands in it."""
+    """Format a 16-byte address as IPv6, or as IPv4 if it is IPv4-mapped."""
     found = IPv6Address(address)
     return str(found.ipv4_mapped or found)
 
 
 @dataclass(slots=True)
 class Peer:
-    """One node, told apart by its source address (node ids are not unique among newer classic builds).
+    """Another node, identified by its source address, since the node ids of ddhcpd are not unique.
 
-    ``order``: the byte order it was last seen to use unambiguously, None if never. ``is_ours``: it answered a HELLO,
-    so it speaks the extensions. ``hello_count``/``hello_at``: HELLOs sent to it and when the last one left.
-    ``claims_at``: when it last announced its blocks, 0 if never; ``refresh_s``: the mean time between that, 0 while
-    unknown; ``refreshes``/``refreshes_lost``: how many were heard, and how many seem to have been lost on the way.
-    ``claimed_until``: up to when it last announced a block; minus infinity if it never did, or gave all of them up.
-    ``awaited_until``: up to when it may be at work, and is known to be of our kind, by what this node knew before it
-    started anew. ``has_left``: its last word was that it stops.
-    ``expected_s``: within how many seconds after ``claims_at`` its next refresh is to be expected, if none is lost.
-    ``version``, ``capabilities``, ``incarnation``, ``software``, ``name``: what its HELLO said, zeros and empty before.
-    ``started_anew_at``: when a HELLO with another incarnation than before was heard, minus infinity if never.
-    ``came_at``: when it was first heard to be a ddhcp node, or to have started anew; minus infinity if that was as this
-    node itself came up.
-    ``plans``: digests of our address plan and of its own when they were last compared.
-    ``has_share``: it is one of those that the pool is shared with.
-    ``is_up``: it was told that the peer is there (``peer_log.py``).
-    ``is_pinned``: replication refers to it, so it is not forgotten. ``is_unreachable``: it does not acknowledge.
-    ``partner_address``: its IPv4 address if it is a failover partner, else 0. ``beacon_at``: when it was last heard on
-    a client link. ``gone_at``: when its last unknown lease ends after it was declared down, else infinity.
-    ``queued_at``: when it last went to the end of the queue of those to be forgotten.
-    ``home``: its home prefix, if that differs from this node's. ``pool``: the blocks of its subnets, None while
-    unknown. ``served``: the subnets in which it has clients. ``differences``: how its subnets conflict with this
-    node's. ``confirmed``: this node's pool as the peer last saw it; None if it has seen the current one.
+    ``order``: its byte order in lease messages, None if unknown.
+    ``is_ours``: it has sent a HELLO, so it runs ddhcp.
+    ``hello_count``, ``hello_at``: the number of HELLO requests to it, and the time of the last.
+    ``version``, ``capabilities``, ``incarnation``, ``software``, ``name``: from its HELLO.
+    ``started_anew_at``: when its incarnation last changed.
+    ``came_at``: when it joined or restarted; minus infinity if that was before this node started.
+    ``has_left``: it has announced its shutdown.
+
+    ``claims_at``, ``claimed_until``: the time of its last announcement, and its latest claim expiry.
+    ``refresh_s``, ``expected_s``: its mean and maximum refresh intervals, 0 if unknown.
+    ``refreshes``, ``refreshes_lost``: announcements received, and estimated to be lost.
+    ``awaited_until``: until when it is assumed active because the store lists it.
+    ``has_share``: it is on the hash ring. ``is_up``: peer-up has been logged.
+    ``queued_at``: its last message when it entered the eviction queue.
+
+    ``is_pinned``: replication refers to it, so it is not evicted. ``is_unreachable``: it does not acknowledge.
+    ``partner_address``: its IPv4 address if it is a failover partner, else 0.
+    ``beacon_at``: the time of its last beacon on a client link.
+    ``gone_at``: when its last unknown lease ends after it was declared down, else infinity.
+
+    ``plans``: this node's and its address plan digests at the last comparison.
+    ``home``: its home prefix, if that differs from this node's.
+    ``pool``, ``served``: the blocks of its subnets and the subnets with clients; None if unknown.
+    ``differences``: how its subnets conflict with this node's.
+    ``confirmed``: this node's pool as the peer last saw it; None if it has seen the current one.
     """
 
     address: bytes
@@ -112,9 +115,10 @@ class Peer:
         return self.served is not None and address in self.served
 
     def note_refresh(self, now: float) -> None:
-        """It announced its blocks; called before what it announced is taken in. Refreshes carry no number, so what was
-        lost is guessed from the gaps: one that is longer than a period hides refreshes that were not heard, unless the
-        claims had ended and there was nothing to refresh."""
+        """Update the refresh statistics for an announcement, before its claims are recorded.
+
+        Announcements have no sequence numbers, so losses are estimated from the gaps between them.
+        """
         interval_s = now - self.claims_at
         if self.claims_at and interval_s < SAME_REFRESH_S:
             return
@@ -126,13 +130,13 @@ class Peer:
         self.claims_at = now
 
     def named(self) -> dict[str, object]:
-        """Which node this is, for a log line."""
+        """Return the log fields that identify this peer."""
         name: dict[str, object] = {"name": self.name} if self.name else {}
         return {"address": address_text(self.address), "node_id": self.node_id.hex(), **name}
 
     @property
     def plan_differs(self) -> bool:
-        """Whether it said that it reserves other addresses than we do, or knows other subnets."""
+        """Whether the peer's subnets or reservations conflict with this node's."""
         if self.can(CAN_SUBNETS):
             return bool(self.differences)
         ours, its_own = self.plans
@@ -140,34 +144,31 @@ class Peer:
 
     @property
     def is_down(self) -> bool:
-        """Whether it was declared down, and has not been heard since."""
+        """Whether the peer was declared down and has sent nothing since."""
         return self.gone_at < math.inf
 
     def can(self, capability: int) -> bool:
-        """Whether it told that it has this capability (one of ``CAN_…``)."""
+        """Return whether the peer has advertised any of these ``CAN_…`` bits."""
         return self.is_ours and bool(self.capabilities & capability)
 
 
 class Peers:
-    """The peers by source address.
-
-    ``promise_s``: called to learn for how long a block with leases is announced.
-    """
+    """The known peers by source address. ``promise_s`` returns how long a silent peer may still have leases."""
 
     def __init__(self, promise_s: Callable[[], float] = lambda: KNOWN_FOR_S) -> None:
         self._promise_s = promise_s
         self._peers: dict[bytes, Peer] = {}
-        self._sharing: dict[bytes, Peer] = {}  # those that are to be reckoned with since this was asked last
-        self._sharing_until = math.inf  # a lower bound of when one of those peers is to be reckoned with no more
+        self._sharing: dict[bytes, Peer] = {}  # peers to be added to the hash ring
+        self._sharing_until = math.inf  # lower bound for the next removal from the ring
         self._looked_at = -math.inf
         self._is_one_forgotten = False
-        self._turned_out_ours: dict[bytes, Peer] = {}  # since this was asked last
+        self._turned_out_ours: dict[bytes, Peer] = {}  # newly identified ddhcp peers
         self._classic = ClassicPresence()
-        self._earlier: tuple[float, list[Peer]] = (-math.inf, [])  # until when that holds, and who they are
-        self._none_missing = (-math.inf, math.inf)  # from when to when certainly no peer is missing
-        self._older: tuple[float, bool] = (-math.inf, False)  # until when the answer holds, and the answer
+        self._earlier: tuple[float, list[Peer]] = (-math.inf, [])  # cache expiry and result
+        self._none_missing = (-math.inf, math.inf)  # interval in which no peer can be missing
+        self._older: tuple[float, bool] = (-math.inf, False)  # cache expiry and result
         self.partners: dict[bytes, Peer] = {}
-        self._names: dict[str, int] = {}  # how many peers are called so
+        self._names: dict[str, int] = {}  # number of peers by name
         self.other_homes: dict[bytes, Peer] = {}  # the peers whose home prefix differs
         self.unconfirmed: dict[bytes, Peer] = {}  # those that have not seen this node's current pool
 
@@ -175,7 +176,7 @@ class Peers:
         return len(self._peers)
 
     def hear(self, address: bytes, node_id: bytes, now: float) -> Peer:
-        """Note that the node at ``address`` spoke."""
+        """Record a message from the node at ``address``, and return its entry."""
         peer = self._peers.get(address)
         if peer is None:
             if len(self._peers) >= MAX_PEERS:
@@ -211,8 +212,7 @@ class Peers:
         return len(self._peers) == len(self.partners) <= most
 
     def _forget_one(self) -> None:
-        """Forget a peer that was not heard for long: the first in the queue that was not heard since it joined it. To
-        have each go to its end whenever it is heard would take longer than the rest of most messages."""
+        """Evict one idle peer by the second-chance algorithm, which is cheaper per message than LRU."""
         while True:
             address, peer = next(iter(self._peers.items()))
             del self._peers[address]
@@ -245,7 +245,7 @@ class Peers:
             self.unconfirmed[peer.address] = peer
 
     def call(self, peer: Peer, name: str) -> None:
-        """A peer is called so from now on, "" for nothing."""
+        """Set a peer's name, "" for none."""
         if peer.name:
             self._names[peer.name] -= 1
             if not self._names[peer.name]:
@@ -255,39 +255,37 @@ class Peers:
         peer.name = name
 
     def called(self, name: str) -> int:
-        """How many peers are called so."""
+        """Return how many peers have this name."""
         return self._names.get(name, 0)
 
     def _share_with(self, peer: Peer) -> None:
-        """This peer is to be reckoned with."""
+        """Queue a peer for addition to the hash ring, unless it is on it."""
         if not peer.has_share:
             peer.has_share = True
             self._sharing_until = min(self._sharing_until, self._sharing_ends(peer))
             self._sharing[peer.address] = peer
 
     def take_sharing(self) -> list[Peer]:
-        """The peers that are to be reckoned with and were not when this was asked last."""
+        """Return the peers that have joined the hash ring since the last call."""
         if not self._sharing:
             return []
         sharing, self._sharing = list(self._sharing.values()), {}
         return sharing
 
     def take_turned_out_ours(self) -> list[Peer]:
-        """The peers of which it became known that they are ddhcp nodes, or that have started anew, since this was asked
-        last."""
+        """Return the ddhcp peers that were identified or have restarted since the last call."""
         if not self._turned_out_ours:
             return []
         found, self._turned_out_ours = list(self._turned_out_ours.values()), {}
         return found
 
     def _sharing_ends(self, peer: Peer) -> float:
-        """Up to when a peer that says nothing is to be reckoned with."""
+        """Return when a peer leaves the hash ring if it stays silent."""
         known_s = max(KNOWN_FOR_S, self._promise_s())
         return max(peer.claimed_until, peer.awaited_until, peer.heard_at + known_s)
 
     def has_sharing_ended(self, now: float) -> bool:
-        """Whether a peer is to be reckoned with no more, and ``has_share`` no more, since this was asked last. It may
-        be found out a few seconds late; all peers are looked at only when it may have come to that."""
+        """Expire silent peers from the hash ring, possibly a few seconds late. Returns whether any have left."""
         if now < self._sharing_until or 0.0 <= now - self._looked_at < LOOK_AGAIN_S:
             return False
         has_ended, until = self._is_one_forgotten, math.inf
@@ -302,7 +300,7 @@ class Peers:
         return has_ended
 
     def earlier(self, now: float) -> list[Peer]:
-        """The ddhcp nodes of versions that know neither keepers nor registrars, and may be at work."""
+        """Return the peers of version 0.1 that may be running."""
         if not 0.0 <= self._earlier[0] - now <= LOOK_AGAIN_S:
             ours = (peer for peer in self._peers.values() if peer.is_ours and lacks_keepers(peer.capabilities))
             found = [peer for peer in ours if self.at_work_until(peer, self._promise_s()) > now]
@@ -317,8 +315,7 @@ class Peers:
         return self._older[1]
 
     def turned_out_ours(self, peer: Peer) -> None:
-        """The kind of a peer is known: it is no classic one. If its HELLOs were lost and it was taken for one, none was
-        heard unless another one is."""
+        """Record that a peer runs ddhcp, correcting an earlier assumption that it is classic."""
         self._earlier, self._older = (-math.inf, []), (-math.inf, False)
         self._turned_out_ours[peer.address] = peer
         self._classic.forget(peer.address)
@@ -331,8 +328,7 @@ class Peers:
         return iter(self._peers.values())
 
     def note_missing(self, address: bytes, node_id: bytes, until: float, now: float) -> Peer:
-        """Another node says that a peer, of which we may never have heard, owns blocks until that instant. Unknown
-        (zeros) is nobody to be reckoned with."""
+        """Record a second-hand report that a peer has claims up to ``until``, and return its entry."""
         peer = self._heard_of(address, node_id)
         self.note_claim(peer, until)
         if address in self._peers:
@@ -340,14 +336,14 @@ class Peers:
         return peer
 
     def await_word(self, address: bytes, node_id: bytes, until: float) -> None:
-        """A peer of our kind, known before this node started anew, may be at work until then."""
+        """Assume that a ddhcp peer restored from the store is active up to ``until``."""
         peer = self._heard_of(address, node_id)
         peer.awaited_until = max(peer.awaited_until, until)
         if address in self._peers:
             self._share_with(peer)
 
     def _heard_of(self, address: bytes, node_id: bytes) -> Peer:
-        """The peer at ``address``, heard or not; entered while there is room, but for unknown (zeros)."""
+        """Return or create a peer's entry. It is not stored if the table is full or the address is all zeros."""
         peer = self._peers.get(address)
         if peer is None:
             peer = Peer(address, node_id, -math.inf)
@@ -356,45 +352,43 @@ class Peers:
         return peer
 
     def note_claim(self, peer: Peer, until: float) -> None:
-        """A peer owns blocks until that instant, at least; called when it is expected to speak sooner as well."""
+        """Extend a peer's claim expiry. Call this also when its refresh interval shrinks."""
         peer.claimed_until = max(peer.claimed_until, until)
         since, before = self._none_missing
         self._none_missing = (since, min(before, self._missing_from(peer)))
 
     def are_all_ours(self) -> bool:
-        """Whether every node that was heard speaks our extensions; true if none was heard."""
+        """Return whether all peers seen so far run ddhcp."""
         return all(peer.is_ours for peer in self._peers.values() if peer.heard_at > -math.inf)
 
     def has_classic(self, now: float) -> bool:
-        """Whether classic nodes, or nodes that may be, were heard lately."""
+        """Return whether a classic or unidentified peer was seen recently."""
         return self._classic.is_present(now)
 
     @staticmethod
     def is_missing(peer: Peer, now: float) -> bool:
-        """Whether a peer has been silent for longer than is usual while what it announced still holds: it is down, or
-        cut off from us and at work elsewhere."""
+        """Return whether a peer with valid claims has missed its refresh, being down or beyond a partition."""
         return peer.claimed_until > now and Peers._is_silent(peer, now)
 
     @staticmethod
     def _is_silent(peer: Peer, now: float) -> bool:
-        """Whether a peer has been silent for longer than is usual."""
+        """Return whether a peer has been silent for well over its refresh interval."""
         return now - peer.heard_at > MISSING_AFTER * peer.expected_s
 
     @staticmethod
     def is_there(peer: Peer, now: float) -> bool:
-        """Whether a peer has spoken as often as is usual, if it is known how often that is."""
+        """Return whether a peer has been seen, has not shut down, and is refreshing on time."""
         if peer.has_left or peer.heard_at == -math.inf:
             return False
         return not peer.expected_s or not Peers._is_silent(peer, now)
 
     @staticmethod
     def _missing_from(peer: Peer) -> float:
-        """A lower bound of when a peer that says nothing will be missing."""
+        """Return the earliest time at which a peer that stays silent counts as missing."""
         return peer.heard_at + MISSING_AFTER * peer.expected_s - ROUNDING_S
 
     def is_any_missing(self, now: float) -> bool:
-        """Whether some peer is missing. With many peers this is asked so often that all are looked at only when one may
-        have begun to be."""
+        """Return whether any peer with valid claims has missed its refresh. A negative result is cached."""
         since, before = self._none_missing
         if since <= now < before:
             return False
@@ -408,11 +402,11 @@ class Peers:
         return False
 
     def is_to_be_reckoned_with(self, peer: Peer, now: float) -> bool:
-        """Whether a peer may claim a block now: it owns some, perhaps far away, or was heard a while ago."""
+        """Return whether a peer has valid claims or was seen recently, so that it stays on the hash ring."""
         return self._sharing_ends(peer) > now
 
     def have_all_announced(self, now: float) -> bool:
-        """Whether every peer that may own blocks has said lately which it owns."""
+        """Return whether every active peer has announced its claims recently."""
         return all(
             now - peer.claims_at <= MISSING_AFTER * peer.expected_s
             for peer in self._peers.values()
@@ -421,11 +415,11 @@ class Peers:
 
     @staticmethod
     def at_work_until(peer: Peer, promise_s: float) -> float:
-        """Up to when a peer of our kind that says nothing may own blocks and lease from them, since a link may have
-        parted: as long as ``promise_s``, the longest promise, for it may have claimed one unheard. Spare blocks in a
-        crowded pool are announced for less than that, for others' sake. Of one that stopped only what it announced
-        counts; of one known before this node started anew, and not heard since, for how long it may be beyond a parted
-        link."""
+        """Return until when a silent ddhcp peer may own blocks beyond a partition.
+
+        This is at least ``promise_s`` after its last message, since it may have claimed a block unnoticed. After a
+        clean shutdown only its announced claims count.
+        """
         if peer.heard_at == -math.inf and peer.awaited_until > -math.inf:
             return min(peer.awaited_until, peer.gone_at)
         has_left = peer.has_left and not peer.partner_address  # a partner may return beyond a partition
@@ -434,13 +428,13 @@ class Peers:
 
     @staticmethod
     def may_be_ours(peer: Peer, now: float) -> bool:
-        """Whether a peer is of our kind, or was, or may be because this node has not heard it."""
+        """Return whether a peer runs ddhcp, did so according to the store, or has never been seen directly."""
         return peer.is_ours or peer.awaited_until > now or peer.heard_at == -math.inf
 
     def get(self, address: bytes) -> Peer | None:
-        """The peer at ``address`` if it was ever heard."""
+        """Return the peer at ``address``, if it is known."""
         return self._peers.get(address)
 
     def ours(self, heard_since: float) -> list[Peer]:
-        """The peers that speak our extensions and were heard since that instant."""
+        """Return the ddhcp peers that have sent a message since ``heard_since``."""
         return [peer for peer in self._peers.values() if peer.is_ours and peer.heard_at >= heard_since]

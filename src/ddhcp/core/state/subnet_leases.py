@@ -1,5 +1,4 @@
-"""What a node knows of one subnet as a whole: which client has which address, where free ones are, and which addresses
-are offered or out of service."""
+"""Per-zone indices of the lease table: clients, and free, offered and quarantined addresses."""
 
 from __future__ import annotations
 
@@ -9,7 +8,7 @@ from typing import Final
 
 from .client_index import ClientIndex
 
-MAX_TRIED: Final = 16  # addresses that are looked at for one that may be tried again
+MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
 
 
 class SubnetLeases:
@@ -39,7 +38,7 @@ class SubnetLeases:
         self.with_free: dict[int, int] = {}
         self.free_elsewhere: dict[bytes, int] = {}
         self.offers: dict[int, None] = {}
-        # DECLINED addresses, the longest out of service first, each with the instant from which it may be tried again.
+        # Quarantined (DECLINED) addresses, oldest first, with the earliest time to probe each again.
         self._out_of_service: dict[int, float] = {}
 
     def count_free(self, index: int, change: int) -> None:
@@ -56,17 +55,16 @@ class SubnetLeases:
             del self.free_elsewhere[node]
 
     def put_out_of_service(self, address: int, until: float = -math.inf) -> None:
-        """Somebody uses ``address`` without a lease. It is not to be tried again before ``until``, nor before those
-        that are out of service already."""
+        """Move an address to the end of the quarantine queue, not to be probed before ``until``."""
         self._out_of_service.pop(address, None)
         self._out_of_service[address] = until
 
     def put_back(self, address: int) -> float:
-        """``address`` is out of service no more. Returns from when on it could have been tried again."""
+        """Remove an address from quarantine. Returns the time from which it could have been probed."""
         return self._out_of_service.pop(address, -math.inf)
 
     def longest_out_of_service(self, now: float) -> int | None:
-        """The address that may be tried again before all others."""
+        """Return the oldest quarantined address that may be probed again, if any."""
         for address in islice(self._out_of_service, MAX_TRIED):
             if self._out_of_service[address] <= now:
                 return address

@@ -1,4 +1,4 @@
-"""Instants by key, and which comes next."""
+"""A priority queue of keyed timers."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from typing import Final, Generic, TypeVar
 
 K = TypeVar("K", bound=Hashable)
 
-_MOST_MOVED: Final = 64  # entries of moved or cancelled instants that are kept, beside as many as there are keys
+_MOST_MOVED: Final = 64  # obsolete heap entries tolerated beyond one per key
 
 
 class Timers(Generic[K]):
-    """Each key has one instant: to set it again moves it."""
+    """Holds one deadline per key, and yields the keys as they become due."""
 
     def __init__(self) -> None:
-        # (instant, number, key): the entry of each key. In the queue there are also those that were moved or cancelled
-        # since; they are skipped when they come up, and taken out when they are too many.
+        # Entries are (deadline, serial number, key). Obsolete ones stay in the heap until they surface or it is
+        # compacted.
         self._entries: dict[K, tuple[float, int, K]] = {}
         self._queue: list[tuple[float, int, K]] = []
         self._number = 0
@@ -29,12 +29,12 @@ class Timers(Generic[K]):
         return key in self._entries
 
     def at(self, key: K, default: float = math.inf) -> float:
-        """The instant of a key."""
+        """Return the deadline of a key, or ``default`` if it has none."""
         entry = self._entries.get(key)
         return default if entry is None else entry[0]
 
     def set(self, key: K, at: float) -> None:
-        """The instant of a key is that from now on."""
+        """Set or replace the deadline of a key."""
         self._number += 1
         entry = self._entries[key] = (at, self._number, key)
         heapq.heappush(self._queue, entry)
@@ -43,20 +43,20 @@ class Timers(Generic[K]):
             heapq.heapify(self._queue)
 
     def cancel(self, key: K) -> None:
-        """A key has none any more."""
+        """Cancel the timer of a key, if it has one."""
         self._entries.pop(key, None)
 
     def next_at(self) -> float:
-        """The next instant; infinity if there is none."""
+        """Return the earliest deadline, infinity if there is none."""
         while self._queue:
             entry = self._queue[0]
-            if self._entries.get(entry[2]) == entry:  # not "is": compiled code makes a tuple anew each time
+            if self._entries.get(entry[2]) == entry:  # not "is": mypyc does not preserve tuple identity
                 return entry[0]
             heapq.heappop(self._queue)
         return math.inf
 
     def pop(self, now: float) -> K | None:
-        """A key whose instant has come, and which has none any more; None if there is none."""
+        """Remove and return a key that is due, or None."""
         if self.next_at() > now:
             return None
         key = heapq.heappop(self._queue)[2]
