@@ -1,6 +1,6 @@
-"""The texts with which the control socket answers, byte for byte as classic daemons write them.
+"""Format control socket responses exactly as the classic daemon does.
 
-Scripts cut these texts into columns, so tabs and the odd trailing tab or space are part of the format. Pure.
+Scripts split them into columns, so tabs and trailing whitespace are part of the format.
 """
 
 from __future__ import annotations
@@ -16,18 +16,16 @@ CLASSIC_STATISTICS = (*CLASSIC_COUNTERS, *(f"ddhcp.blocks.{state}" for state in 
 """The counters that classic daemons print, in their order."""
 
 MAX_BLOCK_ROWS = 1 << 16
-"""Rows of a block table: some 3 MB of text, so that a pool of millions of blocks neither stalls the daemon nor
-fills its memory. A swarm on that scale is read by other means."""
+"""Limits a block table to about 3 MB, so that a huge pool cannot stall the daemon or exhaust its memory."""
 
 _INDENT = " " * 6
 
 
 def blocks_text(node: NodeView, blocks: Iterable[BlockView]) -> str:
-    """The answer to "show blocks": the node's parameters, then a row for each block of ``blocks`` in the order
-    given. Leases read ``offered/leased``, or ``-`` where either is unknown. In use are blocks that somebody owns.
+    """Format the "show blocks" response: node parameters, then one row per block.
 
-    Of more than ``MAX_BLOCK_ROWS`` blocks, the node's own and as many others as there is room for are shown, and a
-    last line that classic daemons do not have says how many are missing.
+    Leases appear as ``offered/leased``, or ``-`` if unknown. Beyond ``MAX_BLOCK_ROWS``, this node's blocks take
+    priority and an extra last line counts the omitted ones.
     """
     network = IPv4Address(node.prefix)
     lines = [
@@ -51,8 +49,7 @@ def blocks_text(node: NodeView, blocks: Iterable[BlockView]) -> str:
 
 
 def options_text(options: Mapping[int, bytes], lease_time_s: int, disabled: bool) -> str:
-    """The answer to "show options": lease time in seconds, whether DHCP is off, then one row per option in
-    the order of ``options``, each byte in decimal with a tab after it."""
+    """Format the "show options" response: lease time, disabled flag, then each option as decimal bytes."""
     lines = [
         f"DHCP Lease Time: {lease_time_s}",
         "",
@@ -66,8 +63,10 @@ def options_text(options: Mapping[int, bytes], lease_time_s: int, disabled: bool
 
 
 def statistics_text(stats: Mapping[str, int]) -> str:
-    """The answer to "statistics": one ``name value`` line each. All classic counters come first, in classic
-    order and 0 where ``stats`` lacks them; ours follow, sorted by name."""
+    """Format counters as ``name value`` lines.
+
+    All classic counters come first, in classic order and defaulting to 0; the rest are sorted by name.
+    """
     ours = sorted(stats.keys() - set(CLASSIC_STATISTICS))
     return "".join(f"{name} {stats.get(name, 0)}\n" for name in (*CLASSIC_STATISTICS, *ours))
 
