@@ -287,3 +287,13 @@ def test_a_range_within_one_block_is_shared(a, b):
     lan = VirtualLan(pool=Pool(0x0A000080, 28, 16))
     lan.kill(a)
     assert len(lan.arrive(ALL)) == 7
+
+
+@pytest.mark.parametrize(("servers", "replicas"), [(3, 1), (5, 2)])
+def test_partners_that_store_different_blocks_stop_passing_addresses(servers, replicas):
+    lan = VirtualLan(servers, replicas=replicas)
+    assert len(lan.arrive(30)) == 30
+    lan.run_for(120)
+    before = [dict(disk.leases) for disk in lan.disks]
+    lan.run_for(60)
+    assert [disk.leases for disk in lan.disks] == before

@@ -572,7 +572,8 @@ def test_a_taker_whose_claim_outruns_its_acknowledgement_is_no_cause_for_alarm()
     codec = SwarmCodec(STRONGER, POOL.prefix, POOL.prefix_len, POOL.block_size)
     claim = e.SwarmReceived(codec.update_claim([(index, 700)]), swarm.addresses[1], True)
     logged = [effect for effect in swarm.feed(0, claim) if isinstance(effect, f.Log)]
-    assert logged
+    swarm.run_for(5)
+    assert index in swarm.nodes[1].own_blocks(swarm.now)
     assert all(effect.level < logging.WARNING for effect in logged)
 
 
@@ -605,6 +606,7 @@ def test_any_swarm_datagram_is_survived(data: bytes, is_multicast: bool) -> None
 
 @settings(max_examples=40, deadline=None)
 @given(st.integers(0, 2**32), st.sampled_from((0.0, 0.1, 0.3)), st.sampled_from((0.0, 0.5)))
+@pytest.mark.slow
 def test_no_address_is_held_twice_whatever_is_lost(seed: int, loss: float, jitter_s: float) -> None:
     """Invariant I1 for clients that come, move, renew and release in a lossy swarm."""
     config = NodeConfig(Pool(0x0A000000, 24, 4), tentative_timeout_s=2, learning_phase=False, lease_time_s=60)

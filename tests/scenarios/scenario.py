@@ -4,7 +4,7 @@ A script is a list of steps. A step has comment lines (``#``), command lines, ``
 every message, every change of a block's or a binding's state, everything stored, logged, counted as dropped or told to
 the hook. An empty line ends it. The commands:
 
-    swarm nodes=2 pool=10.0.0.0/24 block=16 [t=3] [T=60] [lease=300] [spare=2] [needless=300] [learning]
+    swarm nodes=2 pool=10.0.0.0/24 block=16 [t=3] [T=60] [lease=300] [spare=2] [needless=300] [replicas=2] [learning]
     start N...              nodes that come up now          stop N / crash N / restart N (with what it had stored)
     run SECONDS             time passes                     link N up|down (its server link)
     cut N M / mend          what N and M send to each other is lost / no more
@@ -35,10 +35,10 @@ from pathlib import Path
 from ddhcp.core import Node, NodeConfig, Pool, dotted
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.records import StoredBlock, StoredLease
 from ddhcp.core.state.blocks import BlockState
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from ddhcp.sim.disk import Disk
 from ddhcp.swarm import (
     LEASEACK,
     LEASENAK,
@@ -58,7 +58,7 @@ LINK = "client0"
 PEER_IDS = {"low": bytes(8), "high": b"\xff" * 8, "twin": b"\x02\0\0\0\x01\0\0\0"}
 PEER_ADDRESSES = {name: b"\xfe\x80" + bytes(13) + bytes((0xF0 + i,)) for i, name in enumerate(PEER_IDS)}
 LEASE_COMMANDS = {RENEWLEASE: "RENEWLEASE", LEASEACK: "LEASEACK", LEASENAK: "LEASENAK", RELEASE: "RELEASE"}
-EXTENSIONS = {32: "HELLO", 33: "HANDOVER", 34: "HANDOVER-ACK", 35: "LOOKUP", 36: "FOUND"}
+EXTENSIONS = {32: "HELLO", 35: "LOOKUP", 36: "FOUND", 47: "SYNC", 48: "SUBNETS"}
 COUNTED = (".drop.", "unpromised", "unknown_owner", "no_address", "unanswered", "suppressed")
 CLIENT_MESSAGES = {
     "discover": c.DISCOVER, "join": c.DISCOVER, "select": c.REQUEST, "reboot": c.REQUEST, "renew": c.REQUEST,
@@ -106,8 +106,8 @@ class Member:
     mac: bytes
     address: bytes
     is_up: bool = False
-    blocks: dict[int, StoredBlock] = field(default_factory=dict)
-    leases: dict[int, StoredLease] = field(default_factory=dict)
+    has_link: bool = True
+    disk: Disk = field(default_factory=Disk)
     seen_blocks: dict[int, int] = field(default_factory=dict)
     seen_leases: dict[int, tuple[str, bytes]] = field(default_factory=dict)
     seen_counters: dict[str, int] = field(default_factory=dict)
@@ -168,6 +168,7 @@ class World:
             lease_time_s=int(given.get("lease", 300)),
             spare_leases=int(given.get("spare", 2)),
             needless_timeout_s=int(given.get("needless", 300)),
+            replicas=int(given.get("replicas", 2)),
             learning_phase="learning" in given,
         )
         self.codec = SwarmCodec(bytes(8), self.pool.prefix, self.pool.prefix_len, self.pool.block_size)
@@ -177,7 +178,7 @@ class World:
             self._members.append(Member(self._new_node(number), mac, address))
 
     def _new_node(self, number: int) -> Node:
-        return Node(self.config, random.Random(number))
+        return Node(self.config, random.Random(number + 100 * int(self.now)))
 
     def _do_start(self, *numbers: str) -> None:
         for number in map(int, numbers):
@@ -185,7 +186,7 @@ class World:
             member.is_up = True
             link = e.ClientLink(LINK, self.gateway, self.pool.prefix_len, b"\x02\0\0\0\0\x01")
             self._feed(number, e.ClientLinkUp(link))
-            self._feed(number, e.Start(tuple(member.blocks.values()), tuple(member.leases.values())))
+            self._feed(number, member.disk.start_event())
             self._feed(number, e.ServerLinkUp(member.mac, member.address))
 
     def _do_stop(self, number: str) -> None:
@@ -202,6 +203,7 @@ class World:
     def _do_link(self, number: str, way: str) -> None:
         member = self._members[int(number)]
         up, down = e.ServerLinkUp(member.mac, member.address), e.ServerLinkDown()
+        member.has_link = way == "up"
         self._feed(int(number), up if way == "up" else down)
 
     def _do_cut(self, one: str, other: str) -> None:
@@ -351,6 +353,8 @@ class World:
         return "free" if binding is None else f"{binding[0]} by {self._client_name(binding[1])}"
 
     def _perform(self, number: int, member: Member, effect: f.Effect) -> None:
+        if isinstance(effect, f.StoreEffect):
+            member.disk.apply(effect)
         if isinstance(effect, f.SendMulticast):
             self._say(number, f"> all {self._text(effect.data)}")
             for receiver in range(len(self._members)):
@@ -362,18 +366,14 @@ class World:
         elif isinstance(effect, f.SendDhcp):
             self._answer(number, effect)
         elif isinstance(effect, f.SaveBlock):
-            member.blocks[effect.block.index] = effect.block
             self._say(number, f"stores block {effect.block.index} until {effect.block.promised_until:.1f}")
         elif isinstance(effect, f.ForgetBlock):
-            member.blocks.pop(effect.index, None)
             self._say(number, f"forgets block {effect.index}")
         elif isinstance(effect, f.SaveLease):
             lease = effect.lease
-            member.leases[lease.address] = lease
             binding = self._binding((lease.state, lease.chaddr))
             self._say(number, f"stores {dotted(lease.address)} {binding} until {lease.expires_at:.1f}")
         elif isinstance(effect, f.ForgetLease):
-            member.leases.pop(effect.address, None)
             self._say(number, f"forgets {dotted(effect.address)}")
         elif isinstance(effect, f.RunHook):
             self._say(number, f"hook {' '.join(effect.arguments)}")
@@ -384,7 +384,7 @@ class World:
             self._say(number, "stopped")
 
     def _carry(self, sender: int, receiver: int, data: bytes, *, is_multicast: bool) -> None:
-        if (sender, receiver) in self._cuts:
+        if (sender, receiver) in self._cuts or not all(self._members[x].has_link for x in (sender, receiver)):
             return
         if self._to_lose:
             self._to_lose -= 1

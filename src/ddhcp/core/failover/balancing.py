@@ -37,6 +37,12 @@ class AddressBalancer(Component):
         self._not_before = -math.inf
         self._retry: dict[int, None] = {}
         self._retry_at = math.inf
+        self._balanced: dict[tuple[int, bytes], int] = {}  # by zone and partner, the free addresses of all at that time
+
+    def reset(self) -> None:
+        """Have all zones balanced again, as the partners or the subnets have changed."""
+        self._balanced.clear()
+        self._leases.changed_zones.update(dict.fromkeys(range(self._leases.plan.zone_count)))
 
     def return_unneeded(self, replicas: ReplicaSet, now: float) -> None:
         """Pass on the free addresses that another member can use and this node cannot."""
@@ -80,7 +86,12 @@ class AddressBalancer(Component):
     def _balance(self, zone: int, partners: list[Peer], now: float) -> None:
         leases = self._leases
         shares, claimable = self._unclaimed(zone, now)
+        total = leases.free_in_zone(zone) + sum(leases.free_at(zone, peer.address) for peer in partners)
         for peer in partners:
+            # Partners that store different blocks can each think the other poorer, and would never stop passing.
+            if self._balanced.pop((zone, peer.address), None) == total:
+                self._balanced[zone, peer.address] = total
+                continue
             ours = leases.free_in_zone(zone) + shares.get(self._context.address, 0)
             theirs = leases.free_at(zone, peer.address) + shares.get(peer.address, 0)
             count = min((ours - theirs) // 2, PLENTY - theirs)
@@ -91,8 +102,13 @@ class AddressBalancer(Component):
             if lacking > 0 and not any(zone in leases.plan.zones_in(index) for index in self._table.claiming):
                 for index in claimable[: math.ceil(lacking / self._context.pool.block_size)]:
                     self._inquirer.want_if_available(index, now)
+            if passed == count or (passed and self._is_ready(peer, now)):
+                self._balanced[zone, peer.address] = total
             if passed < count:
                 self._retry[zone], self._retry_at = None, min(self._retry_at, now + RETRY_S)
+
+    def _is_ready(self, peer: Peer, now: float) -> bool:
+        return all(self._can_allocate(x, peer, now) for x in self._replica_sets.shared_with(peer.address))
 
     def _pass(self, zone: int, peer: Peer, count: int, now: float) -> int:
         """Pass up to ``count`` addresses to a partner, those that would be used last. Returns how many."""

@@ -66,7 +66,7 @@ class Supervisor(Component):
     def review_all(self) -> None:
         """Have all replica sets reviewed and all zones balanced."""
         self._replica_sets.to_review.update((replicas.index, None) for replicas in self._replica_sets.all())
-        self._leases.changed_zones.update(dict.fromkeys(range(self._leases.plan.zone_count)))
+        self._balancer.reset()
 
     def resynchronise(self, now: float) -> None:
         """Compare all blocks before allocating again, as this node has been away."""

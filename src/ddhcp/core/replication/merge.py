@@ -31,6 +31,9 @@ class RecordMerger(Component):
 
     def merge(self, record: AddressRecord, sender: bytes, now: float) -> bool:
         """Merge a record. Returns whether the sender needs this node's record in return."""
+        if record.generation == MAX_UINT32:  # nothing could supersede it, so members would argue forever
+            self._context.count("swarm.drop.replica-refused")
+            return False
         ours = self._leases.binding(record.address)
         order = self._compare(record, ours)
         if order < 0:
@@ -172,7 +175,7 @@ def _is_still_in_use(ours: Lease, record: AddressRecord) -> bool:
     An address is reused without this node's agreement only after it was declared down, or after two nodes claimed the
     block. A lease that runs then counts for more than no lease, or than one that was merely found in a store.
     """
-    if ours.state is not LEASED or record.state == wire.RECORD_DECLINED or record.generation == MAX_UINT32:
+    if ours.state is not LEASED or record.state == wire.RECORD_DECLINED:
         return False
     if record.state == wire.RECORD_FREE:
         return True
