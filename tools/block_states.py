@@ -7,13 +7,13 @@ import math
 from ddhcp.core.state.blocks import TRANSITIONS, BlockEvent, BlockState
 
 _MEANINGS = {
-    BlockState.FREE: "nobody's, as far as this node knows",
-    BlockState.TENTATIVE: "somebody inquired it; this node does not claim it for t, or longer if that node is silent",
-    BlockState.CLAIMED: "another node's, until its announcement runs out",
-    BlockState.CLAIMING: "this node inquires it; held leases of a fenced block are kept",
-    BlockState.OURS: "this node's; it grants leases while its promise runs",
-    BlockState.BLOCKED: "in the prefix, but no address in it can be leased",
-    BlockState.ORPHAN: "its owner fell silent; closed while leases in it may run",
+    BlockState.FREE: "unclaimed, as far as this node knows",
+    BlockState.TENTATIVE: "another node is inquiring; avoided for t, or longer if that node falls silent",
+    BlockState.CLAIMED: "announced by another node",
+    BlockState.CLAIMING: "this node is inquiring; leases from its expired claim are kept",
+    BlockState.OURS: "announced by this node",
+    BlockState.BLOCKED: "contains no address that can be leased",
+    BlockState.ORPHAN: "the claim has expired, but leases may still run",
 }
 # Where each state stands in the drawing, as an angle in degrees.
 _ANGLES = {

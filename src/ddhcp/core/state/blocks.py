@@ -58,7 +58,7 @@ class BlockEvent(enum.Enum):
     WE_INQUIRE = "this node wants it"
     WE_ADOPT = "this node adopts it at once, because somebody else wants it"
     UNCONTESTED = "three inquiries, t passed, nobody objected"
-    WE_RESUME = "restored from the store, promise still running"
+    WE_RESUME = "restored from the store with a valid claim"
     WE_TAKE_OVER = "taken over from another member of its replica set"
     WE_GIVE_UP = "this node gives it up or abandons the claim"
 

@@ -184,7 +184,8 @@ class Peers:
             peer = self._peers[address] = Peer(address, node_id, now, queued_at=now)
         peer.node_id, peer.has_left, peer.gone_at = node_id, False, math.inf
         peer.heard_at = max(peer.heard_at, now)
-        if not peer.is_ours:
+        # A partner from the store is not classic, unless it ignores HELLO and sends no extension message.
+        if not peer.is_ours and not (peer.partner_address and peer.hello_count <= GREETINGS):
             self._classic.note_message(address, peer.hello_count >= GREETINGS, now)
         self._share_with(peer)
         return peer
