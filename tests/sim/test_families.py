@@ -128,6 +128,7 @@ def test_what_a_family_decides_cannot_be_fixed(capsys: pytest.CaptureFixture[str
 
 
 REGRESSIONS = {
+    "a member is registered for a block that it does not announce": ("sites", 17, {"nodes": 4, "clients": 8}),
     "a dismissed replica rejoins endlessly": ("rush", 3, {}),
     "a frozen replica relies on an expired claim": ("paused", 0, {"nodes": 3}),
 }

@@ -46,6 +46,7 @@ class Registry(Component):
         self._standing = frozenset[int]()
         self._until = 0.0
         self._given: dict[int, bytes] = {}  # blocks that are being handed to this node, and by whom
+        self._holders: dict[int, bytes] = {}  # who is registered for the blocks that were last refused
         self._number = 0
         self._ttl_s = 0
         self._asked_at = -math.inf
@@ -103,7 +104,10 @@ class Registry(Component):
 
     def take_from(self, index: int, giver: bytes, now: float) -> None:
         """Register block ``index``, which the node at ``giver`` is handing over."""
-        self._given[index] = giver
+        # Another member, or this node before a restart, may have registered the block without announcing it.
+        holder, replicas = self._holders.get(index, giver), self._replica_sets.get(index)
+        is_member = holder == self._context.address or (replicas is not None and replicas.has_live(holder))
+        self._given[index] = holder if is_member else giver
         self.ask_soon(now)
 
     def deadline(self) -> float:
@@ -141,6 +145,9 @@ class Registry(Component):
 
     def _is_known_own(self, block: Block) -> bool:
         """Whether a block was this node's before, and its leases are known."""
+        replicas = self._replica_sets.get(block.index)
+        if replicas is not None and replicas.epoch and replicas.peers:
+            return True
         return block.owner_address == self._context.address and self._leases.is_own(block.index)
 
     # --- results --------------------------------------------------------------------------------
@@ -158,6 +165,7 @@ class Registry(Component):
         self.failing_since, self.problem = None, ""
         self._until = self._asked_at + event.ttl_s * (1 - DRIFT)
         self._standing = frozenset(event.standing)
+        self._holders = {index: holder for index, _, holder in event.refused}
         self._context.nodes = frozenset(event.nodes) - {self._context.address}
         self._context.has_node_list = True
         self._listed_at = {address: self._listed_at.get(address, now) for address in self._context.nodes}
