@@ -15,7 +15,7 @@ from ddhcp.histogram import COMMIT_BOUNDS_S, Histogram
 from ddhcp.settings import failover
 from ddhcp.settings.kinds import BadValue
 from support.segment import discover, request
-from support.virtual_lan import VirtualLan
+from support.virtual_lan import VirtualLan, mac
 from support.virtual_swarm import VirtualSwarm
 
 PEER = "fe80::2"
@@ -113,3 +113,20 @@ def test_peer_down_is_refused_before_the_partner_has_noticed_a_partition() -> No
     assert [node.inspect.redundancy(lan.now).peers[0].state for node in lan.nodes] == ["unreachable", "up"]
     with pytest.raises(RequestError, match="still heard on the client link"):
         Host(lan, 0).ask("peer-down", node=PEER)
+
+
+@pytest.mark.parametrize("lease_s", [300, 12 * 3600])
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_a_restarted_survivor_serves_its_partners_blocks_at_once(survivor: int, lease_s: int) -> None:
+    lan = VirtualLan(lease_time_s=lease_s)
+    lan.arrive(20)
+    lan.run_for(20)
+    lan.stopped.add(1 - survivor)
+    claims = lan.disks[survivor].claims  # as when only the consent to each claim was written
+    claims.update({index: replace(claim, owner_id=bytes(8)) for index, claim in claims.items()})
+    lan.restart(survivor)
+    lan.run_for(2)
+    for client, address in lan.held.items():
+        renewal = request(mac(client), ciaddr=address)
+        assert [reply.yiaddr for reply in lan.client_sends(survivor, renewal, source=address)] == [address]
+    assert [peer["node_id"] for peer in Host(lan, survivor).ask("peers")["peers"]] == [f"02000000010{1 - survivor}0000"]

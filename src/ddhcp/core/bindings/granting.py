@@ -95,6 +95,8 @@ class Granting(Component):
         lease.renewed_at = lease.granted_at = now
         _describe(lease, request, term_s)
         self._record(lease, granted_s, 0 if is_renewal else REASSIGN if is_new else REAFFIRM, at, now)
+        if is_renewal and index not in self._table.ours:
+            self._context.count("swarm.renewals_from_replica")
         if other is not None:
             self._leave(other, now)
         return granted_s

@@ -50,6 +50,7 @@ class PersistedPeers(Component):
         peer = self._peers.get(row.address)
         if peer is None:
             return
+        peer.node_id = row.node_id  # replica sets are restored first, and know only the address
         self._states[row.address] = (row.partner_address, row.is_down)
         self._peers.call(peer, row.name)
         self._peers.set_partner(peer, row.partner_address)

@@ -73,13 +73,15 @@ class ForeignClaims(Component):
         is_closed = claim.index < self._context.pool.index_limit and claim.closed_until > now
         replicas = self._replica_sets.get(claim.index)
         is_members = replicas is not None and claim.owner in replicas.members
+        # The row of a consent is not rewritten if it outlasts the claim that followed; the replica set shows that one.
+        was_claimed = is_members and replicas is not None and replicas.epoch != 0
         if is_closed and claim.index in self._table.ours and not is_members:
             self._peers.note_missing(claim.owner, claim.owner_id, claim.closed_until, now)
             self._holds.hold_adopted(claim.index, now)
             self._table.ours[claim.index].former_owner = claim.owner
         elif not is_closed or self._table.state(claim.index) is not BlockState.FREE:
             self._persisted_claims.forgotten(claim.index, now)
-        elif claim.owner_id == ZERO_ID and claim.owner != UNKNOWN_ADDRESS:
+        elif claim.owner_id == ZERO_ID and claim.owner != UNKNOWN_ADDRESS and not was_claimed:
             self._keepers.restore(claim)
         else:
             closed_s = math.ceil(claim.closed_until - now)
