@@ -21,7 +21,8 @@ from .channel import WINDOW, Channel, Update
 from .data_loss import DataLoss
 from .encoding import Encoder
 
-RETRY_DELAYS_S: Final = (0.25, 0.25, 0.5, 0.5, 1.0, 1.0, 1.0, 1.0, 1.0, 1.0)  # then the peer is unreachable
+# After these the peer is unreachable. The annotation matters: mypyc miscompiles a final fixed-length tuple of floats.
+RETRY_DELAYS_S: Final[tuple[float, ...]] = (0.25, 0.25, 0.5, 0.5, 1.0, 1.0, 1.0, 1.0, 1.0, 1.0)
 ATTEMPTS_AT_STOP: Final = 4  # leaves a stopping node the time to choose another replica
 MAX_FIRST_RETRY_S: Final = 2.5  # with slow disks; a failed partner is still detected within 15 s
 RETRANSMITTED: Final = 8  # segments per attempt
