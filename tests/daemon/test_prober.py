@@ -29,7 +29,7 @@ def arp(**fields: object) -> bytes:
         (arp(op=2, psrc="10.0.0.5", pdst="0.0.0.0"), (ADDRESS, THEIRS)),
         (arp(op=1, psrc="10.0.0.5", pdst="10.0.0.1"), (ADDRESS, THEIRS)),
         (arp(op=1, psrc="10.0.0.5", pdst="10.0.0.5"), (ADDRESS, THEIRS)),
-        (arp(op=1, psrc="0.0.0.0", pdst="10.0.0.5"), (ADDRESS, THEIRS)),
+        (arp(op=1, psrc="0.0.0.0", pdst="10.0.0.5"), None),
         (arp(op=2, psrc="0.0.0.0", pdst="10.0.0.5"), None),
         (arp(op=3, psrc="10.0.0.5", pdst="10.0.0.5"), None),
         (arp(op=2, psrc="10.0.0.5", pdst="0.0.0.0", hwtype=6), None),
@@ -40,6 +40,10 @@ def arp(**fields: object) -> bytes:
 )
 def test_who_uses_an_address(frame: bytes, user: tuple[int, bytes] | None) -> None:
     assert user_of(frame, OURS) == user
+
+
+def test_two_servers_that_probe_one_address_do_not_take_each_other_for_its_user() -> None:
+    assert user_of(probe_frame(THEIRS, ADDRESS), OURS) is None
 
 
 def test_our_own_frames_are_no_answer() -> None:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import ctypes
 import socket
 import struct
+from collections import OrderedDict
+from typing import Final
 
 from ...core.effects import ProbeAddress
 from ...core.events import AddressProbed
@@ -11,26 +14,39 @@ from .datagrams import SendQueue
 from .interfaces import Interface
 
 _ETH_P_ARP = 0x0806
-_ARP = struct.Struct("!HHBBH6sI6sI")
-_ETHERNET = struct.Struct("!6s6sH")
+_ARP: Final = struct.Struct("!HHBBH6sI6sI")
+_ETHERNET: Final = struct.Struct("!6s6sH")
 _FRAME_SIZE = _ETHERNET.size + _ARP.size
 _REQUEST, _REPLY = 1, 2
 _IPV4 = 0x0800
 _BROADCAST = b"\xff" * 6
 _BATCH = 64  # probes sent with one system call
+_SO_ATTACH_FILTER = 26
+# Classic BPF (code, jump if true, jump if false, constant). It drops the probes of other servers, which in a burst
+# would crowd real replies out of the receive buffer.
+_HAS_SENDER = (
+    (0x20, 0, 0, 28),  # load the sender's IP address
+    (0x15, 0, 1, 0),  # if it is 0.0.0.0,
+    (0x06, 0, 0, 0),  # drop the frame,
+    (0x06, 0, 0, _FRAME_SIZE),  # else accept it
+)
+# Not a local variable: compiled code would free the buffer before the kernel reads it.
+_FILTER = ctypes.create_string_buffer(b"".join([struct.pack("HBBI", *step) for step in _HAS_SENDER]))
 
 
 class Prober:
-    """Sends ARP probes on one client interface. Raises OSError if the socket cannot be opened.
+    """The ARP socket of one client interface. Raises OSError if it cannot be opened.
 
-    It exists only while probes are outstanding, so that other ARP traffic does not wake the daemon.
+    Close it once :meth:`is_done`, so that the link's ARP traffic does not wake the daemon.
     """
 
     def __init__(self, interface: Interface) -> None:
         self._interface = interface
-        self._pending: dict[int, float] = {}  # address -> reply deadline
+        self._pending: OrderedDict[int, float] = OrderedDict()  # timeouts by address, the oldest probe first
         self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
         try:
+            header = struct.pack("HP", len(_HAS_SENDER), ctypes.addressof(_FILTER))
+            self._socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, header)
             self._socket.bind((interface.name, _ETH_P_ARP))
         except OSError:
             self._socket.close()
@@ -43,7 +59,9 @@ class Prober:
 
     def probe(self, effect: ProbeAddress, now: float) -> None:
         """Queue a probe for :meth:`flush`."""
+        self._expire(now)
         self._pending[effect.address] = now + effect.timeout_s
+        self._pending.move_to_end(effect.address)
         self._requests.add(probe_frame(self._interface.mac or bytes(6), effect.address))
 
     def flush(self) -> list[OSError]:
@@ -63,9 +81,13 @@ class Prober:
                 return AddressProbed(self._interface.name, user[0], True, user[1])
 
     def is_done(self, now: float) -> bool:
-        """Return whether no probe is outstanding."""
-        self._pending = {address: until for address, until in self._pending.items() if until >= now}
+        """Return whether all probes have been answered or have timed out."""
+        self._expire(now)
         return not self._pending
+
+    def _expire(self, now: float) -> None:
+        while self._pending and self._pending[next(iter(self._pending))] < now:
+            self._pending.popitem(last=False)
 
     def close(self) -> None:
         """Close the socket."""
@@ -73,25 +95,24 @@ class Prober:
 
 
 def probe_frame(mac: bytes, address: int) -> bytes:
-    """Build an ARP probe (RFC 5227 2.1.1). Its sender address is 0.0.0.0, so it updates no ARP cache."""
+    """Build an ARP probe (RFC 5227 2.1.1). Its sender address is 0.0.0.0, so no cache learns from it."""
     arp = _ARP.pack(1, _IPV4, 6, 4, _REQUEST, mac, 0, bytes(6), address)
     return _ETHERNET.pack(_BROADCAST, mac, _ETH_P_ARP) + arp
 
 
 def user_of(frame: bytes, own_mac: bytes) -> tuple[int, bytes] | None:
-    """Return the IP address that an ARP frame's sender uses or probes (RFC 5227 2.1.1), and its MAC address.
+    """Return the IPv4 and hardware address of an ARP frame's sender; None for own or malformed frames and probes.
 
-    Returns None for this host's own frames and for anything but Ethernet ARP.
+    A probe does not show that its target is in use: other DHCP servers on the link probe the same reserved addresses. A
+    host that probes for itself at that moment sees this server's probe and backs off (RFC 5227 2.1.1).
     """
     if len(frame) < _FRAME_SIZE:
         return None
     _, _, ethertype = _ETHERNET.unpack_from(frame)
-    hardware, protocol, hardware_size, protocol_size, operation, sender_mac, sender, _, target = _ARP.unpack_from(
+    hardware, protocol, hardware_size, protocol_size, operation, sender_mac, sender, _, _ = _ARP.unpack_from(
         frame, _ETHERNET.size
     )
     is_arp = (ethertype, hardware, protocol, hardware_size, protocol_size) == (_ETH_P_ARP, 1, _IPV4, 6, 4)
     if not is_arp or sender_mac == own_mac or operation not in (_REQUEST, _REPLY):
         return None
-    if sender:
-        return sender, sender_mac
-    return (target, sender_mac) if operation == _REQUEST else None
+    return (sender, sender_mac) if sender else None
