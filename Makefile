@@ -132,7 +132,12 @@ evaluation: venv-dev ## measure simulated swarms, write docs/evaluation.md (EVAL
 sim: venv-dev ## simulate small swarms for a while (SIM_ARGS="--seeds 1000 --jobs 4" for more)
 	@$(BIN)/ddhcp-sim $(SIM_ARGS)
 
-bench: compiled ## measure this server and its peers side by side (as root)
+build/kea.stamp: tools/debian-root
+	@echo "Unpacking Debian 13's Kea"
+	@tools/debian-root trixie $$(dpkg --print-architecture) build/roots/kea kea-dhcp4-server kea-admin
+	@touch $@
+
+bench: compiled build/kea.stamp ## measure this server and its peers side by side (as root)
 	@tools/unpack bench
 	@$(BIN)/python -m bench $(BENCH_ARGS)
 

@@ -43,7 +43,7 @@ class Link(Protocol):
 
 
 class Clients:
-    """Clients behind a link, and the one server that they hear of first.
+    """Clients behind a link. Each stays with the server whose offer it took.
 
     ``clock`` counts nanoseconds. ``addresses``: per client the address that it holds, as an integer, 0 for none.
     ``asking``: per client, whether it has chosen an offer. ``foreign`` counts the replies that no client waits for.
@@ -59,8 +59,8 @@ class Clients:
         self._frames = frames
         self._xids = [-1] * frames.count
         self._tag = 0
-        self._server_id = 0
-        self._server_mac = b""
+        self._servers: dict[bytes, tuple[int, bytes]] = {}  # identifier and MAC address, by the latter
+        self._offerers: dict[int, tuple[int, bytes]] = {}  # the same by offered address
 
     def discover(self, client: int) -> None:
         """Have the client begin: its next message is a new DISCOVER."""
@@ -71,11 +71,11 @@ class Clients:
     def choose(self, client: int, address: int) -> None:
         """Have the client that sent a DISCOVER ask for the ``address`` it was offered."""
         self.asking[client] = 1
-        self._frames.request(client, address, self._server_id)
+        self._frames.request(client, address, self._offerers[address][0])
 
     def renew(self, client: int) -> None:
         """Prepare the client, which holds an address, for renewals; each needs :meth:`begin_exchange`."""
-        self._frames.renew(client, self.addresses[client], self._server_id, self._server_mac)
+        self._frames.renew(client, self.addresses[client], *self._offerers[self.addresses[client]])
 
     def begin_exchange(self, client: int) -> None:
         """Give the client's next message a transaction id of its own."""
@@ -98,8 +98,8 @@ class Clients:
                 xid, kind, address, owner = reply.xid, reply.kind, reply.address, reply.client
             client = xid & MAX_CLIENTS - 1
             if owner == client < known and xids[client] == xid:
-                if kind == OFFER and not self._server_id:
-                    self._learn(index)
+                if kind == OFFER:
+                    self._offerers[address] = self._sender(index)
                 found.append((client, kind, address))
             else:
                 self.foreign += 1
@@ -125,10 +125,15 @@ class Clients:
                 return True
         return False
 
-    def _learn(self, index: int) -> None:
-        """Who the server is; it stays the same as long as the clients live."""
+    def server_of(self, client: int) -> int:
+        """Return the identifier of the client's server, 0 if it holds no address."""
+        return self._offerers.get(self.addresses[client], (0, b""))[0]
+
+    def _sender(self, index: int) -> tuple[int, bytes]:
+        """Return the identifier and MAC address of a reply's server. Only its first reply is parsed."""
         start = self.link.starts[index]
-        offer = parse_reply(self.link.incoming, start, self.link.length(index))
-        if offer is not None:
-            self._server_id = offer.server_id
-            self._server_mac = bytes(self.link.incoming[start + 6 : start + 12])
+        mac = bytes(self.link.incoming[start + 6 : start + 12])
+        if mac not in self._servers:
+            offer = parse_reply(self.link.incoming, start, self.link.length(index))
+            self._servers[mac] = offer.server_id if offer is not None else 0, mac
+        return self._servers[mac]

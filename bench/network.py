@@ -16,7 +16,8 @@ from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.network import Network
 
 CLIENTS_END = layout.realm_uplink(0)  # of the first realm's link
-_BEHIND = IPv4Address("10.77.255.253")  # outside every pool
+LAN_END = "clients"  # the clients' interface on a LAN
+BEHIND = IPv4Address("10.77.255.253")  # outside every pool
 _BEHIND_MAC = "02:de:00:00:00:02"
 
 
@@ -40,7 +41,26 @@ def realms(count: int = 1) -> Iterator[Network]:
         network.stop()
 
 
-def _give_address(realm: int) -> None:
+@contextmanager
+def lan(count: int) -> Iterator[None]:
+    """Put so many servers, with consecutive addresses, and ``LAN_END`` on one bridge."""
+    bridge, port = layout.realm_bridge(0), f"{LAN_END}-port"
+    with realms(count):
+        for realm in range(count):
+            reset = [f"link set {INTERFACE} {change}" for change in ("down", f"address 02:de:0:0:1:{realm:x}", "up")]
+            _ip(reset, realm)
+            _give_address(realm, ADDRESS.ip + realm)
+            _ip([f"route add {ADDRESS.ip + other} dev {INTERFACE}" for other in range(count) if other != realm], realm)
+        _ip([f"link add {LAN_END} address {_BEHIND_MAC} up type veth peer name {port}"])
+        try:
+            _ip([f"link set {each} master {bridge} up" for each in (port, *map(layout.realm_uplink, range(count)))])
+            subprocess.run(["bridge", "fdb", "replace", _BEHIND_MAC, "dev", port, "master", "static"], check=True)
+            yield
+        finally:
+            _ip([f"link delete {LAN_END}"])
+
+
+def _give_address(realm: int, address: IPv4Address = ADDRESS.ip) -> None:
     """Let the realm's server have its address, and very many clients.
 
     Answers to renewing clients go to their addresses. Thousands of neighbours would exceed the kernel's table (and its
@@ -48,10 +68,14 @@ def _give_address(realm: int) -> None:
     """
     changes = [
         f"address flush dev {INTERFACE} scope global",
-        f"address add {ADDRESS} dev {INTERFACE}",
-        f"neighbor add {_BEHIND} lladdr {_BEHIND_MAC} dev {INTERFACE} nud permanent",
-        f"route add {_BEHIND}/32 dev {INTERFACE}",
-        *(f"route add {half} via {_BEHIND} dev {INTERFACE} src {ADDRESS.ip}" for half in ADDRESS.network.subnets()),
+        f"address add {address}/{ADDRESS.network.prefixlen} dev {INTERFACE}",
+        f"neighbor add {BEHIND} lladdr {_BEHIND_MAC} dev {INTERFACE} nud permanent",
+        f"route add {BEHIND}/32 dev {INTERFACE}",
+        *(f"route add {half} via {BEHIND} dev {INTERFACE} src {address}" for half in ADDRESS.network.subnets()),
     ]
-    command = ["ip", "-n", layout.node_namespace(realm), "-batch", "-"]
-    subprocess.run(command, input="\n".join(changes), check=True, capture_output=True, text=True)
+    _ip(changes, realm)
+
+
+def _ip(changes: Sequence[str], realm: int | None = None) -> None:
+    namespace = [] if realm is None else ["-n", layout.node_namespace(realm)]
+    subprocess.run(["ip", *namespace, "-batch", "-"], input="\n".join(changes), check=True, text=True)

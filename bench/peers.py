@@ -77,7 +77,7 @@ def all_peers() -> list[Peer]:
             "ddhcp",
             _ddhcp_missing,
             _start_ddhcp,
-            f"SQLite, full sync before each ACK; {_KIND}",
+            f"-L -t {TENTATIVE_S} -b {BLOCK_BITS} -s CLIENTS; SQLite, full sync before each ACK; {_KIND}",
             (daemon_python(), "-V"),
             control_socket="ctl",
         ),
@@ -236,35 +236,38 @@ def _start_kea_single(directory: Path, spares: int) -> Start:
     return _start_kea(directory, threads=0)
 
 
-def _start_kea(directory: Path, threads: int) -> Start:
+def kea_settings(directory: Path, threads: int) -> dict[str, object]:
+    """Return the Dhcp4 section of Kea's configuration."""
     subnet = {
+        "id": 1,
         "subnet": str(ADDRESS.network),
         "pools": [{"pool": f"{POOL_FIRST} - {POOL_LAST}"}],
         "option-data": [{"name": "routers", "data": str(ADDRESS.ip)}],
     }
     store = {"type": "memfile", "persist": True, "name": str(directory / "leases.csv"), "lfc-interval": 0}
-    configuration = {
-        "Dhcp4": {
-            "interfaces-config": {"interfaces": [INTERFACE], "dhcp-socket-type": "raw"},
-            "lease-database": store,
-            "multi-threading": {
-                "enable-multi-threading": threads > 0,
-                "thread-pool-size": threads,
-                "packet-queue-size": 256,
-            },
-            "valid-lifetime": LEASE_TIME_S,
-            "subnet4": [subnet],
-            "loggers": [
-                {
-                    "name": "kea-dhcp4",
-                    "severity": "ERROR",
-                    "output_options": [{"output": str(directory / "kea.log")}],
-                }
-            ],
-        }
+    return {
+        "interfaces-config": {"interfaces": [INTERFACE], "dhcp-socket-type": "raw"},
+        "lease-database": store,
+        "multi-threading": {
+            "enable-multi-threading": threads > 0,
+            "thread-pool-size": threads,
+            "packet-queue-size": 256,
+        },
+        "valid-lifetime": LEASE_TIME_S,
+        "subnet4": [subnet],
+        "loggers": [
+            {
+                "name": "kea-dhcp4",
+                "severity": "ERROR",
+                "output_options": [{"output": str(directory / "kea.log")}],
+            }
+        ],
     }
+
+
+def _start_kea(directory: Path, threads: int) -> Start:
     path = directory / "kea.conf"
-    path.write_text(json.dumps(configuration))
+    path.write_text(json.dumps({"Dhcp4": kea_settings(directory, threads)}))
     places = dict.fromkeys(("KEA_PIDFILE_DIR", "KEA_LOCKFILE_DIR"), str(directory))
     return Start([program("kea-dhcp4") or "kea-dhcp4", "-c", str(path)], places)
 

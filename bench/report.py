@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.statistics import quantile_ms, ratio
+from ddhcp import __version__
 
 WIDTH = 80
 _NAME_WIDTH = 10
@@ -125,6 +126,7 @@ def machine(directory: Path) -> dict[str, object]:
     with open("/proc/meminfo") as information:
         memory_kb = int(information.readline().split()[1])
     return {
+        "version": __version__,
         "processor": models[0] if models else platform.machine(),
         "cores": os.cpu_count(),
         "memory_mb": memory_kb // 1024,

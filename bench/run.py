@@ -14,7 +14,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from bench import node_cases
+from bench import headline, node_cases
+from bench.document import headline_table
 from bench.loadgen import resident_mb
 from bench.network import CLIENTS_END, inside, realms
 from bench.peers import AVALANCHE_SPARES, BLOCK_BITS, Peer, all_peers, version
@@ -119,9 +120,7 @@ class _running:
             time.sleep(POLL_S)
 
 
-def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command line; returns the exit status: 0 if all that is installed was measured, our daemon included."""
-    peers = all_peers()
+def _parse(arguments: Sequence[str] | None, peers: Sequence[Peer]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="bench", description=__doc__)
     parser.add_argument("--clients", type=int, default=2000, metavar="N", help="new clients per run")
     parser.add_argument("--window", type=int, default=64, metavar="W", help="clients in flight")
@@ -134,17 +133,46 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument(
         "--idle", type=float, default=100.0, metavar="SECONDS", help="listening to idle meshes; 0: none"
     )
+    parser.add_argument("--headline", action="store_true", help="only compare default settings with Kea")
     parser.add_argument("--no-node", action="store_true", help="only compare servers, without what concerns ours alone")
     parser.add_argument("--only", action="append", choices=[peer.name for peer in peers], metavar="NAME")
     parser.add_argument("--json", type=Path, default=ROOT / "build" / "bench.json", metavar="PATH")
-    options = parser.parse_args(arguments)
+    return parser.parse_args(arguments)
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """Run the command line. Returns 0 if ddhcp and all installed servers were measured."""
+    peers = all_peers()
+    options = _parse(arguments, peers)
     if os.geteuid() != 0:
         say("bench: needs root, for network namespaces and packet sockets")
         return 2
     kernel.isolate()
     with tempfile.TemporaryDirectory(prefix="ddhcp-bench-") as directory:
         found = machine(Path(directory))
+    defaults = None
+    if not options.only:
+        try:
+            defaults = headline.measure(options.runs, say)
+        except OSError as error:
+            say(f"bench: {error}")
+            return 1
+        print(f"{headline_table(defaults)}\n", flush=True)
     chosen = [peer for peer in peers if not options.only or peer.name in options.only]
+    results, alone = ({}, None) if options.headline else _measure_tuned(chosen, options)
+    print(describe(found))
+    options.json.parent.mkdir(parents=True, exist_ok=True)
+    settings = {name: getattr(options, name) for name in ("clients", "window", "rounds", "runs", "avalanche", "within")}
+    found["taken_s"] = round(time.monotonic() - _began)
+    found["load_after"] = round(os.getloadavg()[0], 2)
+    report = {"machine": found, "settings": settings, "headline": defaults, "servers": results, "node": alone}
+    options.json.write_text(json.dumps(report, indent=2) + "\n")
+    say(f"written to {options.json}; `make performance` puts it into docs/performance.md")
+    return int(any("broken" in result for result in results.values()) or "missing" in results.get(chosen[0].name, {}))
+
+
+def _measure_tuned(chosen: Sequence[Peer], options: argparse.Namespace) -> tuple[dict[str, Any], dict[str, Any] | None]:
+    """Compare a tuned ddhcp with the other servers, then measure the cases that concern ddhcp alone."""
     with_node = not options.no_node and not options.only
     idle = None
     if with_node and options.idle:
@@ -153,22 +181,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
         time.sleep(IDLE_START_S)
     try:
         results = _measure_all(chosen, options)
-        print(f"{table(results, peers[0].name)}\n\n{describe(found)}", flush=True)
+        print(f"{table(results, all_peers()[0].name)}\n", flush=True)
         alone = node_cases.measure(say, _environment(), idle) if with_node else None
     finally:
         if idle is not None:
             idle.stop()
     if alone is not None:
-        print(f"\n{node_cases.describe(alone)}")
-    options.json.parent.mkdir(parents=True, exist_ok=True)
-    settings = {name: getattr(options, name) for name in ("clients", "window", "rounds", "runs", "avalanche", "within")}
-    found["taken_s"] = round(time.monotonic() - _began)
-    found["load_after"] = round(os.getloadavg()[0], 2)
-    options.json.write_text(
-        json.dumps({"machine": found, "settings": settings, "servers": results, "node": alone}, indent=2) + "\n"
-    )
-    say(f"written to {options.json}; `make performance` puts it into docs/performance.md")
-    return 1 if any("broken" in result for result in results.values()) or "missing" in results[chosen[0].name] else 0
+        print(f"{node_cases.describe(alone)}\n")
+    return results, alone
 
 
 def _measure_all(peers: Sequence[Peer], options: argparse.Namespace) -> dict[str, dict[str, Any]]:

@@ -24,36 +24,38 @@ def results() -> dict[str, Any]:
     kea = {"acquire": {**CLOSED, "per_s": 2000.0, "server_cpu_us": 100.0}, "renew": {**CLOSED, "per_s": 2000.0}}
     machine = {
         "cores": 2, "processor": "some", "kernel": "6", "python": "3.11", "memory_mb": 24000, "sync_p50_ms": 0.2,
-        "load_before": 0.1, "load_after": 2.0, "taken_s": 480,
+        "version": "0.3.0", "load_before": 0.1, "load_after": 2.0, "taken_s": 480,
     }  # fmt: skip
     settings = {"clients": 2000, "window": 64, "rounds": 10, "runs": 3, "avalanche": 5000, "within": 1.0}
     servers = {"ddhcp": ours, "kea-2": kea, "dnsmasq": {"missing": "it is not installed"}}
     return {"machine": machine, "settings": settings, "servers": servers, "node": None}
 
 
-def goal(found: dict[str, Any], name: str) -> str:
-    return next(line for line in SECTIONS["goals"](found).splitlines() if line.startswith(f"| {name}"))
+def detail(found: dict[str, Any], name: str) -> str:
+    return next(line for line in SECTIONS["details"](found).splitlines() if line.startswith(f"| {name}"))
 
 
-def test_a_goal_has_its_figure_and_whether_it_is_met() -> None:
-    assert goal(results(), "New clients").endswith("| 0.50 × Kea's rate, for 0.50 × its processor time | no |")
-    assert goal(results(), "5,000 new clients").endswith(
-        "| 5,000 bound after 2.90 s, 0 twice, 3 retries, at most 1 of one | yes |"
-    )
-    assert goal(results(), "Unloaded").endswith("| 0.20 ms and 1.20 ms | no |")
-    assert "1.50 × Kea's rate" in goal(results(), "Renewals")
+def test_a_case_has_its_figures() -> None:
+    assert detail(results(), "Median latency").endswith("| OFFER 0.20 ms, ACK 1.20 ms |")
 
 
 def test_what_was_not_measured_is_said() -> None:
-    assert goal(results(), "Start with 100,000 leases").endswith("| not measured | open |")
+    assert detail(results(), "Start with 100,000 leases").endswith("| not measured |")
 
 
-@pytest.mark.parametrize(("peak", "verdict"), [(1, "open"), (3, "no")])
-def test_a_goal_is_not_met_by_a_comparison_with_what_was_not_there(peak: int, verdict: str) -> None:
-    idle = {"ours": {"packets": 10, "bytes": 850, "seconds": 120, "peak": peak, "cpu_share": 0.0}}
-    found = {**results(), "node": {"idle": idle}}
-    assert goal(found, "Idle mesh").endswith(f"| {verdict} |")
-    assert goal(found, "Renewals").endswith("| open |")
+def test_a_headline_run_leaves_the_other_sections_alone() -> None:
+    row = {
+        "burst": {"slowest_ms": 400.0, "retries": 1}, "acquire": {**CLOSED, "retries": 2},
+        "renew": {"per_s": 3000.0, "retries": 4}, "memory": {"idle_mb": 25.0, "lease_bytes": 500},
+    }  # fmt: skip
+    headline = {
+        "kea": "2.6.3", "is_compiled": True, "rows": {"ddhcp": row}, "perfdhcp": {"offered_per_s": 800, "per_s": 790.0},
+        "recovery": {"leases": 50_000, "seconds": 4.0, "slowest_ms": 30.0},
+    }  # fmt: skip
+    kept = f"{MARK.format('servers')}\nold\n{END}"
+    filled = fill(f"{MARK.format('headline')}{END}{kept}", {**results(), "servers": {}, "headline": headline})
+    assert "| ddhcp | 400 | 1,000 | 50 | 3,000 | 7 |" in filled
+    assert filled.endswith(kept)
 
 
 def flat_case(block_size: int, network: str, new_us: float, mean_us: float) -> dict[str, Any]:
@@ -63,14 +65,13 @@ def flat_case(block_size: int, network: str, new_us: float, mean_us: float) -> d
     }  # fmt: skip
 
 
-@pytest.mark.parametrize(("dearest_us", "verdict"), [(44.0, "yes"), (44.5, "no")])
-def test_pools_are_compared_within_one_block_size(dearest_us: float, verdict: str) -> None:
+def test_pools_are_compared_within_one_block_size() -> None:
     flat = [
         flat_case(4, "10.0.0.0/24", 30.0, 50.0), flat_case(4, "10.0.0.0/8", 30.0, 50.0),
-        flat_case(32, "10.0.0.0/24", 22.0, 40.0), flat_case(32, "10.0.0.0/8", 22.0, dearest_us),
+        flat_case(32, "10.0.0.0/24", 22.0, 40.0), flat_case(32, "10.0.0.0/8", 22.0, 44.0),
     ]  # fmt: skip
     found = {**results(), "node": {"flat": flat}}
-    assert goal(found, "The same cost").endswith(f"| the dearest {dearest_us / 40:.2f} × the cheapest | {verdict} |")
+    assert detail(found, "CPU time").endswith("| varies by 1.10 × |")
 
 
 def test_a_server_that_is_missing_has_no_line() -> None:
