@@ -382,7 +382,7 @@ class Limits:
     identities_per_mac: int = 64
     discover_per_s: float = 5.0
     discover_burst: int = 64
-    total_discover_per_s: float = 5000.0
+    total_discover_per_s: float = 10_000.0
     total_discover_burst: int = 20_000
     nak_per_s: float = 0.5
     nak_burst: int = 5

@@ -130,7 +130,7 @@ PREFER_AVAILABILITY = Setting(
 )  # fmt: skip
 MAX_NEW_BLOCKS = Setting(
     "claiming.max-new-blocks", Whole(1, 65536), core.DEFAULT_MAX_NEW_BLOCKS_PER_MIN,
-    "Maximum blocks claimed per minute",
+    "Maximum number of blocks that this node claims per minute in one subnet",
     reloadable=True,
 )  # fmt: skip
 LEARNING_PHASE = Setting(

@@ -30,14 +30,14 @@ class BlockSelector(Component):
         super().__init__(state)
         self._placement = placement
         self._keepers = keepers
-        self._former: OrderedDict[int, None] = OrderedDict()  # the latest that ceased to be ours last
+        self._former: OrderedDict[int, None] = OrderedDict()  # the most recent last
 
     def let_go(self, index: int) -> None:
-        """Block ``index``, ours up to now, is not, or may become free."""
+        """Remember a block that this node no longer owns."""
         remember(self._former, index, None, MAX_FORMER)
 
     def choose(self, wanted: int, now: float, zone: int = 0) -> list[int]:
-        """Up to ``wanted`` FREE blocks of a zone, the best first."""
+        """Return up to ``wanted`` FREE blocks of a zone, the best first."""
         self._placement.look(now)
         chosen: dict[int, None] = {}
         for index in self._candidates(zone, CANDIDATES * (wanted + 3), now):
@@ -49,7 +49,7 @@ class BlockSelector(Component):
         return list(chosen)
 
     def _candidates(self, zone: int, count: int, now: float) -> Iterator[int]:
-        """Blocks that may be of a zone, and free, the best first. Some come twice."""
+        """Yield candidates, the best first. Some are repeated, taken or outside the zone."""
         table, rng, count = self._table, self._context.rng, min(count, MAX_CANDIDATES)
         blocks = self._leases.plan.blocks_of(zone)
         if not self._context.has(Remedy.BLOCK_CHOICE):  # as classic nodes do that start within one second

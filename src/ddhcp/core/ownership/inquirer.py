@@ -1,13 +1,11 @@
-"""Claiming blocks: those who have a say agree first, then everybody is asked three times.
-
-How many blocks are needed is in ``spare_addresses.py``, and who has a say in ``keepers.py``.
-"""
+"""Claim blocks: obtain the keepers' consent, then multicast three inquiries to which any node may object."""
 
 from __future__ import annotations
 
 import logging
 import math
 from collections.abc import Iterable
+from typing import Final
 
 from ...swarm import MAX_INQUIRIES_PER_PACKET
 from ..membership.learning import LISTENED_S, Learning
@@ -15,19 +13,22 @@ from ..remedies import Remedy
 from ..state.blocks import Block, BlockEvent, BlockState
 from ..state.component import Component, State
 from ..state.peers import Peer
+from ..state.timers import Timers
 from .block_selection import BlockSelector
 from .keepers import ASK_AGAIN_S, CONSENT_WITHIN_S, Keepers
 from .registry import Registry
 from .spare_addresses import MAX_CLAIMING, SpareAddresses
 
-INQUIRIES = 3  # before a block is owned: any other node that owns or wants it has three chances to say so
-BURST_GAP_S = 0.001  # between inquiries that are not spread over t, as classic nodes send them
-URGENT_GAP_S = 0.15  # between inquiries for a block that a client waits for: it asks again after 2 s or more
-SOON_GAP_S = 0.5  # the same for a free block, by a node that has listened for a while
+INQUIRIES: Final = 3  # any other node that owns or wants the block has three chances to object
+# Intervals between inquiries that are shorter than a third of the tentative timeout.
+SOON_GAP_S: Final = 0.5  # for a free block that is needed soon, at a node that has listened for a while
+URGENT_GAP_S: Final = 0.15  # for a block whose client waits; it retransmits after 2 s or more
+LAN_BURST_GAP_S: Final = 0.04  # for a free block during a burst, at a node without peers other than its partners
+UNSPACED_GAP_S: Final = 0.001  # as classic nodes send them
 
 
 class Inquirer(Component):
-    """Claims blocks, until they are to be owned."""
+    """Takes blocks through the CLAIMING state. ``supply`` is that of zone 0; those of subnets are created on demand."""
 
     def __init__(
         self,
@@ -42,17 +43,22 @@ class Inquirer(Component):
         self._learning = learning
         self._choice = choice
         self._keepers = keepers
-        self._supply = supply
+        self._state = state
+        self._plan = self._leases.plan
+        self._supplies = {0: supply}
+        self._retries: Timers[int] = Timers()  # by zone
         self._registry = registry
         self._next_at = math.inf
-        self._not_before = -math.inf  # nothing leaves before this, as far as is known
+        self._not_before = -math.inf  # the link is not expected to work earlier
+        self._hurried_at = -math.inf
         self._is_pool_full = False
 
     def deadline(self) -> float:
-        """When :meth:`run` has something to do while the link works; infinity if never."""
-        return self._supply.retry_at if self._registry.is_used else min(self._next_at, self._supply.retry_at)
+        """Return when :meth:`run` is due while the link works, infinity if never."""
+        retry_at = self._retries.next_at()
+        return retry_at if self._registry.is_used else min(self._next_at, retry_at)
 
-    # --- which --------------------------------------------------------------------------------------
+    # --- selection ----------------------------------------------------------------------------------
 
     def _may_claim(self) -> bool:
         return self._context.link_up and not self._context.stopping and not self._learning.is_under_way
@@ -67,43 +73,47 @@ class Inquirer(Component):
         if len(self._table.claiming) < MAX_CLAIMING and self._keepers.may_choose(index, now):
             self.want(index, now)
 
-    def ensure_supply(self, now: float) -> None:
-        """Begin claiming when the free leases do not cover the spares and the waiting clients."""
-        waiting = self._demand.at_home
-        has_clients = self._context.config.serves_clients and (self._demand.is_at_home or waiting > 0)
-        wanted = self._supply.missing_blocks(waiting, now) if has_clients and self._may_claim() else 0
-        if not wanted:
+    def ensure_supply(self, now: float, zone: int = 0) -> None:
+        """Begin claiming if a zone's free addresses do not cover the spares, the waiting clients and the forecast."""
+        waiting = self._demand.in_zone(zone)
+        has_clients = zone > 0 or (self._context.config.serves_clients and (self._demand.is_at_home or waiting > 0))
+        if not has_clients or not self._may_claim():
             return
-        chosen = self._choice.choose(wanted, now)
-        self._supply.note_begun(len(chosen), wanted, waiting, now)
-        if chosen:
-            self._is_pool_full = False
+        supply = self._supply_of(zone)
+        if wanted := supply.missing_blocks(waiting, now):
+            chosen = self._choice.choose(wanted, now, zone)
+            supply.note_begun(len(chosen), wanted, waiting, now)
             self._claim_free(chosen, now)
-        elif not self._table.claiming and self._leases.free_count == 0 and waiting and not self._is_pool_full:
-            self._is_pool_full = True
-            self._tell_full(waiting)
+            if zone:
+                (self._demand.full.add if len(chosen) < wanted else self._demand.full.discard)(zone)
+            elif chosen:
+                self._is_pool_full = False
+            elif waiting and not (self._table.claiming or self._leases.free_count or self._is_pool_full):
+                self._is_pool_full = True
+                self._log_full(waiting)
+        if now >= self._hurried_at + LAN_BURST_GAP_S and supply.is_lan_burst(now):
+            self._hurry(now)
+        if supply.retry_at < self._retries.at(zone) and (waiting or zone not in self._demand.full):
+            self._retries.set(zone, supply.retry_at)
 
-    def _tell_full(self, waiting: int) -> None:
+    def _supply_of(self, zone: int) -> SpareAddresses:
+        if self._plan is not self._leases.plan:  # zones may have been renumbered
+            self._plan, self._supplies = self._leases.plan, {0: self._supplies[0]}
+        supply = self._supplies.get(zone)
+        if supply is None:
+            supply = self._supplies[zone] = SpareAddresses(self._state, zone)
+        return supply
+
+    def _log_full(self, waiting: int) -> None:
         if len(self._table.free):
-            advice = "a silent node may own or claim the rest; clients wait until it is back or its promise has ended"
+            advice = "a silent node may own or claim the rest; clients wait until it is back or its claim expires"
         else:
             advice = "clients wait until leases end; use a larger pool (-N), shorter leases or smaller blocks (-b)"
         pool = str(self._context.pool)
         self._context.log(logging.WARNING, "pool-full", pool=pool, waiting=waiting, advice=advice)
 
-    def supply_zone(self, zone: int, missing: int, now: float) -> None:
-        """Begin claiming free blocks of a zone but 0 until ``missing`` addresses are to come."""
-        claiming = self._table.claiming
-        under_way = sum(self._leases.plan.is_useful(index, zone) for index in claiming)
-        wanted = min(-(-missing // self._context.pool.block_size) - under_way, MAX_CLAIMING - len(claiming))
-        if wanted > 0 and self._may_claim():
-            chosen = self._choice.choose(wanted, now, zone)
-            (self._demand.full.discard if chosen else self._demand.full.add)(zone)
-            self._claim_free(chosen, now)
-
     def left_s(self, now: float) -> float:
-        """How long it takes until a block of those that are being claimed is this node's, if nobody objects; infinity
-        if there are none."""
+        """Return the time until the next claim completes if nobody objects, infinity if none is under way."""
         return min(
             (
                 block.next_inquiry_at - now + (INQUIRIES - block.claim_count) * block.inquiry_gap_s
@@ -115,20 +125,33 @@ class Inquirer(Component):
     # --- begin --------------------------------------------------------------------------------------
 
     def _claim_free(self, indices: list[int], now: float) -> None:
-        has_listened = now - self._context.link_up_at >= LISTENED_S
-        is_wanted_soon = has_listened and (self._demand.total > 0 or not self._table.ours or bool(self._peers.partners))
+        is_needed = self._demand.total > 0 or not self._table.ours or bool(self._peers.partners)
         blocks = [self._table.apply(index, BlockEvent.WE_INQUIRE) for index in indices]
-        self.begin(blocks, now, SOON_GAP_S if is_wanted_soon else math.inf, were_free=True)
+        self.begin(blocks, now, SOON_GAP_S if is_needed and self._has_listened(now) else math.inf, were_free=True)
+
+    def _has_listened(self, now: float) -> bool:
+        return now - self._context.link_up_at >= LISTENED_S
+
+    def _hurry(self, now: float) -> None:
+        """Speed up the claims of free blocks. Between partners it is shares and consent that prevent double claims."""
+        self._hurried_at = now
+        if not self._context.is_careful or not self._has_listened(now):
+            return
+        for block in self._table.claiming.values():
+            if block.was_free and block.inquiry_gap_s > LAN_BURST_GAP_S:
+                block.inquiry_gap_s = LAN_BURST_GAP_S
+                if block.claim_count:
+                    block.next_inquiry_at = min(block.next_inquiry_at, now + LAN_BURST_GAP_S)
+                    self._next_at = min(self._next_at, block.next_inquiry_at)
 
     def begin(self, blocks: Iterable[Block], now: float, gap_s: float = math.inf, *, were_free: bool = False) -> None:
-        """These blocks are CLAIMING now. Three inquiries take t, or less if ``gap_s`` between two is shorter.
-        ``were_free``: else they had owners."""
+        """Schedule the inquiries for blocks that have entered CLAIMING, at most ``gap_s`` apart."""
         is_spaced = self._context.has(Remedy.SPACED_INQUIRIES)
         for block in blocks:
             block.was_free = were_free
             block.inquiry_gap_s = min(gap_s, self._context.config.tentative_timeout_s / INQUIRIES)
             if not is_spaced:
-                block.inquiry_gap_s = BURST_GAP_S
+                block.inquiry_gap_s = UNSPACED_GAP_S
             self._begin(block, now)
 
     def _begin(self, block: Block, now: float) -> None:
@@ -139,23 +162,26 @@ class Inquirer(Component):
         self._registry.ask_soon(now)
 
     def restart(self, now: float) -> None:
-        """What was asked may not have been heard, or an answer was missed: ask for everything anew, from then on."""
+        """Restart all claims at that instant, because inquiries or objections may have been lost."""
         self._not_before = now
         for block in self._table.claiming.values():
             self._begin(block, now)
 
-    # --- go on --------------------------------------------------------------------------------------
+    # --- progress -----------------------------------------------------------------------------------
 
     def on_consent(self, block: Block, peer: Peer, now: float) -> None:
-        """A node agrees to the claim of a block. If it was the last one, the inquiries begin at once."""
+        """Record a keeper's consent; after the last one the inquiries begin at once."""
         block.consents |= {peer.address}
         if not block.claim_count and self._keepers.have_consented(block, now):
             block.next_inquiry_at = self._next_at = now
 
     def run(self, now: float) -> list[Block]:
-        """Ask what is due, and give up what the keepers do not consent to. Returns the blocks that are to be owned."""
+        """Send the due inquiries and requests for consent. Returns the blocks whose claim is complete."""
+        while (zone := self._retries.pop(now)) is not None:
+            if zone < self._leases.plan.zone_count:
+                self.ensure_supply(now, zone)
         claiming = self._table.claiming.values()
-        if self._registry.is_used:  # it alone has a say
+        if self._registry.is_used:  # the registry alone decides
             return [x for x in claiming if x.next_inquiry_at <= now and self._registry.stands(x.index, now)]
         if now < self._next_at:
             return []
@@ -180,11 +206,11 @@ class Inquirer(Component):
 
     def _has_slept(self, block: Block, now: float) -> bool:
         is_spaced = self._context.has(Remedy.SPACED_INQUIRIES)
-        return is_spaced and block.claim_count > 0 and now - block.next_inquiry_at > block.inquiry_gap_s
+        is_late = now - block.next_inquiry_at > max(block.inquiry_gap_s, URGENT_GAP_S)
+        return is_spaced and block.claim_count > 0 and is_late
 
     def _ask_for_consent(self, blocks: list[Block], now: float) -> None:
-        """Ask those who have not agreed, and give up what they do not agree to in time. A block that this node had, and
-        whose clients it knows, is not given up: it asks on, but seldom."""
+        """Request missing consents, and abandon overdue claims, except of forfeited blocks: those have clients."""
         asked: list[Block] = []
         for block in blocks:
             is_late = now - block.claimed_since >= CONSENT_WITHIN_S
@@ -197,7 +223,7 @@ class Inquirer(Component):
             asked.append(block)
         self._keepers.ask(asked, now)
         if len(asked) < len(blocks):
-            self._supply.note_in_vain(now)
+            self._supplies[0].note_in_vain(now)
 
     def _inquire(self, blocks: list[Block], now: float) -> None:
         """Multicast the next inquiry for these blocks, in as many packets as they need."""

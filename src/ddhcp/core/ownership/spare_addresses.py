@@ -1,82 +1,105 @@
-"""How many free addresses to keep ready: the spares, one for each client that waits, and what demand lets expect."""
+"""Decide how many blocks to claim for a zone, and when: for the spares, the waiting clients and the forecast."""
 
 from __future__ import annotations
 
 import math
+from typing import Final
 
 from ..state.component import Component, State
+from ..state.demand import BurstDetector, DecayingCount
 from .keepers import is_late
 
-MAX_CLAIMING = 255  # blocks inquired at a time for new clients: as many as one INQUIRE names
-SECONDS_PER_MINUTE = 60.0
-BATCH_S = 0.05  # between two beginnings: clients that come within it share the inquiries
-LOOK_AGAIN_AFTER_S = 1.0  # for free blocks, when there were too few: many clients ask in vain meanwhile
-FORGIVEN_AFTER_S = 600.0  # since the last try in vain, and the next one counts as the first
-MAX_WAIT_S = 60.0  # between two tries when no client waits
+MAX_CLAIMING: Final = 255  # blocks inquired at a time for new clients: as many as one INQUIRE names
+FORECAST_SHARE: Final = 1 / 8  # of a zone at most, or one block, is claimed for clients that have yet to come
+SECONDS_PER_MINUTE: Final = 60.0
+BATCH_S: Final = 0.05  # between two rounds of claims; clients that come within it share the inquiries
+LOOK_AGAIN_AFTER_S: Final = 1.0  # between searches for free blocks that found too few
+FORGIVEN_AFTER_S: Final = 600.0  # without a failure, after which the back-off starts over
+MAX_WAIT_S: Final = 60.0  # the longest back-off
 
 
 class SpareAddresses(Component):
-    """Foresees how many addresses are needed while a block is being claimed, and rations the claiming.
+    """Forecasts the demand in one zone, and limits the rate of claims.
 
-    Expected is as many new clients as came in the last t: a block asked for now is there in t. The count fades with
-    time, so that what a burst made us claim is given up again some time after it.
-
-    ``retry_at``: when more blocks, which are wanted, may be claimed; infinity if none are or nothing hinders.
+    A claim takes up to the tentative timeout, so the forecast is the number of clients that came in about that time. It
+    decays, and blocks that stay unused are given up. ``retry_at``: when to call :meth:`missing_blocks` again, infinity
+    if nothing was postponed.
     """
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: State, zone: int = 0) -> None:
         super().__init__(state)
-        self._taken = 0
-        self._recent = 0.0
-        self._at = -math.inf
-        self._new_blocks = float(self._context.config.max_new_blocks_per_min)
-        self._rationed_at = -math.inf
-        self._vain_tries = 0
-        self._in_vain_at = -math.inf
+        self._zone = zone
+        self._arrived = self._leases.allocated_in_zone(zone)
+        self._recent = DecayingCount(self._context.config.tentative_timeout_s)
+        self._burst = BurstDetector()
+        self._tokens = float(self._context.config.max_new_blocks_per_min)
+        self._tokens_at = -math.inf
+        self._failures = 0
+        self._failed_at = -math.inf
         self._not_before = -math.inf
         self._spares_not_before = -math.inf
         self.retry_at = math.inf
 
+    def is_lan_burst(self, now: float) -> bool:
+        """Return whether clients arrive in a burst at a node whose only peers, if any, are its reachable partners."""
+        peers = self._peers
+        if not self._burst.expected(now) or len(peers) != len(peers.partners):
+            return False
+        return not any(peer.is_unreachable for peer in peers.partners.values())
+
     def needed(self, waiting: int, now: float) -> int:
-        """How many free addresses this node should have. ``waiting``: clients that wait for one."""
-        taken = self._leases.allocated_count + waiting
-        period_s = float(self._context.config.tentative_timeout_s)
-        if now > self._at:
-            self._recent *= math.exp((self._at - now) / period_s)
-            self._at = now
-        self._recent += max(0, taken - self._taken)
-        self._taken = taken
-        most = MAX_CLAIMING * self._context.pool.block_size
-        return self._context.config.spare_leases + waiting + min(most, int(self._recent))
+        """Return how many free addresses this node should have while ``waiting`` clients have none."""
+        arrived = self._leases.allocated_in_zone(self._zone) + waiting
+        if arrived > self._arrived:
+            self._recent.add(arrived - self._arrived, now)
+            self._burst.add(arrived - self._arrived, now)
+        self._arrived = arrived
+        forecast = int(self._recent.value(now))
+        if self.is_lan_burst(now):
+            forecast = max(forecast, self._burst.expected(now))
+        block_size, share = self._context.pool.block_size, int(FORECAST_SHARE * self._leases.plan.size_of(self._zone))
+        most = min(max(share, block_size), MAX_CLAIMING * block_size)
+        return self._context.config.spare_leases + waiting + min(most, forecast)
 
     def missing_blocks(self, waiting: int, now: float) -> int:
-        """How many blocks to begin claiming now."""
-        block_size = self._context.pool.block_size
-        claiming = len(self._table.claiming)
-        late = sum(is_late(block, now) for block in self._table.claiming.values()) if waiting else 0
-        missing = self.needed(waiting, now) - self._leases.free_count - (claiming - late) * block_size
+        """Return how many blocks to begin claiming now."""
+        missing = self.needed(waiting, now) - self._leases.free_in_zone(self._zone)
         self.retry_at = math.inf
         if missing <= 0:
             return 0
         if now < self._next_try_at(waiting):
             self.retry_at = self._next_try_at(waiting)
             return 0
-        wanted = min(-(-missing // block_size), MAX_CLAIMING - claiming)
-        return max(0, min(wanted, self._ration(now)))
+        wanted = -(-missing // self._context.pool.block_size) - self._under_way(waiting, now)
+        room = MAX_CLAIMING - len(self._table.claiming)
+        if wanted > 0 >= room:
+            self.retry_at = now + LOOK_AGAIN_AFTER_S
+        if wanted > 0 and room > 0:
+            return min(wanted, room, self._ration(now))
+        if self._burst.expected(now):
+            self._not_before = now + BATCH_S  # counting the claims for every client would be slow
+        return 0
+
+    def _under_way(self, waiting: int, now: float) -> int:
+        """Count the zone's blocks that are being claimed, except those that waiting clients cannot count on."""
+        return sum(
+            self._leases.plan.is_useful(block.index, self._zone) and not (waiting > 0 and is_late(block, now))
+            for block in self._table.claiming.values()
+        )
 
     def _ration(self, now: float) -> int:
-        """How many more blocks this node may claim now (rule M9): one node's demand must not empty the pool at once."""
+        """Return how many claims the token bucket allows: one node's demand must not empty the pool at once."""
         most = float(self._context.config.max_new_blocks_per_min)
-        self._new_blocks = min(most, self._new_blocks + (now - self._rationed_at) * most / SECONDS_PER_MINUTE)
-        self._rationed_at = now
-        if self._new_blocks < 1:
+        self._tokens = min(most, self._tokens + (now - self._tokens_at) * most / SECONDS_PER_MINUTE)
+        self._tokens_at = now
+        if self._tokens < 1:
             self._context.count("swarm.claims_rationed")
             self.retry_at = now + SECONDS_PER_MINUTE / most
-        return int(self._new_blocks)
+        return int(self._tokens)
 
     def note_begun(self, blocks: int, wanted: int, waiting: int, now: float) -> None:
-        """So many of the blocks that were wanted are being claimed. If too few are to be had, look again in a while."""
-        self._new_blocks -= blocks
+        """Record that claims of so many of the wanted blocks have begun, and back off if they are too few."""
+        self._tokens -= blocks
         self._not_before = max(self._not_before, now + (BATCH_S if blocks == wanted else LOOK_AGAIN_AFTER_S))
         if blocks < wanted:
             if not waiting and now >= self._spares_not_before:
@@ -87,11 +110,10 @@ class SpareAddresses(Component):
         return self._not_before if waiting else max(self._not_before, self._spares_not_before)
 
     def note_in_vain(self, now: float) -> None:
-        """Blocks that this node wanted, or owned, went to somebody else, or not all agreed. As long as no client waits
-        for an address, the next try comes ever later: each costs others messages."""
-        if now == self._in_vain_at:
+        """Back off exponentially after a failed or lost claim. Claims for waiting clients are exempt."""
+        if now == self._failed_at:
             return  # several blocks at once count as one
-        self._vain_tries = min(self._vain_tries + 1, 16) if now - self._in_vain_at < FORGIVEN_AFTER_S else 0
-        self._in_vain_at = now
-        wait_s = min(MAX_WAIT_S, LOOK_AGAIN_AFTER_S * 2.0**self._vain_tries)
+        self._failures = min(self._failures + 1, 16) if now - self._failed_at < FORGIVEN_AFTER_S else 0
+        self._failed_at = now
+        wait_s = min(MAX_WAIT_S, LOOK_AGAIN_AFTER_S * 2.0**self._failures)
         self._spares_not_before = now + wait_s * (0.5 + self._context.rng.random())

@@ -1,13 +1,58 @@
-"""How many clients wait for an address: written where they are served, read where blocks are claimed for them."""
+"""Measure the demand for addresses: waiting clients, and the rate at which new ones arrive."""
 
 from __future__ import annotations
 
+import math
+from typing import Final
+
+BURST_WINDOW_S: Final = 0.5
+MIN_BURST: Final = 16  # clients within the window; fewer are served from the spares
+BURST_GROWTH: Final = 8  # clients expected for each one within the window, as supply lags by a claim and a probe
+MAX_BURST: Final = 4096  # clients expected at most: more than a node can serve during that lag
+
+
+class DecayingCount:
+    """Counts the events of about the last ``window_s`` seconds, by exponential decay."""
+
+    __slots__ = ("_at", "_count", "_window_s")
+
+    def __init__(self, window_s: float) -> None:
+        self._window_s = window_s
+        self._count = 0.0
+        self._at = -math.inf
+
+    def add(self, events: int, now: float) -> None:
+        """Count events."""
+        self._count = self.value(now) + events
+
+    def value(self, now: float) -> float:
+        """Return the decayed count."""
+        if now > self._at:
+            self._count *= math.exp((self._at - now) / self._window_s)
+            self._at = now
+        return self._count
+
+
+class BurstDetector(DecayingCount):
+    """Counts new clients, and extrapolates when many arrive at once."""
+
+    __slots__ = ()
+
+    def __init__(self) -> None:
+        super().__init__(BURST_WINDOW_S)
+
+    def expected(self, now: float) -> int:
+        """Return for how many more clients to prepare, 0 outside a burst."""
+        count = int(self.value(now))
+        return min(MAX_BURST, BURST_GROWTH * count) if count >= MIN_BURST else 0
+
 
 class Demand:
-    """Clients that wait. ``total``: in all zones of the pool (see ``address_plan.py``). ``at_home``: outside the
-    subnets;
-    ``is_at_home``: whether this node's own links may bring such clients. ``full``: zones in which no block was left
-    when one was last needed."""
+    """Counts the clients that wait for an address.
+
+    ``total``: in all zones. ``at_home``: in zone 0, outside the subnets. ``is_at_home``: whether this node's own links
+    serve that zone. ``full``: zones that had too few free blocks when some were last needed.
+    """
 
     __slots__ = ("_by_zone", "at_home", "full", "is_at_home", "total")
 
@@ -18,12 +63,12 @@ class Demand:
         self.full: set[int] = set()
 
     def change(self, zone: int, change: int) -> None:
-        """So many clients more (or fewer) wait for an address of ``zone``."""
+        """Adjust the number of waiting clients of a zone."""
         self._by_zone[zone] = self._by_zone.get(zone, 0) + change
         self.total += change
         if not zone:
             self.at_home += change
 
     def in_zone(self, zone: int) -> int:
-        """How many clients wait for an address of ``zone``."""
+        """Return how many clients wait for an address of ``zone``."""
         return self._by_zone.get(zone, 0)

@@ -39,7 +39,6 @@ class LeaseTable(FreeAddresses):
     """Bindings by address, and by zone and client. Operations take constant time, but for the expiry heap.
 
     ``leased_count``: leases in the blocks that this node announces; ``replica_count``: in the others.
-    ``allocated_count``: how many free addresses this node has ever offered or bound.
     """
 
     def __init__(self, plan: AddressPlan) -> None:
@@ -52,7 +51,7 @@ class LeaseTable(FreeAddresses):
         self._is_restoring = False
         self.own_indices: set[int] = set()
         self.replica_indices: set[int] = set()
-        self.offered_count = self.leased_count = self.replica_count = self.declined_count = self.allocated_count = 0
+        self.offered_count = self.leased_count = self.replica_count = self.declined_count = 0
 
     def __len__(self) -> int:
         return self._size
@@ -155,6 +154,10 @@ class LeaseTable(FreeAddresses):
     def own_in_zone(self, zone: int) -> int:
         """Return how many dynamic addresses of a zone are bound in the blocks that this node announces."""
         return self._subnets[zone].own
+
+    def allocated_in_zone(self, zone: int) -> int:
+        """Return how many free addresses of a zone this node has offered or bound since the zones last changed."""
+        return self._subnets[zone].allocated
 
     def offered_in_zone(self, zone: int) -> int:
         """Return how many addresses of a zone this node has offered."""
@@ -468,7 +471,7 @@ class LeaseTable(FreeAddresses):
         if was_taken and (new is DECLINED or not is_bound):
             subnet.clients.ended(lease)
         if is_bound and not was_taken:
-            self.allocated_count += new is not DECLINED and block.is_open and address in block.free
+            subnet.allocated += new is not DECLINED and block.is_open and address in block.free
             self._unfile(block, address)
         elif was_taken and not is_bound and address not in self._blocked and self.plan.is_for_anyone(address):
             self._file(block, address)

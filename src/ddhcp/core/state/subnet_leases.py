@@ -16,11 +16,12 @@ class SubnetLeases:
 
     ``free_count``: addresses that this node can allocate; ``with_free``: their number by block; ``free_elsewhere``:
     those of other nodes, by allocator. ``used``: bound addresses; ``own``: those of them in blocks that this node
-    announces. ``offers``: the oldest first.
+    announces. ``offers``: the oldest first. ``allocated``: free addresses that this node has ever offered or bound.
     """
 
     __slots__ = (
         "_out_of_service",
+        "allocated",
         "clients",
         "free_count",
         "free_elsewhere",
@@ -34,7 +35,7 @@ class SubnetLeases:
     def __init__(self, zone: int) -> None:
         self.zone = zone
         self.clients = ClientIndex()
-        self.free_count = self.used = self.own = 0
+        self.free_count = self.used = self.own = self.allocated = 0
         self.with_free: dict[int, int] = {}
         self.free_elsewhere: dict[bytes, int] = {}
         self.offers: dict[int, None] = {}

@@ -113,13 +113,7 @@ class Allocator(Component):
     def ensure_supply(self, zone: int, now: float) -> None:
         """Probe a zone's free addresses in advance, and claim more blocks if they run short."""
         self._conflicts.probe_ahead(zone, now)
-        if zone == 0:
-            self._inquirer.ensure_supply(now)
-            return
-        wanted = self._context.config.spare_leases + self._demand.in_zone(zone)
-        missing = wanted - self._leases.free_in_zone(zone)
-        if missing > 0:
-            self._inquirer.supply_zone(zone, missing, now)
+        self._inquirer.ensure_supply(now, zone)
 
     def refusal(self, x: Exchange, address: int, holder: Lease | None, is_selecting: bool) -> str:
         """Return why a client cannot have an unbound address that it requests, "" if it can."""
