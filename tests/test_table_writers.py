@@ -12,7 +12,7 @@ CORE = Path(__file__).resolve().parent.parent / "src" / "ddhcp" / "core"
 # Table, its methods that make one kind of change, and the code outside state/ that may call them.
 METHODS = [
     # bindings/ makes this node's decisions; replication/ applies those of the replica set.
-    ("leases", "bind forget keep_out_of_service", "bindings replication"),
+    ("leases", "bind forget extend_quarantine", "bindings replication"),
     ("leases", "note_alive untaint pop_expired replan reserve unreserve", "bindings"),
     ("leases", "end keep extend remember", "replication"),
     ("leases", "set_version", "replication failover/restore"),
@@ -21,11 +21,11 @@ METHODS = [
     ("leases", "set_own suspend_block resume_block taint_block", "ownership"),
     ("leases", "allow_allocation", "ownership replication failover"),
     ("leases", "add_block drop_block set_founder", ""),
-    ("table", "set_owner enter_claim set_lapse pop_lapsed", "ownership"),
+    ("table", "set_owner enter_claim set_expiry pop_timed_out", "ownership"),
     ("table", "apply", "ownership failover/announcement"),
     ("table", "grow block_out", "bindings/address_space"),
-    ("peers", "hear set_home", "peer_dispatch"),
-    ("peers", "set_partner set_confirmed call turned_out_ours await_word", "membership"),
+    ("peers", "note_message set_home", "peer_dispatch"),
+    ("peers", "set_partner set_confirmed set_name mark_identified assume_active", "membership"),
     ("peers", "note_claim note_missing", "ownership"),
     (
         "replica_sets",

@@ -85,8 +85,8 @@ def test_sizes_agree_with_the_addresses_of_the_blocks(bounds: list[tuple[int, in
     )
     plan = AddressPlan(HOME.including(policy.spans()), policy)
     for zone in (1, 2):
-        expected = [x for x in range(base, base + 1024) if plan.zone_at(x) == zone and plan.is_for_anyone(x)]
-        found = [x for blocks in plan.blocks_of(zone) for index in blocks for x in plan.for_anyone(index)]
+        expected = [x for x in range(base, base + 1024) if plan.zone_at(x) == zone and plan.is_dynamic(x)]
+        found = [x for blocks in plan.blocks_of(zone) for index in blocks for x in plan.dynamic_addresses(index)]
         assert [x for x in found if plan.zone_at(x) == zone] == expected
         assert plan.size_of(zone) == len(expected)
 

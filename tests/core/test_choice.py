@@ -38,8 +38,8 @@ class Chooser:
         self.choice = parts.own_blocks._choice
         for other in range(count):
             if other != number:
-                peer = self.peers.hear(address_of(other), node_id_of(other), 0.0)
-                peer.is_ours, peer.capabilities, peer.expected_s = True, CAN_KEEP, 20.0
+                peer = self.peers.note_message(address_of(other), node_id_of(other), 0.0)
+                peer.is_ddhcp, peer.capabilities, peer.expected_s = True, CAN_KEEP, 20.0
                 self.peers.note_claim(peer, 60.0)
 
     def miss(self, number: int) -> None:
@@ -75,7 +75,7 @@ def test_when_the_own_share_is_used_up_others_are_taken_unless_a_keeper_of_their
     assert sorted(everything) == list(range(16))
     chooser.miss(2)
     fewer = chooser.choice.choose(16, 40.0)
-    own = [index for index in range(16) if chooser.choice._placement.is_ours(index, 0.0)]
+    own = [index for index in range(16) if chooser.choice._placement.is_own_share(index, 0.0)]
     assert set(own) < set(fewer) < set(everything)
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from ddhcp.core import Pool
 from ddhcp.core import events as e
-from ddhcp.core.clients.admission.load_balancing import FIRST_WORD_S, IN_VAIN
+from ddhcp.core.clients.admission.load_balancing import DEFER_S, MAX_MISSED
 from ddhcp.core.policy import Policy
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import CAN_CONSENT, Hello, ServedLink, SwarmCodec
@@ -61,7 +61,7 @@ def test_each_new_client_is_answered_by_one_of_the_two() -> None:
     segment = segment_of_two()
     first = answered_first(segment)
     assert len(CLIENTS) / 4 < len(first) < len(CLIENTS) * 3 / 4
-    segment.pass_time(2 * FIRST_WORD_S)
+    segment.pass_time(2 * DEFER_S)
     assert len(segment.replies) == len(first), "nobody who goes on with the other is offered an address"
 
 
@@ -70,7 +70,7 @@ def test_who_is_not_answered_by_the_other_is_answered_after_a_moment() -> None:
     late = next(client for client in CLIENTS if not is_answered_first(segment, client))
     before = len(segment.replies)
     assert segment.send(discover(late), wait_s=0) == [], "asking again changes nothing"
-    segment.pass_time(FIRST_WORD_S)
+    segment.pass_time(DEFER_S)
     (offer,) = segment.replies[before:]
     assert (offer.kind, offer.message.chaddr) == (c.OFFER, discover(late).chaddr)
 
@@ -80,8 +80,8 @@ def test_nobody_waits_for_a_server_that_is_silent() -> None:
     waited = 0
     for client in CLIENTS:
         waited += not is_answered_first(segment, client)
-        segment.pass_time(FIRST_WORD_S)
-    assert waited == IN_VAIN
+        segment.pass_time(DEFER_S)
+    assert waited == MAX_MISSED
     say_hello(segment, OTHER_SERVER)
     assert len(answered_first(segment, range(31, 61))) < 30, "it is there again"
 
@@ -115,7 +115,7 @@ def test_a_server_that_stands_in_leases_nothing_at_once() -> None:
     kinds = set()
     for client in CLIENTS[:10]:
         is_first = is_answered_first(segment, client, o80=b"")
-        segment.pass_time(FIRST_WORD_S)
+        segment.pass_time(DEFER_S)
         kinds.add((is_first, segment.replies[-1].kind))
     assert kinds == {(True, c.ACK), (False, c.OFFER)}
 

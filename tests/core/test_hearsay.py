@@ -84,7 +84,7 @@ def heard_twice(timeout_s: int) -> tuple[VirtualSwarm, VirtualSwarm]:
     for tells in (False, True):
         swarm = swarm_of(2)
         classic_claims(swarm, timeout_s)
-        swarm.nodes[0]._peers.get(PEER).is_ours = swarm.nodes[1]._peers.get(PEER).is_ours = True
+        swarm.nodes[0]._peers.get(PEER).is_ddhcp = swarm.nodes[1]._peers.get(PEER).is_ddhcp = True
         swarm.run_for(60)
         swarm.stopped.add(1)
         classic_claims(swarm, timeout_s)
@@ -149,7 +149,7 @@ def test_of_a_block_that_was_taken_over_nothing_is_told_before_it_is_promised() 
     node, peer = swarm.nodes[0], swarm.nodes[0]._peers.get(swarm.addresses[1])
     node._components.own_blocks.take_over(BLOCK, swarm.now)
     node._context.effects.clear()
-    node._components.own_blocks._announcer.tell_one([node._components.table.get(BLOCK)], peer, swarm.now + 2)
+    node._components.own_blocks._announcer.unicast_claims([node._components.table.get(BLOCK)], peer, swarm.now + 2)
     assert not any(isinstance(effect, f.SendUnicast) for effect in node._context.effects)
 
 

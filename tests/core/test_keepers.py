@@ -66,7 +66,7 @@ def test_all_nodes_find_the_same_two_and_the_first_is_the_one_whose_share_the_bl
     for index in range(POOL.block_count):
         (found,) = {keepers(node, index, swarm.now) for node in swarm.nodes}
         assert len(set(found)) == 2
-        share = [node._components.keepers._placement.is_ours(index, swarm.now) for node in swarm.nodes]
+        share = [node._components.keepers._placement.is_own_share(index, swarm.now) for node in swarm.nodes]
         assert share.index(True) == swarm.addresses.index(found[0])
         assert sum(share) == 1
 

@@ -11,7 +11,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 from ddhcp.core import Pool
 from ddhcp.core.policy import Policy, Reservation
 from ddhcp.core.state.address_plan import AddressPlan
-from ddhcp.core.state.lease import ACTIVE, ITS_CLIENTS, SELF, TAKEN, Lease, LeaseState
+from ddhcp.core.state.lease import ACTIVE, ASSIGNED, SELF, TAKEN, Lease, LeaseState
 from ddhcp.core.state.leases import LeaseTable
 
 POOL = Pool(0x0A000000, 27, 4)
@@ -218,13 +218,13 @@ class LeaseTableMachine(RuleBasedStateMachine):
     @invariant()
     def a_client_with_an_address_finds_one(self) -> None:
         for client in range(1, 7):
-            own = [b for b in self.bindings.values() if b.chaddr == chaddr(client) and b.state in ITS_CLIENTS]
+            own = [b for b in self.bindings.values() if b.chaddr == chaddr(client) and b.state in ASSIGNED]
             assert self.table.taken_by(chaddr(client)) == len(own)
             for key in {binding.identity for binding in own}:
                 found = self.table.in_zone(0, key, chaddr(client))
                 assert found is not None
                 assert found.identity == key
-                assert found.state in ITS_CLIENTS
+                assert found.state in ASSIGNED
 
 
 TestLeaseTable = LeaseTableMachine.TestCase

@@ -343,7 +343,7 @@ def test_two_owners_that_hear_each_others_unicasts_only_settle_it() -> None:
     swarm, index = owner_unheard()
     for number in (1, 2):
         block = swarm.nodes[number]._components.table.get(index)
-        swarm.nodes[number]._components.table.set_lapse(block, swarm.now + 1)
+        swarm.nodes[number]._components.table.set_expiry(block, swarm.now + 1)
     swarm.run_for(60)
     assert sorted(states(swarm, index)) == [2, 2, 4]
     assert swarm.duplicates == []

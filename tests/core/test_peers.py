@@ -9,7 +9,7 @@ from test_node import CONFIG, PEER, POOL, claimed
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.membership.discovery import ANSWERED_WITHIN_S
-from ddhcp.core.state.peers import GREETINGS, KNOWN_FOR_S, LOOK_AGAIN_S, MAX_PEERS, Peers
+from ddhcp.core.state.peers import HELLO_ATTEMPTS, KNOWN_FOR_S, MAX_PEERS, RESCAN_S, Peers
 from ddhcp.swarm import RENEWLEASE, Extension, Hello, ReplicateAck, SwarmCodec, read_extension
 from support.virtual_swarm import VirtualSwarm
 
@@ -19,22 +19,22 @@ FIRST, SECOND = b"\xfe\x80" + bytes(13) + b"\1", b"\xfe\x80" + bytes(13) + b"\2"
 def test_a_peer_whose_hellos_were_lost_leaves_no_classic_node_behind() -> None:
     peers = Peers()
     for address in (FIRST, SECOND):
-        peers.hear(address, bytes(8), 1000.0).hello_count = GREETINGS
-        peers.hear(address, bytes(8), 1001.0)
+        peers.note_message(address, bytes(8), 1000.0).hello_count = HELLO_ATTEMPTS
+        peers.note_message(address, bytes(8), 1001.0)
     for address, still_there in ((FIRST, True), (SECOND, False)):
-        peer = peers.hear(address, bytes(8), 1200.0)
-        peer.is_ours = True
-        peers.turned_out_ours(peer)
+        peer = peers.note_message(address, bytes(8), 1200.0)
+        peer.is_ddhcp = True
+        peers.mark_identified(peer)
         assert peers.has_classic(1300.0) is still_there
 
 
 def test_a_peer_that_says_what_it_is_when_first_heard_counts_as_of_unknown_kind_no_more() -> None:
     """Else each node that boots would have all the others announce as if a classic one listened, for two minutes."""
     peers = Peers()
-    peers.hear(FIRST, bytes(8), 1000.0)
-    ours = peers.hear(SECOND, bytes(8), 1050.0)
-    ours.is_ours = True
-    peers.turned_out_ours(ours)
+    peers.note_message(FIRST, bytes(8), 1000.0)
+    ours = peers.note_message(SECOND, bytes(8), 1050.0)
+    ours.is_ddhcp = True
+    peers.mark_identified(ours)
     assert peers.has_classic(1119.0), "the first one still may be classic"
     assert not peers.has_classic(1121.0)
 
@@ -49,13 +49,13 @@ def test_in_a_swarm_at_rest_nobody_is_missing():
 
 def sharing(peers: Peers) -> list[bytes]:
     """With whom else the pool is shared since this was asked last."""
-    return [peer.address for peer in peers.take_sharing()]
+    return [peer.address for peer in peers.take_ring_joiners()]
 
 
 def test_the_pool_is_shared_with_whoever_was_heard_or_is_said_to_own_blocks() -> None:
     peers = Peers()
     for shared in ([FIRST, SECOND], []):
-        peers.hear(FIRST, bytes(8), 1000.0)
+        peers.note_message(FIRST, bytes(8), 1000.0)
         peers.note_missing(SECOND, bytes(8), 3000.0, 1000.0)
         peers.note_missing(bytes(16), bytes(8), 3000.0, 1000.0)
         assert sharing(peers) == shared
@@ -63,49 +63,49 @@ def test_the_pool_is_shared_with_whoever_was_heard_or_is_said_to_own_blocks() ->
 
 def test_the_pool_is_no_longer_shared_with_whoever_was_long_not_heard_and_owns_nothing() -> None:
     peers = Peers()
-    peers.hear(FIRST, bytes(8), 1000.0)
+    peers.note_message(FIRST, bytes(8), 1000.0)
     peers.note_missing(SECOND, bytes(8), 3000.0, 1000.0)
     assert sharing(peers) == [FIRST, SECOND]
-    assert not peers.has_sharing_ended(999.0 + KNOWN_FOR_S)
-    assert peers.has_sharing_ended(1000.0 + KNOWN_FOR_S)
+    assert not peers.expire_ring_members(999.0 + KNOWN_FOR_S)
+    assert peers.expire_ring_members(1000.0 + KNOWN_FOR_S)
     assert [peer.address for peer in peers if peer.has_share] == [SECOND]
-    assert not peers.has_sharing_ended(2999.0)
-    assert peers.has_sharing_ended(3000.0)
+    assert not peers.expire_ring_members(2999.0)
+    assert peers.expire_ring_members(3000.0)
     for _ in range(2):
-        peers.hear(FIRST, bytes(8), 3001.0)
+        peers.note_message(FIRST, bytes(8), 3001.0)
     assert sharing(peers) == [FIRST]
-    peers.hear(FIRST, bytes(8), 3500.0)
-    assert not peers.has_sharing_ended(3600.0)
-    assert not peers.has_sharing_ended(4099.0)
-    assert peers.has_sharing_ended(4100.0 + LOOK_AGAIN_S)
+    peers.note_message(FIRST, bytes(8), 3500.0)
+    assert not peers.expire_ring_members(3600.0)
+    assert not peers.expire_ring_members(4099.0)
+    assert peers.expire_ring_members(4100.0 + RESCAN_S)
 
 
 def test_the_pool_is_no_longer_shared_with_whoever_had_to_be_forgotten() -> None:
     peers = Peers()
 
     def hear(number: int, now: float) -> None:
-        peers.hear(FIRST[:8] + number.to_bytes(8, "big"), bytes(8), now)
+        peers.note_message(FIRST[:8] + number.to_bytes(8, "big"), bytes(8), now)
 
     for number in range(MAX_PEERS):
         hear(number, 1000.0)
-    assert not peers.has_sharing_ended(1000.0)
+    assert not peers.expire_ring_members(1000.0)
     hear(MAX_PEERS, 1000.0)
-    assert peers.has_sharing_ended(1000.0)
-    assert not peers.has_sharing_ended(1000.0)
+    assert peers.expire_ring_members(1000.0)
+    assert not peers.expire_ring_members(1000.0)
     hear(MAX_PEERS + 1, 1001.0)
-    assert not peers.has_sharing_ended(1001.0), "not all are looked at for each"
-    assert peers.has_sharing_ended(1000.0 + LOOK_AGAIN_S)
+    assert not peers.expire_ring_members(1001.0), "not all are looked at for each"
+    assert peers.expire_ring_members(1000.0 + RESCAN_S)
 
 
 def test_who_is_heard_again_and_again_is_not_forgotten_for_a_crowd_of_strangers() -> None:
     peers = Peers()
     for number in range(8):
-        peers.hear(FIRST[:8] + number.to_bytes(8, "big"), bytes(8), 1000.0)
+        peers.note_message(FIRST[:8] + number.to_bytes(8, "big"), bytes(8), 1000.0)
     for number in range(8, 3 * MAX_PEERS):
         if number % 1000 == 0:
             for known in range(0, 8, 2):
-                peers.hear(FIRST[:8] + known.to_bytes(8, "big"), bytes(8), 1000.0 + number)
-        peers.hear(FIRST[:8] + number.to_bytes(8, "big"), bytes(8), 1000.0 + number)
+                peers.note_message(FIRST[:8] + known.to_bytes(8, "big"), bytes(8), 1000.0 + number)
+        peers.note_message(FIRST[:8] + number.to_bytes(8, "big"), bytes(8), 1000.0 + number)
         assert len(peers) <= MAX_PEERS
     known = [number for number in range(8) if peers.get(FIRST[:8] + number.to_bytes(8, "big")) is not None]
     assert known == [0, 2, 4, 6]
@@ -118,8 +118,8 @@ def test_whoever_speaks_for_the_first_time_is_known_however_many_others_go_on_sp
     addresses = [FIRST[:8] + number.to_bytes(8, "big") for number in range(MAX_PEERS + 1)]
     for now in (1000.0, 1010.0):
         for address in addresses[:MAX_PEERS]:
-            peers.hear(address, bytes(8), now)
-    newcomer = peers.hear(addresses[MAX_PEERS], bytes(8), 1020.0)
+            peers.note_message(address, bytes(8), now)
+    newcomer = peers.note_message(addresses[MAX_PEERS], bytes(8), 1020.0)
     assert peers.get(addresses[MAX_PEERS]) is newcomer
     assert len(peers) == MAX_PEERS
 
@@ -205,7 +205,7 @@ def test_of_a_swarm_that_boots_at_once_each_node_says_what_it_is_in_a_few_packet
     swarm.run_for(20)
     assert len(swarm.hellos) <= 30 * 4, "not one for each pair"
     for node in swarm.nodes:
-        assert [peer.is_ours for peer in node._peers] == [True] * 29
+        assert [peer.is_ddhcp for peer in node._peers] == [True] * 29
 
 
 def test_a_newcomer_is_answered_by_each_alone_and_not_by_all_at_once() -> None:
@@ -232,5 +232,7 @@ def test_each_of_unknown_kind_is_asked_by_itself_before_it_is_taken_for_classic(
             swarm.feed(0, e.SwarmReceived(codec.update_claim([(40 + number, 60)]), address, True))
         swarm.run_for(10)
     asked = [to_all for at, _, to_all in swarm.hellos if at > 1020]
-    assert (asked.count(False), asked.count(True)) == (len(strangers), GREETINGS - 1), "they are asked for together"
-    assert all(peer.hello_count >= GREETINGS for peer in swarm.nodes[0]._peers)
+    assert (asked.count(False), asked.count(True)) == (len(strangers), HELLO_ATTEMPTS - 1), (
+        "they are asked for together"
+    )
+    assert all(peer.hello_count >= HELLO_ATTEMPTS for peer in swarm.nodes[0]._peers)

@@ -102,7 +102,7 @@ def test_they_are_told_when_a_lease_begins_and_once_more_when_it_is_renewed():
         told.append(sent(swarm, "direct.send_lookup"))
     assert told == [1, 3, 3, 3], "the other one was asked about the client, and has learnt from that"
     for number in registrars(swarm, client):
-        assert swarm.nodes[number]._components.directory.where(0, chaddr(client)) == address
+        assert swarm.nodes[number]._components.directory.address_of(0, chaddr(client)) == address
 
 
 def restart(swarm, number):

@@ -11,7 +11,7 @@ from hypothesis.strategies import DrawFn
 
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.clients.renewal_cache import MAX_RENEWALS, MAX_SIZE, KnownRenewal, RenewalCache
+from ddhcp.core.clients.renewal_cache import MAX_RENEWALS, MAX_SIZE, CachedRenewal, RenewalCache
 from ddhcp.core.policy import Policy
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
@@ -130,7 +130,7 @@ def test_a_reload_that_denies_a_client_is_obeyed() -> None:
 
 def test_what_is_remembered_is_bounded() -> None:
     cache = RenewalCache()
-    message = KnownRenewal(request(), b"key")
+    message = CachedRenewal(request(), b"key")
     for number in range(MAX_RENEWALS + 10):
         cache.remember(number.to_bytes(300, "big"), message)
     cache.remember(bytes(MAX_SIZE + 1), message)

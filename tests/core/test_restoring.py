@@ -101,6 +101,6 @@ def test_a_block_has_the_addresses_that_are_for_anyone(prefix_len: int, policy: 
         plan = AddressPlan(pool, policy)
         for index in range(pool.block_count):
             first = pool.first_address(index)
-            assert list(plan.for_anyone(index)) == [
-                address for address in range(first, first + block_size) if plan.is_for_anyone(address)
+            assert list(plan.dynamic_addresses(index)) == [
+                address for address in range(first, first + block_size) if plan.is_dynamic(address)
             ]

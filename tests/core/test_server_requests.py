@@ -10,7 +10,7 @@ import pytest
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.ownership.claim_lifetime import PROMISE_MARGIN_S
+from ddhcp.core.ownership.claim_lifetime import CLAIM_MARGIN_S
 from ddhcp.core.policy import LONGEST_GRANT_S, Broadcast, Conflicts, Limits, Network, Policy, Probe, Profile
 from ddhcp.core.state.blocks import MAX_TIMEOUT_S
 from ddhcp.dhcp import constants as c
@@ -481,7 +481,7 @@ def test_c9_no_lease_is_longer_than_a_block_is_promised_for(wanted: int | None) 
     assert segment.logged("lease-time-limited") == [
         {"configured": min(wanted or 604_800, 2_000_000), "seconds": LONGEST_GRANT_S}
     ]
-    assert LONGEST_GRANT_S == MAX_TIMEOUT_S - PROMISE_MARGIN_S
+    assert LONGEST_GRANT_S == MAX_TIMEOUT_S - CLAIM_MARGIN_S
 
 
 def test_a_lease_time_that_a_reload_makes_too_long_is_told() -> None:

@@ -25,9 +25,9 @@ def share(number, others, blocks):
     state.context.address = address_of(number)
     for other in others:
         if other != number:
-            state.peers.hear(address_of(other), bytes(8), 0.0)
+            state.peers.note_message(address_of(other), bytes(8), 0.0)
     made = Placement(state)
-    made.look(0.0)
+    made.refresh(0.0)
     return made
 
 
@@ -45,7 +45,7 @@ def test_a_pool_is_shared_out_whole_and_nothing_of_it_twice(blocks, count):
 
 @given(st.integers(2, 60), st.integers(0, LARGE - 1))
 def test_a_block_of_a_large_pool_is_of_one_node(count, index):
-    assert sum(share(number, range(count), LARGE).is_ours(index, 0.0) for number in range(count)) == 1
+    assert sum(share(number, range(count), LARGE).is_own_share(index, 0.0) for number in range(count)) == 1
 
 
 def test_who_comes_takes_from_others_and_leaves_the_rest_as_it_was():
@@ -65,7 +65,7 @@ def test_of_two_that_know_each_other_at_most_one_has_a_block(first, second, bloc
 def test_the_share_between_two_blocks_is_what_is_ours_of_them(count, one, other):
     node, first, last = share(0, range(count), 256), min(one, other), max(one, other)
     found = [index for blocks in node.between(first, last) for index in blocks]
-    assert sorted(found) == [index for index in range(first, last + 1) if node.is_ours(index, 0.0)]
+    assert sorted(found) == [index for index in range(first, last + 1) if node.is_own_share(index, 0.0)]
 
 
 def test_shares_are_of_about_the_same_size():

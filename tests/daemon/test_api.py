@@ -19,7 +19,7 @@ from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.inspection import MAX_LOOKED_AT, in_order
 from ddhcp.core.policy import Policy, Reservation
-from ddhcp.core.state.peers import GREETINGS
+from ddhcp.core.state.peers import HELLO_ATTEMPTS
 from ddhcp.daemon.api.commands import API_VERSION, MAX_PAGE, Answer, Api, RequestError
 from ddhcp.daemon.api.health import Facts
 from ddhcp.daemon.logs.recent import MAX_EVENTS, RecentEvents
@@ -216,7 +216,7 @@ def test_a_name_of_the_configuration_goes_before_what_a_client_says(host: Host) 
 
 def test_peers_tell_ours_from_classic(host: Host) -> None:
     codec = SwarmCodec(b"\x09" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
-    for _ in range(GREETINGS + 1):  # the first is asked together with others, a moment later
+    for _ in range(HELLO_ATTEMPTS + 1):  # the first is asked together with others, a moment later
         host.feed_event(e.SwarmReceived(codec.update_claim([(99, 200)]), CLASSIC, True))
         host.swarm.run_for(31)
     kinds = {row["address"]: row["kind"] for row in host.ask("peers")["peers"]}  # type: ignore[attr-defined]

@@ -44,7 +44,7 @@ SHORT_SLACK_S = 6
 SHORT_PROMISE_S = 2 * SHORT_LEASE_S + SHORT_SLACK_S
 SHORT_PROMISES = f"""
 from ddhcp.core.state import context
-context.PROMISE_SLACK_S = {SHORT_SLACK_S}
+context.CLAIM_SLACK_S = {SHORT_SLACK_S}
 """
 
 

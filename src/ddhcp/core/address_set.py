@@ -32,7 +32,7 @@ class AddressSet:
         return self.overlaps(address, address)
 
     def overlaps(self, first: int, last: int) -> bool:
-        """Whether any address from ``first`` to ``last`` is in the set."""
+        """Return whether any address from ``first`` to ``last`` is in the set."""
         at = bisect_right(self._firsts, last) - 1
         return at >= 0 and first <= self.spans[at][1]
 

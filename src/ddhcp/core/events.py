@@ -107,7 +107,7 @@ class ClientLink:
         return ((self.address, self.prefix_len), *self.more)
 
     def has(self, address: int) -> bool:
-        """Whether ``address`` is one of the interface's own."""
+        """Return whether ``address`` is one of the interface's own."""
         return address == self.address or any(address == other for other, _ in self.more)
 
 

@@ -52,7 +52,7 @@ class ExtensionDispatcher:
         self._handlers.update(dict.fromkeys(RETIRED_MESSAGES, self._on_retired))
         components.context.authenticator.on_trusted = self._on_trusted
 
-    def on_message(self, extension: Extension, peer: Peer, now: float, *, is_to_all: bool, is_stale: bool) -> None:
+    def on_message(self, extension: Extension, peer: Peer, now: float, *, is_multicast: bool, is_stale: bool) -> None:
         """Decode and dispatch an extension. Stale messages are dropped, except for HELLO and HEARSAY."""
         try:
             message: object = read_extension(extension)
@@ -61,7 +61,7 @@ class ExtensionDispatcher:
             return
         if peer.home is not None:
             message = rebase_extension(message, peer.home, self._context.pool)
-        message = self._unauthenticated.heed(message, peer)
+        message = self._unauthenticated.filter_message(message, peer)
         if message is None:
             return
         if is_stale and not isinstance(message, (Hello, Hearsay)):
@@ -69,32 +69,32 @@ class ExtensionDispatcher:
             return
         if isinstance(message, Hello):
             # Consent requests and replies in a stale HELLO are outdated.
-            self._on_hello(replace(message, blocks=()) if is_stale else message, peer, now, is_to_all=is_to_all)
+            self._on_hello(replace(message, blocks=()) if is_stale else message, peer, now, is_multicast=is_multicast)
             return
         if isinstance(message, Locate):
-            self._components.lookup.on_locate(message, peer, now, is_to_all=is_to_all)
+            self._components.lookup.on_locate(message, peer, now, is_multicast=is_multicast)
         else:
             self._handlers[type(message)](message, peer, now)
-        if not peer.is_ours:
-            self._components.discovery.greet_again(peer, now)
+        if not peer.is_ddhcp:
+            self._components.discovery.identify_by_unicast(peer, now)
 
-    def _on_hello(self, message: Hello, peer: Peer, now: float, *, is_to_all: bool) -> None:
+    def _on_hello(self, message: Hello, peer: Peer, now: float, *, is_multicast: bool) -> None:
         """Pass a HELLO to all components that track peers or consent to claims."""
         components, blocks = self._components, message.blocks
         described = _description(peer)
         consents = components.consents.on_hello(message, blocks, peer, now) if blocks else ()
-        is_new = components.discovery.on_hello(message, peer, now, consents, is_to_all=is_to_all)
-        if not peer.is_ours:
+        is_new = components.discovery.on_hello(message, peer, now, consents, is_multicast=is_multicast)
+        if not peer.is_ddhcp:
             return
         components.subnet_exchange.on_hello(message, peer, now)
         if message.owns_nothing:
             components.foreign_claims.note_owns_nothing(peer, now)
-        components.load_balancer.heard(peer, message.served)
-        components.persisted_peers.heard(peer, now)
+        components.load_balancer.on_hello(peer, message.served)
+        components.persisted_peers.on_hello(peer, now)
         components.detector.on_hello(peer, message.served, now)
         components.channels.on_hello(peer, now)
         if is_new and not peer.has_left:
-            components.directory.on_started_anew()
+            components.directory.on_peer_restarted()
             components.usage.repeat()
         if is_new or described != _description(peer):
             components.supervisor.on_candidate(peer, now)
@@ -104,16 +104,16 @@ class ExtensionDispatcher:
         if message.usage:
             components.usage.on_report(message, peer)
         components.subnet_exchange.on_message(message, peer, now)
-        if peer.is_ours and described != _description(peer):
+        if peer.is_ddhcp and described != _description(peer):
             components.detector.on_subnets(peer, now)
             components.supervisor.on_candidate(peer, now)
 
     def _on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
         """Handle a HEARSAY. The sender's own claims count as an announcement."""
-        own = self._components.foreign_claims.told_own(message, peer)
+        own = self._components.foreign_claims.senders_claims(message, peer)
         if own:
-            self._components.foreign_claims.on_told_own(peer, own, now)
-            self._components.discovery.greet(peer, now)
+            self._components.foreign_claims.on_unicast_claims(peer, own, now)
+            self._components.discovery.identify(peer, now)
         self._components.foreign_claims.on_hearsay(message, peer, now)
 
     def _on_retired(self, message: object, peer: Peer, now: float) -> None:
@@ -121,7 +121,7 @@ class ExtensionDispatcher:
         self._context.count("swarm.drop.earlier-version")
 
     def _on_memo(self, message: Memo, peer: Peer, now: float) -> None:
-        is_trusted = not self._context.authenticator.is_outsider(peer.address)
+        is_trusted = not self._context.authenticator.is_unauthenticated(peer.address)
         self._context.effects.append(HeardMemo(message.data, peer.address, is_trusted))
 
     def _on_unsealed_challenge(self, message: Challenge, peer: Peer, now: float) -> None:

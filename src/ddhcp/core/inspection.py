@@ -17,7 +17,7 @@ from .records import StoredLease
 from .state.blocks import Block, BlockState
 from .state.component import Component
 from .state.lease import DECLINED, LEASED, SELF
-from .state.peers import GREETINGS, Peer
+from .state.peers import HELLO_ATTEMPTS, Peer
 from .state.replica_sets import NOBODY
 from .views import BlockView, Census, PeerView, RedundancyView, RegistryView, Sighting, Totals, Wait
 from .wiring import Components
@@ -71,7 +71,7 @@ class Inspection(Component):
             name, node_id = own, self._context.node_id
         else:
             name, node_id = (peer.name, peer.node_id) if peer is not None else ("", b"")
-        is_alone = not name or self._peers.called(name) + (name == own) == 1
+        is_alone = not name or self._peers.count_named(name) + (name == own) == 1
         return name if is_alone else f"{name}-{node_id[4:6].hex()}"
 
     def totals(self) -> Totals:
@@ -90,7 +90,7 @@ class Inspection(Component):
             bindings=len(leases),
             peers=len(self._peers),
             clients_waiting=self._demand.total,
-            is_learning=self._learning.is_under_way,
+            is_learning=self._learning.is_running,
             is_stopping=self._context.stopping,
             link_up=self._context.has_carrier,
         )
@@ -104,7 +104,7 @@ class Inspection(Component):
             or self._has_share()
         ):
             return None
-        if self._learning.is_under_way:
+        if self._learning.is_running:
             return Wait("learning", self._learning.left_s(now))
         return Wait("claiming", max(0.0, self._inquirer.left_s(now))) if self._table.claiming else None
 
@@ -187,7 +187,7 @@ class Inspection(Component):
         return lease.stored() if lease is not None and self._is_own(lease.address) else None
 
     def lease_of(self, chaddr: bytes) -> StoredLease | None:
-        """The latest binding of a client by its chaddr (16 bytes)."""
+        """Return the latest binding of a client by its chaddr (16 bytes)."""
         lease = self._leases.of(b"", chaddr)
         return lease.stored() if lease is not None and self._is_own(lease.address) else None
 
@@ -238,7 +238,7 @@ class Inspection(Component):
         for index in indices:
             if looked_at >= MAX_LEASES_LOOKED_AT:
                 return found, pool.first_address(index)
-            for row in self._copies_in(index) if copies else self._own_in(index):
+            for row in self._replicated_in(index) if copies else self._own_in(index):
                 if row.address < first:
                     continue
                 looked_at += 1
@@ -266,7 +266,7 @@ class Inspection(Component):
     def _own_in(self, index: int) -> Iterator[StoredLease]:
         return (lease.stored() for lease in self._leases.in_block(index))
 
-    def _copies_in(self, index: int) -> list[StoredLease]:
+    def _replicated_in(self, index: int) -> list[StoredLease]:
         return [lease.stored() for lease in self._leases.in_block(index) if lease.state in (LEASED, DECLINED)]
 
     def registry(self, now: float) -> RegistryView | None:
@@ -299,7 +299,7 @@ class Inspection(Component):
                 address=peer.address,
                 node_id=peer.node_id,
                 heard_ago_s=max(0.0, now - peer.heard_at),
-                is_ours=True if peer.is_ours else False if peer.hello_count >= GREETINGS else None,
+                is_ours=True if peer.is_ddhcp else False if peer.hello_count >= HELLO_ATTEMPTS else None,
                 refresh_s=peer.refresh_s or None,
                 refreshes=peer.refreshes,
                 refreshes_lost=peer.refreshes_lost,

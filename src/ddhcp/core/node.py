@@ -119,7 +119,7 @@ class Node:
     def deadline(self, now: float = -math.inf) -> float | None:
         """Return when the next Wake is due, or None. Passing ``now`` rechecks a deadline that has been reached."""
         if not self._is_deadline_known or self._deadline <= now:
-            self._components.table.look_at_lapses(now)
+            self._components.table.requeue_refreshed(now)
             self._deadline = self._next_deadline()
             self._is_deadline_known = True
         return None if self._deadline == math.inf else self._deadline
@@ -128,7 +128,7 @@ class Node:
         components = self._components
         if self._has_stopped:
             return math.inf
-        at = min(components.supervisor.deadline(), components.forwarding.questions.deadline())
+        at = min(components.supervisor.deadline(), components.forwarding.pending.deadline())
         at = min(at, components.channels.deadline())
         if self._context.stopping:
             return at
@@ -144,10 +144,10 @@ class Node:
         at = min(at, components.discovery.deadline())
         at = min(at, components.subnet_exchange.deadline())
         at = min(at, components.usage.deadline())
-        at = min(at, components.lookup.questions.deadline())
-        at = min(at, components.lending.questions.deadline())
+        at = min(at, components.lookup.pending.deadline())
+        at = min(at, components.lending.pending.deadline())
         at = min(at, components.persisted_peers.deadline())
-        return min(at, components.surrenders.questions.deadline())
+        return min(at, components.surrenders.pending.deadline())
 
     # --- startup and shutdown ---------------------------------------------------------------------
 
@@ -158,7 +158,7 @@ class Node:
         components.served_links.include_stored([*replicated, *(lease.address for lease in event.leases)])
         components.address_space.exclude_unusable_blocks()
         # Also with an empty store, which may have been lost.
-        context.past_until = now + self._ownership.longest_promise_s
+        context.past_until = now + self._ownership.longest_claim_s
         if event.node is not None:
             components.data_loss.restore(event.node)
             context.has_partner = event.node.has_partner
@@ -187,12 +187,12 @@ class Node:
         if self._components.supervisor.finish_stop(now):
             self._has_stopped = True
             self._ownership.announce_last(now)
-            self._components.discovery.say_goodbye(now)
+            self._components.discovery.announce_shutdown(now)
             self._context.effects.append(Stopped())
 
     def _on_wake(self, event: e.Wake, now: float) -> None:
         components = self._components
-        components.forwarding.questions.run(now)
+        components.forwarding.pending.run(now)
         components.supervisor.run(now)
         if not self._context.stopping:
             self._run_timers(now)
@@ -207,9 +207,9 @@ class Node:
         components.discovery.run(now)
         components.subnet_exchange.run(now)
         components.usage.run(now)
-        components.lookup.questions.run(now)
-        components.lending.questions.run(now)
-        components.surrenders.questions.run(now)
+        components.lookup.pending.run(now)
+        components.lending.pending.run(now)
+        components.surrenders.pending.run(now)
         components.persisted_peers.run(now)
         components.termination.run(now)
         components.server.run(now)
@@ -234,7 +234,7 @@ class Node:
 
     def _join_swarm(self, now: float) -> None:
         self._context.link_up, self._context.link_up_at = True, now
-        self._components.discovery.greet_all(now)
+        self._components.discovery.discover_peers(now)
         self._ownership.link_up(now)
         self._components.detector.set_links(self._components.policies.links, now)
 
@@ -269,11 +269,11 @@ class Node:
         if nodes != self._context.nodes or any(x.peer.is_unreachable for x in self._components.channels.all()):
             self._components.supervisor.review_all()
         if was_alone and self._context.nodes:  # earlier messages had no recipients
-            self._components.discovery.greet_all(now)
+            self._components.discovery.discover_peers(now)
             self._ownership.link_up(now)
 
     def _on_clock_stood_still(self, event: e.ClockStoodStill, now: float) -> None:
-        self._context.authenticator.doubt_time()
+        self._context.authenticator.invalidate_clock_offsets()
         if self._peers:  # without peers no block can have been lost
             self._context.log(logging.WARNING, "clock-stood-still", seconds=int(event.seconds))
             self._components.supervisor.resynchronise(now)
@@ -282,30 +282,30 @@ class Node:
 
     def _on_client_link_up(self, event: e.ClientLinkUp, now: float) -> None:
         self._components.served_links.up(event.link)
-        self._tell_of_links(now)
+        self._advertise_links(now)
         self._components.inquirer.ensure_supply(now)
         self._components.served_links.ensure_supply(now)
 
     def _on_client_link_down(self, event: e.ClientLinkDown, now: float) -> None:
         self._components.served_links.down(event.name)
-        self._tell_of_links(now)
+        self._advertise_links(now)
 
-    def _tell_of_links(self, now: float) -> None:
-        has_other_subnets = self._components.subnet_exchange.update(self._components.policies.places.served(), now)
+    def _advertise_links(self, now: float) -> None:
+        has_other_subnets = self._components.subnet_exchange.update(self._components.policies.subnets.served(), now)
         self._components.detector.set_links(self._components.policies.links, now)
         self._components.supervisor.review_all()
         if self._components.load_balancer.update_served() or has_other_subnets:
-            self._components.discovery.tell_news(now)
+            self._components.discovery.advertise(now)
 
     # --- operator commands ------------------------------------------------------------------------
 
     def _on_set_option(self, event: e.SetOption, now: float) -> None:
         self._components.served_links.set_option(event.code, event.value)
-        self._tell_of_links(now)
+        self._advertise_links(now)
 
     def _on_remove_option(self, event: e.RemoveOption, now: float) -> None:
         self._components.served_links.remove_option(event.code)
-        self._tell_of_links(now)
+        self._advertise_links(now)
 
     def _on_end_lease(self, event: e.EndLease, now: float) -> None:
         lease = self._leases.at(event.address)
@@ -323,18 +323,18 @@ class Node:
         if config.policy != before.policy:
             self._server.configure()
             self._components.termination.configure()
-        self._tell_of_links(now)
+        self._advertise_links(now)
         if self._leases.plan.digest != plan:
             self._components.discovery.plan_changed(now)
         elif config.name != before.name:
-            self._components.discovery.tell_news(now)
+            self._components.discovery.advertise(now)
         self._components.inquirer.ensure_supply(now)
         self._components.served_links.ensure_supply(now)
 
     def _on_send_memo(self, event: e.SendMemo, now: float) -> None:
         peer = self._peers.get(event.destination)
         if peer is not None and peer.can(CAN_TELL) and self._context.link_up:
-            self._context.tell(peer.address, Memo(event.data))
+            self._context.send_extension(peer.address, Memo(event.data))
 
     def _on_reset_statistics(self, event: e.ResetStatistics, now: float) -> None:
         self._context.reset_statistics()
@@ -347,9 +347,9 @@ class Node:
         return self._context.lease_time_s
 
     def options(self) -> dict[int, bytes]:
-        """The DHCP options clients get, code to value."""
-        book = self._components.policies
-        options = book.options(next(iter(book.links.values()), None))
+        """Return the DHCP options clients get, code to value."""
+        policies = self._components.policies
+        options = policies.options(next(iter(policies.links.values()), None))
         options[OPT_LEASE_TIME] = self._context.lease_time_s.to_bytes(4, "big")
         return options
 
@@ -405,7 +405,7 @@ class Node:
         return self._components.decisions
 
     def leases(self) -> list[StoredLease]:
-        """Every binding of this node's blocks, whatever its state."""
+        """Return every binding of this node's blocks, whatever its state."""
         return [lease.stored() for index in sorted(self._leases.own_indices) for lease in self._leases.in_block(index)]
 
     def snapshot(self, now: float) -> list[StoreEffect]:
@@ -443,7 +443,7 @@ class Node:
             "ddhcp.peers": len(self._peers),
             "dhcp.declined": self._leases.declined_count,
             "dhcp.waiting": components.demand.total,
-            "swarm.forwards": len(components.forwarding.questions),
+            "swarm.forwards": len(components.forwarding.pending),
             "swarm.replica_leases": self._leases.replica_count,
             "swarm.replication_lag": components.channels.lag(),
         }

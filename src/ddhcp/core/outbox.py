@@ -93,7 +93,7 @@ class Outbox:
         raise NotImplementedError
 
     def is_all_written(self) -> bool:
-        """Whether every batch that was taken is on disk."""
+        """Return whether every batch that was taken is on disk."""
         raise NotImplementedError
 
     def stopped(self) -> None:

@@ -30,9 +30,9 @@ class PeerDispatcher(Component):
     def __init__(self, components: Components) -> None:
         super().__init__(components)
         self._components = components
-        self._outsiders = UnauthenticatedPeers(components)
-        self._extensions = ExtensionDispatcher(components, self._outsiders)
-        self._other_pools = PoolMigration(components, self._outsiders)
+        self._unauthenticated = UnauthenticatedPeers(components)
+        self._extensions = ExtensionDispatcher(components, self._unauthenticated)
+        self._other_pools = PoolMigration(components, self._unauthenticated)
 
     def receive(self, event: SwarmReceived, now: float) -> None:
         """Process one datagram from the server link."""
@@ -46,7 +46,7 @@ class PeerDispatcher(Component):
         if event.source == context.address:
             context.count("swarm.drop.own")
             return
-        if not self._outsiders.may_speak(event.data, event.source, now):
+        if not self._unauthenticated.accepts_datagram(event.data, event.source, now):
             return
         for data, is_multicast in context.authenticator.incoming(event.data, event.source, event.multicast, now):
             self._on_message(data, event.source, is_multicast, event.waited_s, now)
@@ -71,30 +71,30 @@ class PeerDispatcher(Component):
         if is_stale and isinstance(message, LeaseMessage):
             context.count("swarm.drop.stale")
             return
-        peer = self._peers.hear(source, node_id, now - waited_s)
+        peer = self._peers.note_message(source, node_id, now - waited_s)
         if home is not peer.home:
             self._peers.set_home(peer, home)
         if context.config.has_registry and source not in context.nodes:
             context.nodes |= {source}  # it joined after the last registry query
         if not peer.is_up:
-            self._components.peer_log.heard(peer)
+            self._components.peer_log.on_peer_up(peer)
         if peer.is_unreachable:
             self._components.channels.on_heard(peer, now)
-        heeded = self._outsiders.heed(message, peer)
-        if heeded is None:
+        accepted = self._unauthenticated.filter_message(message, peer)
+        if accepted is None:
             return
-        message = heeded
+        message = accepted
         if isinstance(message, UpdateClaim):
             context.tally.claims_heard += 1
             peer.note_refresh(now - waited_s)
             claims = _aged(message.claims, int(waited_s))
             self._components.foreign_claims.on_update_claim(peer, claims, now)
-            self._components.discovery.greet(peer, now)
+            self._components.discovery.identify(peer, now)
         elif isinstance(message, Inquire):
             context.counters["mcast.recv_inquire"] += 1
             self._components.foreign_claims.on_inquire(peer, message.indices, now)
         elif isinstance(message, LeaseMessage):
             self._components.renewals.on_message(message, peer, now)
-            self._components.discovery.greet(peer, now)  # a peer without blocks sends no claims
+            self._components.discovery.identify(peer, now)  # a peer without blocks sends no claims
         else:
-            self._extensions.on_message(message, peer, now, is_to_all=is_multicast, is_stale=is_stale)
+            self._extensions.on_message(message, peer, now, is_multicast=is_multicast, is_stale=is_stale)

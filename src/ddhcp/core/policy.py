@@ -211,13 +211,13 @@ class Reservation:
         return [port_key(x, y) for x in self.circuit_ids or (b"",) for y in self.remote_ids or (b"",)]
 
     def fingerprint(self) -> bytes:
-        """The address and identifiers in a canonical form, for comparison between nodes."""
+        """Return the address and identifiers in a canonical form, for comparison between nodes."""
         names = sorted(name.lower() for name in self.hostnames)
         ids = (sorted(self.hardware_addresses), sorted(self.client_ids), sorted(self.duids), names, self.deny)
         return repr((self.address, ids)).encode() + b"".join(sorted(self.ports))
 
     def recognises(self, identity: bytes, chaddr: bytes) -> bool:
-        """Whether this host is the client with that key (see :func:`ddhcp.dhcp.identity`) and chaddr (16 bytes).
+        """Return whether this host is the client with that key (see :func:`ddhcp.dhcp.identity`) and chaddr (16 bytes).
 
         A host known by name or relay port cannot be identified here; the node that saw its request has done that.
         """
@@ -476,7 +476,7 @@ class Policy:
         return bool(self.relays) or any(subnet.relays for subnet in self.subnets)
 
     def spans(self) -> list[Span]:
-        """The addresses of all subnets and reservations."""
+        """Return the addresses of all subnets and reservations."""
         reserved = [(host.address, host.address) for host in self.reservations if host.address is not None]
         return [*(subnet.network.span for subnet in self.subnets), *reserved]
 
@@ -537,7 +537,7 @@ class Policy:
 
 
 def network_of(address: int, prefix_len: int) -> Network:
-    """The network of an interface address."""
+    """Return the network of an interface address."""
     return Network(address >> (32 - prefix_len) << (32 - prefix_len), prefix_len)
 
 

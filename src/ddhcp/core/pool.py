@@ -24,14 +24,14 @@ class PoolError(ValueError):
 
 
 def dotted(address: int) -> str:
-    """The address as a dotted quad, e.g. ``dotted(0x0A000001) == "10.0.0.1"``."""
+    """Return the address as a dotted quad, e.g. ``dotted(0x0A000001) == "10.0.0.1"``."""
     octets = _OCTETS
     high = f"{octets[address >> 24 & 255]}.{octets[address >> 16 & 255]}"
     return f"{high}.{octets[address >> 8 & 255]}.{octets[address & 255]}"
 
 
 def is_host_address(address: int) -> bool:
-    """Whether the address is ordinary unicast, and so may be assigned to a host."""
+    """Return whether the address is ordinary unicast, and so may be assigned to a host."""
     return address >> 24 not in _UNUSABLE and address >> 24 < _MULTICAST
 
 
@@ -91,23 +91,23 @@ class Pool:
         return Pool(self.prefix, self.prefix_len, self.block_size, (*self.more, *spans))
 
     def index_of(self, address: int) -> int:
-        """The index of the block that holds ``address``."""
+        """Return the index of the block that holds ``address``."""
         return ((address - self.prefix) & 0xFFFFFFFF) >> self._block_shift
 
     def first_address(self, index: int) -> int:
-        """The first address of block ``index``."""
+        """Return the first address of block ``index``."""
         return (self.prefix + (index << self._block_shift)) & 0xFFFFFFFF
 
     def has_block(self, index: int) -> bool:
-        """Whether block ``index`` is in the pool."""
+        """Return whether block ``index`` is in the pool."""
         return self.is_home(index) or (0 <= index < self.index_limit and self.first_address(index) in self)
 
     def is_home(self, index: int) -> bool:
-        """Whether block ``index`` is in the home prefix."""
+        """Return whether block ``index`` is in the home prefix."""
         return 0 <= index << self._block_shift < self._home_size
 
     def blocks_in(self, spans: Iterable[Span]) -> list[range]:
-        """The indices of the blocks that the spans touch, ascending."""
+        """Return the indices of the blocks that the spans touch, ascending."""
         found: list[Span] = []
         for first, last in spans:
             low, high = self.index_of(first), self.index_of(last)

@@ -64,7 +64,7 @@ class PoolMigration(Component):
             if is_multicast:
                 self._on_stranger(_rebase_classic(message, home, pool), source, header.node_id, now)
         if is_multicast:
-            self._peer_log.heard_elsewhere(home, now)
+            self._peer_log.on_foreign_swarm(home, now)
         return None
 
     def _is_full_peer(self, message: Message, source: bytes) -> bool:
@@ -81,10 +81,10 @@ class PoolMigration(Component):
         remember(self._strangers, source, peer, MAX_PEERS)
         if isinstance(message, UpdateClaim):
             claims = UpdateClaim(tuple(claim for claim in message.claims if pool.has_block(claim.index)))
-            accepted = self._unauthenticated.heed(claims, peer)
+            accepted = self._unauthenticated.filter_message(claims, peer)
             if accepted is not None and accepted.claims:
                 self._foreign_claims.on_update_claim(peer, accepted.claims, now)
-                self._discovery.greet(peer, now)  # it may be a full peer whose HELLO was lost
+                self._discovery.identify(peer, now)  # it may be a full peer whose HELLO was lost
         elif isinstance(message, Inquire):
             indices = tuple(index for index in message.indices if pool.has_block(index))
             if indices or not message.indices:  # an empty inquiry asks for all claims

@@ -57,12 +57,12 @@ class SubnetInspection(Component):
         return self._context.pool
 
     def free_here(self) -> int:
-        """The number of addresses that this node can lease without claiming a block."""
+        """Return the number of addresses that this node can lease without claiming a block."""
         return sum(map(self._leases.free_in_zone, range(self._leases.plan.zone_count)))
 
     def usage(self, now: float) -> list[SubnetUsage]:
         """Count the addresses of each subnet."""
-        plan, served = self._leases.plan, self._policies.places.served()
+        plan, served = self._leases.plan, self._policies.subnets.served()
         found = []
         for number in plan.subnet_zones():
             counts = [self._usage.count(zone, now) for zone in plan.zones_of(number)]
@@ -80,7 +80,7 @@ class SubnetInspection(Component):
     def _view(self, usage: SubnetUsage, reservations: int) -> SubnetView:
         context, plan, links = self._context, self._leases.plan, self._policies.links
         subnet, address = plan.subnet(usage.zone), plan.address_in(usage.zone)
-        interfaces = [name for name, zones in self._policies.places.on_links.items() if usage.zone in zones]
+        interfaces = [name for name, zones in self._policies.subnets.on_links.items() if usage.zone in zones]
         link = links[interfaces[0]] if interfaces else next(iter(links.values()), None)
         options = self._policies.subnet_options(link, usage.zone)
         servers = [peer.address for peer in self._peers if peer.serves(address) and not peer.has_left]
@@ -98,7 +98,7 @@ class SubnetInspection(Component):
         )
 
     def network_at(self, address: int) -> Network | None:
-        """The subnet or client link network that contains an address."""
+        """Return the subnet or client link network that contains an address."""
         plan = self._leases.plan
         zone = plan.network_at(address)
         if zone:
@@ -106,15 +106,15 @@ class SubnetInspection(Component):
         return next((each for each in plan.networks if address in each), plan.prefix if zone == 0 else None)
 
     def unserved_links(self) -> list[str]:
-        """The client interfaces that are in no subnet."""
-        return [name for name, zones in self._policies.places.on_links.items() if not zones]
+        """Return the client interfaces that are in no subnet."""
+        return [name for name, zones in self._policies.subnets.on_links.items() if not zones]
 
     def dropped_relays(self, now: float) -> list[tuple[int, str, str]]:
-        """Address, interface and reason of each recently rejected relay, the latest last."""
+        """Return address, interface and reason of each recently rejected relay, the latest last."""
         return self._relays.dropped(now)
 
     def differences(self) -> dict[bytes, tuple[str, ...]]:
-        """How each peer's subnets conflict with this node's, by its address."""
+        """Return how each peer's subnets conflict with this node's, by its address."""
         unnamed = ("it has other subnets or reservations",)  # older versions send only a digest
         return {
             x.address: x.differences or unnamed

@@ -36,31 +36,31 @@ class UnauthenticatedPeers(Component):
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
-        self._trust = components.context.authenticator
+        self._authenticator = components.context.authenticator
         self._authority = components.authority
 
-    def may_speak(self, data: bytes, source: bytes, now: float) -> bool:
+    def accepts_datagram(self, data: bytes, source: bytes, now: float) -> bool:
         """Return False for an unauthenticated datagram from the address of an active authenticated peer."""
-        if not self._trust.is_mixed or is_sealed(data) or not self._trust.is_trusted(source):
+        if not self._authenticator.is_mixed or is_sealed(data) or not self._authenticator.is_trusted(source):
             return True
         peer = self._peers.get(source)
-        is_there = peer is not None and not peer.has_left and now < peer.heard_at + SILENT_S
-        if is_there or source in self._table.claims_of:
+        is_alive = peer is not None and not peer.has_left and now < peer.heard_at + SILENT_S
+        if is_alive or source in self._table.claims_of:
             self._context.count("swarm.drop.unsealed-twin")
             return False
-        self._trust.forget(source)
+        self._authenticator.forget(source)
         return True
 
-    def heed(self, message: M, peer: Peer) -> M | None:
+    def filter_message(self, message: M, peer: Peer) -> M | None:
         """Return the acceptable part of a peer's message, or None. Authenticated messages pass unchanged."""
-        if not self._trust.is_outsider(peer.address):
+        if not self._authenticator.is_unauthenticated(peer.address):
             return message
-        heeded = self._heed(message, peer)
-        if heeded is None:
+        accepted = self._filter(message, peer)
+        if accepted is None:
             self._context.count("swarm.drop.unsealed")
-        return heeded  # type: ignore[return-value]
+        return accepted  # type: ignore[return-value]
 
-    def _heed(self, message: object, peer: Peer) -> object:
+    def _filter(self, message: object, peer: Peer) -> object:
         pool = self._context.pool
         if isinstance(message, UpdateClaim):
             claims = (x for x in message.claims if self._may_claim(x.index, x.timeout_s > 0))
@@ -86,10 +86,10 @@ class UnauthenticatedPeers(Component):
         return None if is_refused else message
 
     def _is_protected(self, index: int) -> bool:
-        """Whether a node with the key owns block ``index``."""
+        """Return whether a node with the key owns block ``index``."""
         owner = self._authority.owner_address(index)
-        is_anothers = owner is not None and self._trust.is_trusted(owner)
-        return is_anothers or self._table.state(index) is BlockState.OURS
+        is_foreign = owner is not None and self._authenticator.is_trusted(owner)
+        return is_foreign or self._table.state(index) is BlockState.OURS
 
     def _may_claim(self, index: int, is_its_own: bool) -> bool:
         """Return whether to process an unauthenticated claim. One of a local block passes, to draw an objection."""

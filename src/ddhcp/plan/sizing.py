@@ -9,10 +9,10 @@ import ipaddress
 import math
 from dataclasses import dataclass, field
 
-from ..core.ownership.claim_lifetime import LOST_REFRESHES_TOLERATED, PROMISE_MARGIN_S, REFRESH_JITTER
+from ..core.ownership.claim_lifetime import CLAIM_MARGIN_S, LOST_REFRESHES_TOLERATED, REFRESH_JITTER
 from ..core.pool import MAX_PREFIX_LEN, MIN_PREFIX_LEN
 from ..core.state.blocks import MAX_TIMEOUT_S
-from ..core.state.context import PROMISE_SLACK_S
+from ..core.state.context import CLAIM_SLACK_S
 from ..swarm import MAX_CLAIMS_PER_PACKET
 
 HEADROOM = 1.25  # addresses beyond the expected peak, so that a busy day does not fill the pool
@@ -49,9 +49,9 @@ class Demand:
                 raise PlanError(f"{name}: {value} is not positive; give 1 or more")
         if self.busiest is not None and not 1 <= self.busiest <= self.clients:
             raise PlanError(f"busiest: {self.busiest} is not between 1 and the {self.clients} clients there are")
-        if not 60 <= self.lease_s <= (MAX_TIMEOUT_S - PROMISE_SLACK_S) // 2:
+        if not 60 <= self.lease_s <= (MAX_TIMEOUT_S - CLAIM_SLACK_S) // 2:
             raise PlanError(
-                f"lease: {self.lease_s} s is not between 60 and {(MAX_TIMEOUT_S - PROMISE_SLACK_S) // 2} s, "
+                f"lease: {self.lease_s} s is not between 60 and {(MAX_TIMEOUT_S - CLAIM_SLACK_S) // 2} s, "
                 "the longest that a claim can cover"
             )
         if self.spares < 0:
@@ -95,8 +95,8 @@ def make_plan(demand: Demand) -> Plan:
     prefix_len = min(prefix_len, MAX_PREFIX_LEN)
     bits = min(bits, 32 - prefix_len)
     size = 1 << bits
-    promise_s = 2 * demand.lease_s + PROMISE_SLACK_S
-    period_s = (promise_s - demand.lease_s - PROMISE_MARGIN_S) / (LOST_REFRESHES_TOLERATED + 1)
+    promise_s = 2 * demand.lease_s + CLAIM_SLACK_S
+    period_s = (promise_s - demand.lease_s - CLAIM_MARGIN_S) / (LOST_REFRESHES_TOLERATED + 1)
     period_s *= 1 - REFRESH_JITTER / 2
     busiest_blocks = math.ceil((busiest * outlived + demand.spares) / size)
     blocks_per_node = math.ceil((held / demand.nodes + demand.spares) / size)

@@ -129,7 +129,7 @@ class Sealer:
 
 
 def command_of(data: bytes) -> int | None:
-    """The command of a datagram, None if it is too short to have one."""
+    """Return the command of a datagram, None if it is too short to have one."""
     return data[_COMMAND_AT] if len(data) >= c.HEADER_SIZE else None
 
 

@@ -13,8 +13,8 @@ from pathlib import Path
 
 from ddhcp.control_protocol.answers import parse_blocks, parse_options
 from ddhcp.control_protocol.protocol import SOCKET_NAME, Command, Request
-from ddhcp.core.ownership.claim_lifetime import ABUNDANCE, LOST_REFRESHES_TOLERATED, PROMISE_MARGIN_S, REFRESH_JITTER
-from ddhcp.core.state.context import PROMISE_SLACK_S
+from ddhcp.core.ownership.claim_lifetime import ABUNDANCE, CLAIM_MARGIN_S, LOST_REFRESHES_TOLERATED, REFRESH_JITTER
+from ddhcp.core.state.context import CLAIM_SLACK_S
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.swarm import MAX_CLAIMS_PER_PACKET, MULTICAST_PORT, UNICAST_PORT
 
@@ -196,10 +196,10 @@ def predicted_per_s(block_timeout_s: int, lease_time_s: int, blocks: int, *, cro
     """
     if not blocks:
         return 0.0
-    full_s = max(block_timeout_s, 2 * lease_time_s + PROMISE_SLACK_S)
+    full_s = max(block_timeout_s, 2 * lease_time_s + CLAIM_SLACK_S)
     spare_s = full_s - min(lease_time_s, full_s / 2)
     shortest_s = min(block_timeout_s, spare_s) if crowded else spare_s
-    margin_s = min(PROMISE_MARGIN_S, block_timeout_s / 10)
+    margin_s = min(CLAIM_MARGIN_S, block_timeout_s / 10)
     period_s = (shortest_s - margin_s) / (LOST_REFRESHES_TOLERATED + 1) * (1 - REFRESH_JITTER / 2)
     return -(-blocks // MAX_CLAIMS_PER_PACKET) / period_s
 

@@ -14,7 +14,7 @@ from ..ownership.authority import Authority
 from ..replication.ack_gate import AckGate, Reply
 from ..replication.publisher import REAFFIRM, REASSIGN, Publisher
 from ..state.component import Component, State
-from ..state.lease import HELD, ITS_CLIENTS, LEASED, OFFERED, SELF, Lease, is_twin
+from ..state.lease import ASSIGNED, HELD, LEASED, OFFERED, SELF, Lease, has_duplicate_id
 from ..state.leases import SHORTEST_GRANT_S
 from .termination import Termination
 
@@ -42,7 +42,7 @@ class Granting(Component):
     def offer(self, address: int, key: bytes, chaddr: bytes, name: bytes, now: float) -> None:
         """Hold an address for a client until its REQUEST, which may not repeat the host ``name``."""
         lease = self._leases.at(address)
-        if lease is None or lease.state not in ITS_CLIENTS:
+        if lease is None or lease.state not in ASSIGNED:
             longest_s = self.longest_s(address, key, chaddr, now)
             offered = self._leases.bind(address, key, chaddr, OFFERED, now + OFFER_LIFETIME_S, name)
             offered.granted_s = int(longest_s) if longest_s < math.inf else 0
@@ -70,15 +70,19 @@ class Granting(Component):
         client is. Before it replies, the caller checks :meth:`must_wait`.
         """
         leases, holder = self._leases, self._leases.at(address)
-        is_its_own = holder is not None and holder.state in ITS_CLIENTS and holder.chaddr == chaddr
-        if holder is not None and is_its_own and (is_twin(holder) or (holder.identity[:1] == b"\0" != key[:1])):
+        is_its_own = holder is not None and holder.state in ASSIGNED and holder.chaddr == chaddr
+        if (
+            holder is not None
+            and is_its_own
+            and (has_duplicate_id(holder) or (holder.identity[:1] == b"\0" != key[:1]))
+        ):
             key = holder.identity  # it sent its client identifier before and leaves it out now
         is_new = holder is None or holder.state not in HELD or holder.identity != key
         is_renewal = holder is not None and holder.state is LEASED and is_its_own and not is_new
         lease_s = term_s
         if is_new or (holder is not None and holder.granted_s == FIRST_LEASE_S):
             lease_s = int(min(term_s, self.longest_s(address, key, chaddr, now)))
-        index, other = self._context.pool.index_of(address), leases.beside(address, key)
+        index, other = self._context.pool.index_of(address), leases.other_binding(address, key)
         self._context.cover_lease(lease_s)
         granted_s = self._authority.cover(index, lease_s, now)
         if granted_s < min(lease_s, SHORTEST_GRANT_S):  # the link is down and the claim runs out
@@ -170,7 +174,7 @@ class Granting(Component):
         if other.state is OFFERED:
             self._leases.forget(other)
         elif other.state is LEASED:
-            self._termination.release(other.address, now, is_hearsay=True)
+            self._termination.release(other.address, now, is_relayed=True)
 
 
 def _describe(lease: Lease, request: Message | None, term_s: int) -> None:

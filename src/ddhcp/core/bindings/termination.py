@@ -25,13 +25,13 @@ from ..state.lease import (
     OFFERED,
     SELF,
     Lease,
-    is_named_by,
+    is_held_by,
     is_used_by,
     user_identity,
 )
 from ..state.limits import RateLimiter, remember
 
-MAX_TOLD: Final = 4096  # addresses found in use that the log is told of only once
+MAX_REPORTED: Final = 4096  # addresses found in use that the log is told of only once
 _NO_CHADDR: Final = bytes(16)
 # RFC 5227 2.1.1: probing takes 7 s at most, and the ACK may have waited for the disk.
 DECLINED_WITHIN_S: Final = 30.0
@@ -54,12 +54,12 @@ class Termination(Component):
         declines = self._conflicts.declines_per_client
         self._decline_rate = RateLimiter(declines / self._conflicts.probation_s, declines)
 
-    def release(self, address: int, now: float, *, is_hearsay: bool = False, how: str = "released") -> None:
-        """End the lease of an address. ``is_hearsay``: the report is delayed, so the client may have it again."""
+    def release(self, address: int, now: float, *, is_relayed: bool = False, how: str = "released") -> None:
+        """End the lease of an address. ``is_relayed``: the report is delayed, so the client may have it again."""
         lease = self._leases.at(address)
         if lease is not None and lease.state in HELD:
             self._agreement.suspend(lease, how)
-            is_delayed = is_hearsay and bool(self._replica_sets.at(address).peers)
+            is_delayed = is_relayed and bool(self._replica_sets.at(address).peers)
             self._end_early(lease, now - 2 * TRANSIT_S if is_delayed else now, now)
 
     def _end_early(self, lease: Lease, released_at: float, now: float) -> None:
@@ -73,13 +73,13 @@ class Termination(Component):
     def may_decline(self, address: int, identity: bytes, chaddr: bytes, now: float) -> bool:
         """Whether a client may say that ``address`` is in use: it found that out when it got the address, not later."""
         lease = self._leases.at(address)
-        if lease is None or lease.state not in ACTIVE or not is_named_by(lease, identity, chaddr):
+        if lease is None or lease.state not in ACTIVE or not is_held_by(lease, identity, chaddr):
             return False
         return lease.state is OFFERED or now - lease.renewed_at <= DECLINED_WITHIN_S
 
-    def decline(self, address: int, now: float, *, is_hearsay: bool = False) -> None:
+    def decline(self, address: int, now: float, *, is_relayed: bool = False) -> None:
         """Its client found ``address``, offered or leased here, in use: nobody gets it for a while. Past the caps it is
-        given back instead, and probed before it is offered to anybody else. ``is_hearsay``: as for a release."""
+        given back instead, and probed before it is offered to anybody else. ``is_relayed``: as for a release."""
         lease = self._leases.at(address)
         if lease is None or lease.state not in ACTIVE:
             return
@@ -87,7 +87,7 @@ class Termination(Component):
             self._context.count("dhcp.drop.too-many-declines")
             self._context.log(logging.WARNING, "too-many-declines", address=dotted(address), mac=mac_text(lease.chaddr))
             self._leases.taint(address)
-            self.release(address, now, is_hearsay=is_hearsay, how="")
+            self.release(address, now, is_relayed=is_relayed, how="")
             if self._leases.binding(address) is None:
                 self._leases.forget(lease)
             return
@@ -114,7 +114,7 @@ class Termination(Component):
         self._context.count("dhcp.conflicts")
         if self._told_in_use.get(address) == user:
             return
-        remember(self._told_in_use, address, user, MAX_TOLD)
+        remember(self._told_in_use, address, user, MAX_REPORTED)
         self._context.log(
             logging.WARNING, "address-in-use", address=dotted(address), mac=mac_text(client), by=mac_text(user),
             seconds=self._conflicts.probation_s,
@@ -125,7 +125,7 @@ class Termination(Component):
         probation_ends = max(until, now + self._conflicts.probation_s)
         self._leases.bind(address, identity, chaddr, DECLINED, probation_ends)
         self._publisher.publish(address, REASSIGN, now)
-        self._leases.keep_out_of_service(address, until)
+        self._leases.extend_quarantine(address, until)
 
     def put_back(self, address: int, user: bytes, now: float) -> None:
         """What the device ``user`` answered for ``address`` says nothing about it."""
@@ -149,7 +149,7 @@ class Termination(Component):
 
     def postpone_reclaim(self, address: int, until: float) -> None:
         """Keep a declined address from being probed and reclaimed before ``until``."""
-        self._leases.keep_out_of_service(address, until)
+        self._leases.extend_quarantine(address, until)
 
     def _has_declined_enough(self) -> bool:
         leases, zones = self._leases, range(self._leases.plan.zone_count)

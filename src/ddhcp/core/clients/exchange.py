@@ -10,7 +10,7 @@ from ...dhcp import Message, identity
 from ..ownership.orphans import Orphans
 from ..state.component import Component, State
 from ..state.lease import Lease, belongs
-from .renewal_cache import KnownRenewal
+from .renewal_cache import CachedRenewal
 from .subnets.client_policy import ClientPolicy, PolicyResolver
 
 _MAC_SIZE = 6
@@ -26,18 +26,18 @@ class Exchange:
     ``chaddr``: the 16-byte hardware address field.
     ``source``, ``is_unicast``: the datagram's source address and kind of destination.
     ``renewal``: its entry in the renewal cache, if it is a renewal.
-    ``alive_beside``: how many leases were probed for reclaiming and found in use.
+    ``live_leases_seen``: how many leases were probed for reclaiming and found in use.
     """
 
     request: Message
-    terms: ClientPolicy
+    policy: ClientPolicy
     key: bytes
     link: str
     chaddr: bytes
     source: int
     is_unicast: bool
-    renewal: KnownRenewal | None
-    alive_beside: int
+    renewal: CachedRenewal | None
+    live_leases_seen: int
 
     @property
     def mac(self) -> bytes:
@@ -45,17 +45,17 @@ class Exchange:
         return self.chaddr[:_MAC_SIZE]
 
     def __init__(
-        self, request: Message, terms: ClientPolicy, key: bytes, source: int = 0, is_unicast: bool = False
+        self, request: Message, policy: ClientPolicy, key: bytes, source: int = 0, is_unicast: bool = False
     ) -> None:
         self.request = request
-        self.terms = terms
+        self.policy = policy
         self.key = key
-        self.link = terms.link.name
+        self.link = policy.link.name
         self.chaddr = request.chaddr
         self.source = source
         self.is_unicast = is_unicast
         self.renewal = None
-        self.alive_beside = 0
+        self.live_leases_seen = 0
 
     def owns(self, lease: Lease | None) -> bool:
         """Return whether ``lease``, in any state, is this client's."""
@@ -72,50 +72,54 @@ class Exchanges(Component):
         self._awaiting: dict[int, dict[bytes, Exchange]] = {}  # the latest message, by block and client
         self._awaiting_count = 0
 
-    def await_owner(self, index: int, x: Exchange) -> None:
+    def await_owner(self, index: int, exchange: Exchange) -> None:
         """Suspend an exchange until block ``index`` has an owner."""
         waiting = self._awaiting.setdefault(index, {})
-        if x.key not in waiting:
+        if exchange.key not in waiting:
             if self._awaiting_count >= MAX_AWAITING:
                 return  # the client will retransmit
             self._awaiting_count += 1
-        waiting[x.key] = x
+        waiting[exchange.key] = exchange
 
-    def await_adoption(self, index: int, x: Exchange, now: float) -> bool:
+    def await_adoption(self, index: int, exchange: Exchange, now: float) -> bool:
         """Suspend an exchange if block ``index`` is an orphan that is about to be adopted. Returns whether it is."""
         is_orphan = self._orphans.await_owner(index, now)
         if is_orphan:
-            self.await_owner(index, x)
+            self.await_owner(index, exchange)
         return is_orphan
 
     def take_awaiting(self, index: int) -> list[Exchange]:
         """Remove and return the exchanges that waited for block ``index``."""
         waiting = self._awaiting.pop(index, {})
         self._awaiting_count -= len(waiting)
-        return [current for x in waiting.values() if (current := self.refreshed(x)) is not None]
+        return [current for exchange in waiting.values() if (current := self.refreshed(exchange)) is not None]
 
-    def refreshed(self, x: Exchange) -> Exchange | None:
+    def refreshed(self, exchange: Exchange) -> Exchange | None:
         """Return an exchange under the current policy, or None if its link or subnet is gone."""
-        link = self._policies.links.get(x.link)
-        terms = self._policies.of(x.request, link) if link is not None else None
-        if terms is None:
+        link = self._policies.links.get(exchange.link)
+        policy = self._policies.resolve(exchange.request, link) if link is not None else None
+        if policy is None:
             return None
-        return x if terms is x.terms else Exchange(x.request, terms, x.key, x.source, x.is_unicast)
+        return (
+            exchange
+            if policy is exchange.policy
+            else Exchange(exchange.request, policy, exchange.key, exchange.source, exchange.is_unicast)
+        )
 
-    def continuation(self, x: Exchange, step: Callable[[Exchange, float], None]) -> Callable[[float], None]:
+    def continuation(self, exchange: Exchange, step: Callable[[Exchange, float], None]) -> Callable[[float], None]:
         """Return a callback that resumes an exchange at ``step``, unless its link is gone or the node is stopping."""
-        return partial(self._continue, x, step)
+        return partial(self._continue, exchange, step)
 
-    def _continue(self, x: Exchange, step: Callable[[Exchange, float], None], now: float) -> None:
-        current = None if self._context.stopping else self.refreshed(x)
+    def _continue(self, exchange: Exchange, step: Callable[[Exchange, float], None], now: float) -> None:
+        current = None if self._context.stopping else self.refreshed(exchange)
         if current is not None:
             step(current, now)
 
     def resumed(self, request: Message, link_name: str) -> Exchange | None:
         """Rebuild the exchange for a message that waited for a peer; None if its link or subnet is gone."""
         link = self._policies.links.get(link_name)
-        terms = self._policies.of(request, link) if link is not None else None
-        if terms is None:
+        policy = self._policies.resolve(request, link) if link is not None else None
+        if policy is None:
             return None
         key = identity(request, ignore_client_id=self._context.config.policy.ignore_client_id)
-        return Exchange(request, terms, key)
+        return Exchange(request, policy, key)

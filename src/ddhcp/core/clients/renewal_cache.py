@@ -18,42 +18,42 @@ _FLAGS_AT: Final = 10  # behind xid (4 bytes) and secs (2)
 
 
 @dataclass(slots=True, init=False)
-class KnownRenewal:
+class CachedRenewal:
     """A parsed renewal with its cached reply.
 
-    ``answer`` is the ACK template for ``address``, ``lease_s`` and ``terms``. ``told`` holds the hook call and log line
-    for it. Both are None until first built.
+    ``answer`` is the ACK template for ``address``, ``lease_s`` and ``policy``. ``notices`` holds the hook call and log
+    line for it. Both are None until first built.
     """
 
     request: Message
     key: bytes
     hostname: bytes
-    terms: ClientPolicy | None
+    policy: ClientPolicy | None
     address: int
     lease_s: int
     answer: ReplyTemplate | None
-    told: tuple[RunHook, Log] | None
+    notices: tuple[RunHook, Log] | None
 
     def __init__(self, request: Message, key: bytes) -> None:
         self.request = request
         self.key = key
         self.hostname = request.name
-        self.terms = None
+        self.policy = None
         self.address = 0
         self.lease_s = 0
         self.answer = None
-        self.told = None
+        self.notices = None
 
-    def find_answer(self, terms: ClientPolicy, address: int, lease_s: int) -> ReplyTemplate | None:
+    def find_answer(self, policy: ClientPolicy, address: int, lease_s: int) -> ReplyTemplate | None:
         """Return the cached ACK template if it matches this policy, address and lease time."""
-        return self.answer if terms is self.terms and address == self.address and lease_s == self.lease_s else None
+        return self.answer if policy is self.policy and address == self.address and lease_s == self.lease_s else None
 
-    def learn(self, terms: ClientPolicy, address: int, lease_s: int, payload: bytes) -> None:
+    def learn(self, policy: ClientPolicy, address: int, lease_s: int, payload: bytes) -> None:
         """Store the ACK ``payload`` as the template for later renewals."""
-        self.terms, self.address, self.lease_s = terms, address, lease_s
-        self.answer, self.told = ReplyTemplate(payload), None
+        self.policy, self.address, self.lease_s = policy, address, lease_s
+        self.answer, self.notices = ReplyTemplate(payload), None
 
-    def again(self, data: bytes) -> Message:
+    def parse(self, data: bytes) -> Message:
         """Return the cached message with the xid and secs of the datagram ``data``."""
         xid = data[4] << 24 | data[5] << 16 | data[6] << 8 | data[7]
         return self.request.repeated(xid, data[8] << 8 | data[9])
@@ -65,16 +65,16 @@ class RenewalCache:
     __slots__ = ("_known",)
 
     def __init__(self) -> None:
-        self._known: OrderedDict[bytes, KnownRenewal] = OrderedDict()
+        self._known: OrderedDict[bytes, CachedRenewal] = OrderedDict()
 
     def __len__(self) -> int:
         return len(self._known)
 
-    def find(self, data: bytes) -> KnownRenewal | None:
+    def find(self, data: bytes) -> CachedRenewal | None:
         """Return the cache entry that matches a datagram, if any."""
         return self._known.get(data[:_XID_AT] + data[_FLAGS_AT:])
 
-    def remember(self, data: bytes, renewal: KnownRenewal) -> None:
+    def remember(self, data: bytes, renewal: CachedRenewal) -> None:
         """Cache a renewal, unless its datagram is too large."""
         if len(data) <= MAX_SIZE:
             remember(self._known, data[:_XID_AT] + data[_FLAGS_AT:], renewal, MAX_RENEWALS)

@@ -35,11 +35,11 @@ _NAK_TEXTS: Final = {  # option 56, by the reason that is logged
 }
 
 
-def server_id(request: Message, terms: ClientPolicy) -> int:
+def server_id(request: Message, policy: ClientPolicy) -> int:
     """Return the value of option 54: the relay's override (RFC 5107), else this server's identifier."""
     if request.giaddr and c.OPT_RELAY_AGENT in request.options:
-        return request.server_identifier_override or terms.server_id
-    return terms.server_id
+        return request.server_identifier_override or policy.server_id
+    return policy.server_id
 
 
 class ReplySender(Component):
@@ -55,59 +55,60 @@ class ReplySender(Component):
         limits = self._context.config.policy.limits
         self._nak_rate = RateLimiter(limits.nak_per_s, limits.nak_burst, limits.total_nak_per_s, limits.total_nak_burst)
 
-    def offer(self, x: Exchange, address: int, lease_s: int, now: float) -> None:
+    def offer(self, exchange: Exchange, address: int, lease_s: int, now: float) -> None:
         """Send a DHCPOFFER. Address 0 is for clients that prefer IPv6-only operation (RFC 8925)."""
         self._context.tally.offers += 1
-        self._decisions.note(x.chaddr, now, "DISCOVER", "offered", "", address)
-        self._lease(x, c.OFFER, address, lease_s)
+        self._decisions.note(exchange.chaddr, now, "DISCOVER", "offered", "", address)
+        self._lease(exchange, c.OFFER, address, lease_s)
 
-    def ack(self, x: Exchange, address: int, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
+    def ack(self, exchange: Exchange, address: int, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
         """Send a DHCPACK once the lease is persisted, then run the hook and log the grant."""
         self._context.tally.acks += 1
-        self._decisions.note(x.chaddr, now, "DISCOVER" if is_rapid else "REQUEST", "granted", "", address)
-        self._lease(x, c.ACK, address, lease_s, is_rapid=is_rapid)
-        renewal = x.renewal
-        if renewal is None or renewal.find_answer(x.terms, address, lease_s) is None:
-            self._context.effects.extend(_grant_notices(x, address, lease_s))
+        self._decisions.note(exchange.chaddr, now, "DISCOVER" if is_rapid else "REQUEST", "granted", "", address)
+        self._lease(exchange, c.ACK, address, lease_s, is_rapid=is_rapid)
+        renewal = exchange.renewal
+        if renewal is None or renewal.find_answer(exchange.policy, address, lease_s) is None:
+            self._context.effects.extend(_grant_notices(exchange, address, lease_s))
         else:
-            if renewal.told is None:
-                renewal.told = _grant_notices(x, address, lease_s)
-            self._context.effects.extend(renewal.told)
+            if renewal.notices is None:
+                renewal.notices = _grant_notices(exchange, address, lease_s)
+            self._context.effects.extend(renewal.notices)
 
-    def inform(self, x: Exchange) -> None:
+    def inform(self, exchange: Exchange) -> None:
         """Send the DHCPACK for a DHCPINFORM, with options but no lease."""
         self._context.tally.acks += 1
-        payload = self._build(x, c.ACK, 0, None, 0, 0, is_rapid=False)
-        self._send(x, c.ACK, payload, 0)
+        payload = self._build(exchange, c.ACK, 0, None, 0, 0, is_rapid=False)
+        self._send(exchange, c.ACK, payload, 0)
 
-    def bootp(self, x: Exchange, address: int, now: float) -> None:
+    def bootp(self, exchange: Exchange, address: int, now: float) -> None:
         """Send a BOOTP client its reserved address; no lease is recorded."""
-        terms = x.terms
+        policy = exchange.policy
         self._context.count("dhcp.bootp")
-        self._decisions.note(x.chaddr, now, "BOOTP", "granted", "", address)
+        self._decisions.note(exchange.chaddr, now, "BOOTP", "granted", "", address)
         payload = build_bootp_reply(
-            x.request, your_address=address, options=terms.options, next_server=terms.next_server,
-            boot_file=terms.boot_file, server_name=terms.server_name,
+            exchange.request, your_address=address, options=policy.options, next_server=policy.next_server,
+            boot_file=policy.boot_file, server_name=policy.server_name,
         )  # fmt: skip
-        self._send(x, c.ACK, payload, address)
+        self._send(exchange, c.ACK, payload, address)
 
-    def nak(self, x: Exchange, reason: str, address: int, now: float, text: bytes = b"") -> None:
+    def nak(self, exchange: Exchange, reason: str, address: int, now: float, text: bytes = b"") -> None:
         """Send a rate-limited DHCPNAK. ``reason`` is logged, and selects option 56 unless ``text`` is given."""
-        if not self._nak_rate.allows(x.chaddr, now):
-            self.ignore(x.request, x.link, "nak-rate", now, address)
+        if not self._nak_rate.allows(exchange.chaddr, now):
+            self.ignore(exchange.request, exchange.link, "nak-rate", now, address)
             return
         context = self._context
         context.counters["dhcp.send_nak"] += 1
-        self._decisions.note(x.chaddr, now, "REQUEST", "refused", reason, address)
+        self._decisions.note(exchange.chaddr, now, "REQUEST", "refused", reason, address)
         context.log(
-            logging.INFO, "lease-refused", mac=mac_text(x.chaddr), address=dotted_or_none(address), reason=reason,
-            link=x.link, **relayed(x.request),
+            logging.INFO, "lease-refused", mac=mac_text(exchange.chaddr), address=dotted_or_none(address),
+            reason=reason, link=exchange.link, **relayed(exchange.request),
         )  # fmt: skip
         payload = build_reply(
-            x.request, c.NAK, server_identifier=server_id(x.request, x.terms), text=text or _NAK_TEXTS[reason],
-            echo_client_id=self._context.config.policy.echo_client_id, mtu=x.terms.link.mtu,
+            exchange.request, c.NAK, server_identifier=server_id(exchange.request, exchange.policy),
+            text=text or _NAK_TEXTS[reason],
+            echo_client_id=self._context.config.policy.echo_client_id, mtu=exchange.policy.link.mtu,
         )  # fmt: skip
-        self._send(x, c.NAK, payload, 0)
+        self._send(exchange, c.NAK, payload, 0)
 
     def ignore(self, request: Message, link: str, reason: str, now: float, address: int = 0) -> None:
         """Drop a client message without a reply; count and log the reason."""
@@ -120,88 +121,88 @@ class ReplySender(Component):
             address=dotted_or_none(address), **relayed(request),
         )  # fmt: skip
 
-    def _lease(self, x: Exchange, kind: int, address: int, lease_s: int, *, is_rapid: bool = False) -> None:
+    def _lease(self, exchange: Exchange, kind: int, address: int, lease_s: int, *, is_rapid: bool = False) -> None:
         jitter = self._random() * TIMER_JITTER * lease_s
         t1_s, t2_s = int(lease_s * 0.5 - jitter), int(lease_s * 0.875 - jitter)
-        if x.terms.t1_s or x.terms.t2_s:
-            t1_s, t2_s = _configured_timers(x.terms, lease_s, t1_s, t2_s)
+        if exchange.policy.t1_s or exchange.policy.t2_s:
+            t1_s, t2_s = _configured_timers(exchange.policy, lease_s, t1_s, t2_s)
         elif lease_s == INFINITE_LEASE_S:
             t1_s = 0
         if not 0 < t1_s < t2_s < lease_s:  # omit both; the client uses its defaults
             t1_s = t2_s = 0
-        renewal = x.renewal
-        template = renewal.find_answer(x.terms, address, lease_s) if renewal is not None else None
+        renewal = exchange.renewal
+        template = renewal.find_answer(exchange.policy, address, lease_s) if renewal is not None else None
         if template is not None and t1_s:
-            payload = template.fill(x.request.xid, t1_s, t2_s)
+            payload = template.fill(exchange.request.xid, t1_s, t2_s)
         else:
-            payload = self._build(x, kind, address, lease_s, t1_s, t2_s, is_rapid=is_rapid)
-        self._send(x, kind, payload, address, durable=kind == c.ACK)
+            payload = self._build(exchange, kind, address, lease_s, t1_s, t2_s, is_rapid=is_rapid)
+        self._send(exchange, kind, payload, address, durable=kind == c.ACK)
 
     def _build(
-        self, x: Exchange, kind: int, address: int, lease_s: int | None, t1_s: int, t2_s: int, *, is_rapid: bool
+        self, exchange: Exchange, kind: int, address: int, lease_s: int | None, t1_s: int, t2_s: int, *, is_rapid: bool
     ) -> bytes:
-        request, terms = x.request, x.terms
+        request, policy = exchange.request, exchange.policy
         sent = request.options
         # Clients that NUL-terminate their strings expect the same from the server.
-        options = terms.options_with_nul if sent.get(c.OPT_HOSTNAME, b"").endswith(b"\0") else terms.options
+        options = policy.options_with_nul if sent.get(c.OPT_HOSTNAME, b"").endswith(b"\0") else policy.options
         given: Mapping[int, bytes] = options
         forced: tuple[int, ...] = ()
         has_selected = c.OPT_SUBNET_SELECTION in sent and self._context.config.policy.subnet_selection
         if c.OPT_FQDN in sent or has_selected or is_rapid:
             answers = _answers(
-                request, terms, self._context.config.fqdn_policy, is_rapid=is_rapid, has_selected=has_selected
+                request, policy, self._context.config.fqdn_policy, is_rapid=is_rapid, has_selected=has_selected
             )
             given, forced = {**options, **answers}, options.forced
         omitted: list[int] = []
         payload = build_reply(
-            request, kind, server_identifier=server_id(request, terms), your_address=address, lease_time_s=lease_s,
-            t1_s=t1_s, t2_s=t2_s, options=given, forced=forced, next_server=terms.next_server,
-            boot_file=terms.boot_file, server_name=terms.server_name,
-            echo_client_id=self._context.config.policy.echo_client_id, mtu=terms.link.mtu, omitted=omitted,
+            request, kind, server_identifier=server_id(request, policy), your_address=address, lease_time_s=lease_s,
+            t1_s=t1_s, t2_s=t2_s, options=given, forced=forced, next_server=policy.next_server,
+            boot_file=policy.boot_file, server_name=policy.server_name,
+            echo_client_id=self._context.config.policy.echo_client_id, mtu=policy.link.mtu, omitted=omitted,
         )  # fmt: skip
         if omitted:
             self._context.count("dhcp.options_omitted", len(omitted))
-        elif x.renewal is not None and lease_s and t1_s and not terms.boot_file and not terms.server_name:
-            x.renewal.learn(terms, address, lease_s, payload)
+        elif exchange.renewal is not None and lease_s and t1_s and not policy.boot_file and not policy.server_name:
+            exchange.renewal.learn(policy, address, lease_s, payload)
         return payload
 
-    def _send(self, x: Exchange, kind: int, payload: bytes, address: int, *, durable: bool = False) -> None:
-        broadcast = x.terms.broadcast
+    def _send(self, exchange: Exchange, kind: int, payload: bytes, address: int, *, durable: bool = False) -> None:
+        broadcast = exchange.policy.broadcast
         to = delivery(
-            x.request, kind, address, x.source,
+            exchange.request, kind, address, exchange.source,
             always_broadcast=broadcast is _ALWAYS, never_broadcast=broadcast is _NEVER,
         )  # fmt: skip
         tally = self._context.tally
         tally.sent += 1
         tally.sent_bytes += len(payload)
         # Replies leave from the link's own address, whatever option 54 is configured to say.
-        link = x.terms.link
+        link = exchange.policy.link
         binding = address if durable else None
         self._context.effects.append(
-            SendDhcp(link.name, payload, x.terms.source, to.address, to.port, to.mac, durable, binding)
+            SendDhcp(link.name, payload, exchange.policy.source, to.address, to.port, to.mac, durable, binding)
         )
 
 
-def _configured_timers(terms: ClientPolicy, lease_s: int, t1_s: int, t2_s: int) -> tuple[int, int]:
+def _configured_timers(policy: ClientPolicy, lease_s: int, t1_s: int, t2_s: int) -> tuple[int, int]:
     """Replace the default T1 and T2 with the configured ones, keeping T1 < T2 < lease time (RFC 2131 4.4.5)."""
     # In a shortened lease a later T1 or T2 would leave too little time for renewing.
-    is_shortened = lease_s < terms.lease_s
-    has_t2 = 0 < terms.t2_s < (t2_s if is_shortened else lease_s)
+    is_shortened = lease_s < policy.lease_s
+    has_t2 = 0 < policy.t2_s < (t2_s if is_shortened else lease_s)
     if has_t2:
-        t2_s = terms.t2_s
+        t2_s = policy.t2_s
         t1_s = t1_s if t1_s < t2_s else t2_s // 2
-    if 0 < terms.t1_s < (t1_s if is_shortened else t2_s if has_t2 else lease_s):
-        t1_s = terms.t1_s
+    if 0 < policy.t1_s < (t1_s if is_shortened else t2_s if has_t2 else lease_s):
+        t1_s = policy.t1_s
         t2_s = t2_s if t1_s < t2_s else (t1_s + lease_s) // 2
     return t1_s, t2_s
 
 
-def _grant_notices(x: Exchange, address: int, lease_s: int) -> tuple[RunHook, Log]:
-    """The hook call and the log line for a granted lease."""
-    mac, text = mac_text(x.chaddr), dotted(address)
-    fields: dict[str, object] = {"address": text, "mac": mac, "seconds": lease_s, "link": x.link}
-    if x.request.giaddr:
-        fields.update(relayed(x.request))
+def _grant_notices(exchange: Exchange, address: int, lease_s: int) -> tuple[RunHook, Log]:
+    """Return the hook call and the log line for a granted lease."""
+    mac, text = mac_text(exchange.chaddr), dotted(address)
+    fields: dict[str, object] = {"address": text, "mac": mac, "seconds": lease_s, "link": exchange.link}
+    if exchange.request.giaddr:
+        fields.update(relayed(exchange.request))
     return RunHook(("lease", text, mac)), Log(logging.INFO, "lease-granted", fields)
 
 
@@ -217,14 +218,14 @@ def relayed(request: Message) -> dict[str, object]:
 
 
 def _answers(
-    request: Message, terms: ClientPolicy, fqdn_policy: FqdnPolicy, *, is_rapid: bool, has_selected: bool
+    request: Message, policy: ClientPolicy, fqdn_policy: FqdnPolicy, *, is_rapid: bool, has_selected: bool
 ) -> dict[int, bytes]:
     """Build the FQDN (RFC 4702 4), subnet selection (RFC 3011 2) and Rapid Commit (RFC 4039 4) reply options."""
     answers: dict[int, bytes] = {}
     fqdn = request.fqdn
     if fqdn is not None:
-        reserved_name = terms.reservation.hostname if terms.reservation is not None else b""
-        answers[c.OPT_FQDN] = fqdn_policy.reply(fqdn, terms.domain, request.name, reserved_name)
+        reserved_name = policy.reservation.hostname if policy.reservation is not None else b""
+        answers[c.OPT_FQDN] = fqdn_policy.reply(fqdn, policy.domain, request.name, reserved_name)
     if has_selected:
         answers[c.OPT_SUBNET_SELECTION] = request.options[c.OPT_SUBNET_SELECTION]
     if is_rapid:

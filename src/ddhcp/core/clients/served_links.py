@@ -99,7 +99,7 @@ class ServedLinks(Component):
         self._follow_networks()
         self._policies.refresh()
         self._reserve_own()
-        plan, on_links = self._leases.plan, self._policies.places.on_links
+        plan, on_links = self._leases.plan, self._policies.subnets.on_links
         zones = {zone: network for network in chain(*on_links.values()) for zone in plan.zones_of(network)}
         self._demand.is_at_home = (plan.zone_count == 1 and plan.size_of(0) > 0) or 0 in zones
         self._subnets_here = tuple(sorted(zone for zone in zones if zone and plan.size_of(zone)))

@@ -30,13 +30,13 @@ from .handlers.discover import DiscoverHandler
 from .handlers.leasequery import LeaseQueryHandler
 from .handlers.release_decline import ReleaseDeclineHandler
 from .handlers.request import RequestHandler
-from .renewal_cache import KnownRenewal, RenewalCache
+from .renewal_cache import CachedRenewal, RenewalCache
 from .replies import ReplySender
 from .subnets.client_policy import PolicyResolver
 
 FOREIGN_SERVER_LOG_S: Final = 60.0  # interval between warnings about another DHCP server
 _BOOTP_SIGNS: Final = ("bootp", "bad-cookie")
-GIVEN_UP_AFTER_S: Final = 30.0  # older messages are dropped; the client has retransmitted or moved on
+MAX_QUEUED_S: Final = 30.0  # older messages are dropped; the client has retransmitted or moved on
 
 
 class Server(Component):
@@ -75,18 +75,18 @@ class Server(Component):
         if link is None:
             context.count("dhcp.drop.no-such-link")
             return
-        if event.waited_s > GIVEN_UP_AFTER_S:
+        if event.waited_s > MAX_QUEUED_S:
             context.count("dhcp.drop.stale")
             return
         renewal = self._renewals.find(event.data)
         if renewal is None:
             self._read(event, link, now)
             return
-        x = self._admission.admit(renewal.again(event.data), renewal.key, link, event, now)
-        if x is not None:
+        exchange = self._admission.admit(renewal.parse(event.data), renewal.key, link, event, now)
+        if exchange is not None:
             context.tally.requests += 1
-            x.renewal = renewal
-            self._requests.handle(x, now)
+            exchange.renewal = renewal
+            self._requests.handle(exchange, now)
 
     def _read(self, event: DhcpReceived, link: ClientLink, now: float) -> None:
         policy = self._context.config.policy
@@ -99,37 +99,37 @@ class Server(Component):
         if request.message_type == c.LEASEQUERY:
             self._queries.answer(request, link, now)
             return
-        x = self._admission.admit(
+        exchange = self._admission.admit(
             request, identity(request, ignore_client_id=policy.ignore_client_id), link, event, now
         )
-        if x is not None:
-            self._answer(x, event, now)
+        if exchange is not None:
+            self._answer(exchange, event, now)
 
-    def _answer(self, x: Exchange, event: DhcpReceived, now: float) -> None:
-        context, kind = self._context, x.request.message_type
+    def _answer(self, exchange: Exchange, event: DhcpReceived, now: float) -> None:
+        context, kind = self._context, exchange.request.message_type
         if kind == c.DISCOVER:
             context.tally.discovers += 1
-            if self._admission.admit_discover(x, now):
-                self._discovers.handle(x, now)
+            if self._admission.admit_discover(exchange, now):
+                self._discovers.handle(exchange, now)
         elif kind == c.REQUEST:
             context.tally.requests += 1
-            if x.request.ciaddr and x.request.server_identifier is None:
-                x.renewal = KnownRenewal(x.request, x.key)
-            self._requests.handle(x, now)
-            if x.renewal is not None and x.renewal.answer is not None:
-                self._renewals.remember(event.data, x.renewal)
+            if exchange.request.ciaddr and exchange.request.server_identifier is None:
+                exchange.renewal = CachedRenewal(exchange.request, exchange.key)
+            self._requests.handle(exchange, now)
+            if exchange.renewal is not None and exchange.renewal.answer is not None:
+                self._renewals.remember(event.data, exchange.renewal)
         elif event.waited_s > STALE_AFTER_S and kind in (c.RELEASE, c.DECLINE):
             # A peer may have renewed the lease while this message was queued.
-            self._replies.ignore(x.request, x.link, "stale", now)
+            self._replies.ignore(exchange.request, exchange.link, "stale", now)
         elif kind == c.RELEASE:
             context.counters["dhcp.recv_release"] += 1
-            self._release_decline.on_release(x, event.waited_s, now)
+            self._release_decline.on_release(exchange, event.waited_s, now)
         elif kind == c.DECLINE:
             context.count("dhcp.recv_decline")
-            self._release_decline.on_decline(x, now)
+            self._release_decline.on_decline(exchange, now)
         else:
             context.count("dhcp.recv_inform")
-            self._on_inform(x, now)
+            self._on_inform(exchange, now)
 
     def _on_bootp(self, event: DhcpReceived, link: ClientLink, reason: str, now: float) -> bool:
         """Serve a BOOTP client that has a reserved address (RFC 1534 2). Returns whether the message was handled.
@@ -142,12 +142,12 @@ class Server(Component):
             request = parse_bootp(event.data)
         except DecodeError:
             return False
-        x = self._admission.admit(request, identity(request), link, event, now)
-        if x is None:
+        exchange = self._admission.admit(request, identity(request), link, event, now)
+        if exchange is None:
             return True
-        if x.terms.reserved is None:
+        if exchange.policy.reserved is None:
             return False
-        self._replies.bootp(x, x.terms.reserved, now)
+        self._replies.bootp(exchange, exchange.policy.reserved, now)
         return True
 
     def _on_unreadable(self, event: DhcpReceived, reason: str, now: float) -> None:
@@ -161,34 +161,34 @@ class Server(Component):
         if reason == "reply" and not is_own and self._foreign_rate.allows(event.link.encode(), now):
             self._context.log(logging.WARNING, "foreign-dhcp-server", address=dotted(event.source), link=event.link)
 
-    def _on_inform(self, x: Exchange, now: float) -> None:
+    def _on_inform(self, exchange: Exchange, now: float) -> None:
         """Answer a DHCPINFORM with options, without consulting the lease table (RFC 2131 4.3.5)."""
-        address = x.request.ciaddr or x.source
-        if not self._admission.admit_inform(x, address, now):
+        address = exchange.request.ciaddr or exchange.source
+        if not self._admission.admit_inform(exchange, address, now):
             return
-        self._replies.inform(x)
-        self._context.effects.append(RunHook(("inform", dotted(address), mac_text(x.chaddr))))
+        self._replies.inform(exchange)
+        self._context.effects.append(RunHook(("inform", dotted(address), mac_text(exchange.chaddr))))
 
-    def client_located(self, news: ClientLocated, now: float) -> None:
+    def client_located(self, event: ClientLocated, now: float) -> None:
         """Resume the DISCOVER or REQUEST that waited for a peer lookup."""
-        x = self._exchanges.resumed(news.request, news.link)
-        if x is None:
+        exchange = self._exchanges.resumed(event.request, event.link)
+        if exchange is None:
             return
-        x.key = news.identity
-        if x.request.message_type == c.DISCOVER:
-            self._discovers.looked_up(x, news.address, now)
+        exchange.key = event.identity
+        if exchange.request.message_type == c.DISCOVER:
+            self._discovers.on_lookup_result(exchange, event.address, now)
         else:
-            self._requests.reserved_located(x, news, now)
+            self._requests.reserved_located(exchange, event, now)
 
     def block_settled(self, index: int, now: float) -> None:
         """Resume the exchanges that waited for block ``index`` to get an owner."""
-        for x in self._exchanges.take_awaiting(index):
+        for exchange in self._exchanges.take_awaiting(index):
             if self._context.stopping:
                 return
-            if x.request.message_type == c.DISCOVER:
-                self._discovers.handle(x, now)
+            if exchange.request.message_type == c.DISCOVER:
+                self._discovers.handle(exchange, now)
             else:
-                self._requests.handle(x, now)
+                self._requests.handle(exchange, now)
 
     def configure(self) -> None:
         """Apply a changed policy."""
@@ -198,7 +198,7 @@ class Server(Component):
 
     def run(self, now: float) -> None:
         """Answer the DISCOVERs whose load balancing delay is over."""
-        for x in self._admission.take_deferred(now):
-            current = self._exchanges.refreshed(x)
+        for exchange in self._admission.take_deferred(now):
+            current = self._exchanges.refreshed(exchange)
             if current is not None and self._admission.check_rate(current, "discover-rate", now):
                 self._discovers.handle(current, now)

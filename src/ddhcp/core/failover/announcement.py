@@ -18,7 +18,7 @@ from ..state.component import Component, State
 from ..state.lease import SELF, is_taken
 from ..state.replica_sets import ReplicaSet
 
-LOOK_AGAIN_S: Final = 15.0
+RESCAN_S: Final = 15.0
 QUIET_S: Final = 5.0  # since an unreachable member's last announcement; bounds the contest over a one-way link
 
 
@@ -76,12 +76,12 @@ class Announcement(Component):
             self._inquirer.want_if_available(index, now)
         elif block is None or (block.state is BlockState.ORPHAN and block.owner_address in replicas.members):
             self._inquirer.begin([self._table.apply(index, BlockEvent.WE_INQUIRE)], now, URGENT_GAP_S)
-        return now + (LOOK_AGAIN_S if replicas.epoch else max(LOOK_AGAIN_S, context.config.heartbeat_s))
+        return now + (RESCAN_S if replicas.epoch else max(RESCAN_S, context.config.heartbeat_s))
 
     def _take_over(self, block: Block, now: float) -> float:
         former = self._peers.get(block.owner_address)
         quiet_at = block.announced_at + QUIET_S
-        is_contested = former is not None and not former.has_left and not block.is_hearsay
+        is_contested = former is not None and not former.has_left and not block.is_relayed
         if is_contested and now < quiet_at:
             return quiet_at
         if not self._registry.stands(block.index, now):

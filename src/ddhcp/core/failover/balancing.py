@@ -136,7 +136,7 @@ class AddressBalancer(Component):
         for index in sample:
             if self._table.state(index) is BlockState.FREE and plan.is_useful(index, zone):
                 node = self._placement.keepers(index, 1, lambda address: True, now)[0]
-                shares[node] = shares.get(node, 0) + weight * len(plan.for_anyone(index))
+                shares[node] = shares.get(node, 0) + weight * len(plan.dynamic_addresses(index))
                 if node == self._context.address:
                     claimable.append(index)
         return shares, claimable

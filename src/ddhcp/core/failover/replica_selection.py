@@ -91,19 +91,19 @@ class ReplicaSelector(Component):
 
         def takes(address: bytes) -> bool:
             peer = self._peers.get(address)
-            if peer is None or peer.is_unreachable or not Peers.is_there(peer, now):
+            if peer is None or peer.is_unreachable or not Peers.is_alive(peer, now):
                 return False
             if self._may_join(replicas, peer) and (not must_serve or self._serves(peer, replicas.index)):
                 found[address] = peer
             return address in found
 
-        self._placement.heirs(replicas.index, count, takes, now)
+        self._placement.replica_candidates(replicas.index, count, takes, now)
         return found
 
     def _is_partner_for(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
         if self._detector.down_at(peer, self._times.lease_s(replicas.index)) <= now:
             return False
-        if not peer.is_ours:  # known from the store alone
+        if not peer.is_ddhcp:  # known from the store alone
             return peer.address not in replicas.members or replicas.has_live(peer.address)
         return self._may_join(replicas, peer) and self._serves(peer, replicas.index)
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from ..effects import ForgetBlock, ForgetLease, ForgetReplicaSet
 from ..events import Start
-from ..ownership.claim_lifetime import PROMISE_MARGIN_S
+from ..ownership.claim_lifetime import CLAIM_MARGIN_S
 from ..ownership.own_blocks import OwnBlocks
 from ..policy import LONGEST_GRANT_S
 from ..records import StoredBlock, StoredLease, StoredMember, StoredReplicaSet
@@ -61,10 +61,10 @@ class Restorer(Component):
         leased = [row for row in rows if row.state == LEASED.value]
         if claim is not None:
             # A claim covers its leases, as far as its 16 bits allow.
-            ends = [row.expires_at + PROMISE_MARGIN_S for row in leased if row.granted_s <= LONGEST_GRANT_S // 2]
+            ends = [row.expires_at + CLAIM_MARGIN_S for row in leased if row.granted_s <= LONGEST_GRANT_S // 2]
             claim = StoredBlock(index, max(claim.promised_until, max(ends, default=-math.inf)))
         is_shared = stored is not None and len(stored.members) > 1
-        is_remembered = any(row.latest_end(now) + self._context.promise_s > now for row in leased)
+        is_remembered = any(row.latest_end(now) + self._context.claim_lifetime_s > now for row in leased)
         is_claimed = claim is not None and claim.promised_until > now
         if not (is_shared or is_claimed or (is_remembered and (claim is not None or stored is not None))):
             self._context.effects += (ForgetBlock(index), ForgetReplicaSet(index))

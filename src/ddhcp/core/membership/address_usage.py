@@ -47,7 +47,7 @@ class AddressUsage(Component):
         return size, used, max(leases.free_in_zone(zone), size - used - self._opaque.get(zone, 0))
 
     def is_scarce(self, zone: int, now: float) -> bool:
-        """Whether few addresses of a zone are neither used nor offered."""
+        """Return whether few addresses of a zone are neither used nor offered."""
         size, _, free = self.count(zone, now)
         return (free - self._leases.offered_in_zone(zone)) * FEW_FREE < size
 
@@ -55,7 +55,7 @@ class AddressUsage(Component):
         plan = self._plan = self._leases.plan
         self._counted_at = now
         self._remote, self._opaque, self._blocked = {}, {}, {}
-        for address in filter(plan.is_for_anyone, self._leases.blocked()):
+        for address in filter(plan.is_dynamic, self._leases.blocked()):
             self._add(self._blocked, address, 1)
         for node, report in list(self._reports.items()):
             if self._peers.get(node) is None:
@@ -87,7 +87,7 @@ class AddressUsage(Component):
 
     def on_report(self, message: Subnets, peer: Peer) -> None:
         """Store a peer's address usage counts. ``total`` is set in the first message of a full report."""
-        if self._context.authenticator.is_outsider(peer.address):
+        if self._context.authenticator.is_unauthenticated(peer.address):
             return
         report = self._reports.setdefault(peer.address, {})
         self._report_size -= len(report)
@@ -128,4 +128,6 @@ class AddressUsage(Component):
             return
         for start in range(0, len(usage), USAGES_PER_MESSAGE):
             total, page = len(usage) if is_full and not start else 0, tuple(usage[start : start + USAGES_PER_MESSAGE])
-            self._context.tell_all(Subnets(self._context.subnets_digest, total=total, usage=page), for_ddhcp=True)
+            self._context.multicast_extension(
+                Subnets(self._context.subnets_digest, total=total, usage=page), for_ddhcp=True
+            )

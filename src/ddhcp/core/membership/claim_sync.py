@@ -13,7 +13,7 @@ from ..state.component import Component, State
 from ..state.peers import Peer
 from .reply_jitter import spread_s
 
-ASKINGS = 3  # requests per round; at 10 % loss, 99 % of the replies arrive
+REQUESTS_PER_ROUND = 3  # requests per round; at 10 % loss, 99 % of the replies arrive
 ASK_WITHIN_S = 0.5  # random delay of the first request, so that most can be suppressed
 ASK_AGAIN_AFTER_S = 0.7  # doubles each time
 ASK_PAUSE_S = 30.0  # minimum time between rounds, which limits the traffic on a flapping link
@@ -27,7 +27,7 @@ class ClaimSync(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._ask_at = math.inf
-        self._askings_left = 0
+        self._requests_left = 0
         self._is_first = False
         self._wait_s = ASK_AGAIN_AFTER_S
         self._asked_at = -math.inf
@@ -38,21 +38,21 @@ class ClaimSync(Component):
         return self._ask_at
 
     @property
-    def is_asking(self) -> bool:
+    def is_syncing(self) -> bool:
         """Whether a round of requests is in progress, so that some claims may still be unknown."""
-        return self._askings_left > 0
+        return self._requests_left > 0
 
     def ask(self, now: float) -> None:
         """Start a round of claim requests, unless one is running or has just ended."""
-        if self._askings_left or now - self._asked_at < ASK_PAUSE_S or not self._context.has(Remedy.SYNC):
+        if self._requests_left or now - self._asked_at < ASK_PAUSE_S or not self._context.has(Remedy.SYNC):
             return
-        self._askings_left = ASKINGS
+        self._requests_left = REQUESTS_PER_ROUND
         self._wait_s = ASK_AGAIN_AFTER_S
         self._ask_at = now + self._context.rng.random() * (ASK_WITHIN_S + spread_s(self._peers))
 
     def restart(self, now: float) -> None:
         """Start a new round of claim requests after the server link has come up."""
-        self._askings_left, self._is_first = 0, True
+        self._requests_left, self._is_first = 0, True
         self._asked_at = -math.inf
         self.ask(now)
 
@@ -68,7 +68,7 @@ class ClaimSync(Component):
         """Send the next claim request if it is due. The server link must be up."""
         if now >= self._ask_at:
             # Version 0.1 joins only the classic group, and at startup the peers' versions are unknown.
-            for_ddhcp = not self._is_first and not self._peers.earlier(now)
+            for_ddhcp = not self._is_first and not self._peers.without_keepers(now)
             self._context.multicast(self._context.codec.inquire(()), "sync", for_ddhcp=for_ddhcp)
             self._is_first = False
             self._asked(now)
@@ -76,10 +76,10 @@ class ClaimSync(Component):
     def _asked(self, now: float) -> None:
         """Count a claim request from any node towards the current round."""
         self._asked_at = now
-        if self._askings_left:
-            self._askings_left -= 1
+        if self._requests_left:
+            self._requests_left -= 1
             jitter = 0.5 + self._context.rng.random()
-            self._ask_at = now + self._wait_s * jitter if self._askings_left else math.inf
+            self._ask_at = now + self._wait_s * jitter if self._requests_left else math.inf
             self._wait_s *= 2
 
     def on_asked(self, now: float) -> None:

@@ -29,7 +29,7 @@ from ...swarm import (
     Hello,
 )
 from ..state.component import Component, State
-from ..state.peers import GREETINGS, Peer
+from ..state.peers import HELLO_ATTEMPTS, Peer
 from .reply_jitter import MAX_SPREAD_S, spread_s
 
 HELLO_INTERVAL_S = 30.0  # initial interval between HELLOs to an unidentified peer
@@ -67,28 +67,28 @@ class PeerDiscovery(Component):
             served=context.served, name=context.config.name, subnets=context.subnets_digest,
         )  # fmt: skip
 
-    def _tell_all(self, hello: Hello, now: float) -> None:
-        self._context.tell_all(hello, for_ddhcp=not self._peers.earlier(now))
+    def _multicast(self, hello: Hello, now: float) -> None:
+        self._context.multicast_extension(hello, for_ddhcp=not self._peers.without_keepers(now))
 
-    def greet_all(self, now: float) -> None:
+    def discover_peers(self, now: float) -> None:
         """Multicast a HELLO that asks all ddhcp peers to reply."""
         self._asked_at = now
-        self._tell_all(self._hello(wants_answer=True), now)
+        self._multicast(self._hello(wants_answer=True), now)
 
-    def say_here(self, now: float) -> None:
+    def send_keepalive(self, now: float) -> None:
         """Multicast the keepalive HELLO of a node without blocks."""
-        self._tell_all(replace(self._hello(wants_answer=False), owns_nothing=True), now)
+        self._multicast(replace(self._hello(wants_answer=False), owns_nothing=True), now)
 
-    def say_goodbye(self, now: float) -> None:
+    def announce_shutdown(self, now: float) -> None:
         """Multicast a HELLO that announces this node's shutdown."""
         if self._context.link_up:
-            self._tell_all(replace(self._hello(wants_answer=False), is_leaving=True), now)
+            self._multicast(replace(self._hello(wants_answer=False), is_leaving=True), now)
 
-    def greet(self, peer: Peer, now: float) -> None:
+    def identify(self, peer: Peer, now: float) -> None:
         """Request a HELLO from a peer that is still unidentified, with exponential backoff."""
         if not self._is_due(peer, now):
             return
-        if peer.hello_count == GREETINGS:  # multicasts may not reach it
+        if peer.hello_count == HELLO_ATTEMPTS:  # multicasts may not reach it
             self.probe(peer.address)
         else:
             self._wanted[peer.address] = None
@@ -105,24 +105,26 @@ class PeerDiscovery(Component):
     @staticmethod
     def _due_at(peer: Peer) -> float:
         """Return the earliest time of the next HELLO request to a peer; infinity once it is identified."""
-        if peer.is_ours:
+        if peer.is_ddhcp:
             return math.inf
-        doublings = min(max(0, peer.hello_count - GREETINGS + 1), MOST_DOUBLINGS)
+        doublings = min(max(0, peer.hello_count - HELLO_ATTEMPTS + 1), MOST_DOUBLINGS)
         return peer.hello_at + HELLO_INTERVAL_S * 2.0**doublings
 
-    def greet_again(self, peer: Peer, now: float) -> None:
+    def identify_by_unicast(self, peer: Peer, now: float) -> None:
         """Request a HELLO by unicast from an unidentified peer that has sent an extension message."""
-        peer.hello_count = min(peer.hello_count, GREETINGS - 1)
+        peer.hello_count = min(peer.hello_count, HELLO_ATTEMPTS - 1)
         if self._is_due(peer, now):
             self.probe(peer.address)
 
     def probe(self, address: bytes, blocks: tuple[int, ...] = (), *, are_owned: bool = False) -> None:
         """Unicast a HELLO that requests a reply, and consent to this node's claims of ``blocks``."""
-        self._context.tell(address, replace(self._hello(wants_answer=True), blocks=blocks, are_owned=are_owned))
+        self._context.send_extension(
+            address, replace(self._hello(wants_answer=True), blocks=blocks, are_owned=are_owned)
+        )
 
-    def doubt(self, address: bytes, blocks: tuple[int, ...]) -> None:
+    def verify_claims(self, address: bytes, blocks: tuple[int, ...]) -> None:
         """Ask the peer at ``address`` which of these blocks it does not own."""
-        self._context.tell(address, replace(self._hello(wants_answer=True), blocks=blocks, are_doubted=True))
+        self._context.send_extension(address, replace(self._hello(wants_answer=True), blocks=blocks, are_doubted=True))
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due, infinity if never."""
@@ -137,17 +139,17 @@ class PeerDiscovery(Component):
 
     def _ask_for_wanted(self, now: float) -> None:
         wanted = tuple(islice(self._wanted, MAX_WANTED))
-        self._context.tell_all(replace(self._hello(wants_answer=True), wanted=wanted), for_ddhcp=True)
+        self._context.multicast_extension(replace(self._hello(wants_answer=True), wanted=wanted), for_ddhcp=True)
         for address in wanted:
             del self._wanted[address]
         self._ask_at, self._named_at = now + TOGETHER_S if self._wanted else math.inf, now
 
     def _answer(self, now: float) -> None:
         if len(self._asked_by) >= ALL_FROM:
-            self.tell_news(now)
+            self.advertise(now)
         else:
             for address in self._asked_by:
-                self._context.tell(address, self._hello(wants_answer=False))
+                self._context.send_extension(address, self._hello(wants_answer=False))
         self._asked_by.clear()
         self._answer_at, self._answered_at = math.inf, now
 
@@ -159,7 +161,7 @@ class PeerDiscovery(Component):
             self._answer_at = max(answer_at, self._answered_at + ANSWER_PAUSE_S)
 
     def on_hello(
-        self, message: Hello, peer: Peer, now: float, consents: tuple[int, ...] = (), *, is_to_all: bool = False
+        self, message: Hello, peer: Peer, now: float, consents: tuple[int, ...] = (), *, is_multicast: bool = False
     ) -> bool:
         """Record a peer's HELLO and reply if asked. Returns whether the peer is new or has restarted.
 
@@ -167,50 +169,50 @@ class PeerDiscovery(Component):
         """
         peer.software = message.software
         if peer.name != message.name:
-            self._peers.call(peer, message.name)
+            self._peers.set_name(peer, message.name)
         if message.lowest > VERSION:
             # Without a common extension version, fall back to the classic protocol.
             self._context.count("swarm.drop.incompatible-hello")
-            if not peer.is_ours and peer.hello_count < GREETINGS:
-                peer.hello_count = GREETINGS
+            if not peer.is_ddhcp and peer.hello_count < HELLO_ATTEMPTS:
+                peer.hello_count = HELLO_ATTEMPTS
                 self._context.log(logging.WARNING, "peer-incompatible", software=message.software)
             return False
         peer.has_left = message.is_leaving
-        is_new = not peer.is_ours or peer.incarnation != message.incarnation
+        is_new = not peer.is_ddhcp or peer.incarnation != message.incarnation
         if is_new:
-            peer.started_anew_at = now if peer.is_ours else -math.inf
-            peer.came_at = now if now > self._context.link_up_at + ANSWERED_WITHIN_S else -math.inf
-        peer.is_ours, peer.awaited_until = True, -math.inf
+            peer.restarted_at = now if peer.is_ddhcp else -math.inf
+            peer.joined_at = now if now > self._context.link_up_at + ANSWERED_WITHIN_S else -math.inf
+        peer.is_ddhcp, peer.awaited_until = True, -math.inf
         peer.version = min(VERSION, message.highest)
         peer.capabilities = message.capabilities
         peer.incarnation = message.incarnation
         self._compare(message.plan, peer)
-        if message.wants_answer and is_to_all:
+        if message.wants_answer and is_multicast:
             if not message.wanted or self._context.address in message.wanted:
                 self._answer_later(peer, now)
         elif message.wants_answer and not message.blocks and peer.can(CAN_HANDOVER) and not peer.can(CAN_KEEP):
             self._answer_later(peer, now + HANDOVER_PROBE_S)
         elif message.wants_answer:
             answer = replace(self._hello(wants_answer=False), blocks=consents, are_doubted=message.are_doubted)
-            self._context.tell(peer.address, answer, durable=bool(consents))  # consent must survive a crash
+            self._context.send_extension(peer.address, answer, durable=bool(consents))  # consent must survive a crash
         if is_new and not peer.has_left:
-            self._peers.turned_out_ours(peer)
+            self._peers.mark_identified(peer)
         return is_new
 
     def plan_changed(self, now: float) -> None:
         """Compare a changed address plan with those of the peers, and advertise it."""
         for peer in self._peers:
             self._compare(peer.plans[1], peer)
-        self.tell_news(now)
+        self.advertise(now)
 
-    def tell_news(self, now: float) -> None:
+    def advertise(self, now: float) -> None:
         """Multicast a HELLO with this node's current description."""
         if self._context.link_up:
-            self._tell_all(self._hello(wants_answer=False), now)
+            self._multicast(self._hello(wants_answer=False), now)
 
     def _compare(self, plan: bytes, peer: Peer) -> None:
         """Warn, once per change, if an older peer has different subnets or reservations."""
         before, peer.plans = peer.plans, (self._leases.plan.digest, plan)
         if not peer.can(CAN_SUBNETS) and peer.plan_differs and peer.plans != before:
             self._context.count("swarm.plans_differ")
-            self._context.log(logging.WARNING, "peer-plan-differs", **peer.named())
+            self._context.log(logging.WARNING, "peer-plan-differs", **peer.log_fields())

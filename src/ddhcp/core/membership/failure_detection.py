@@ -115,7 +115,7 @@ class FailureDetector(Component):
         if peer.partner_address and len(self._peers.partners) <= config.replicas:
             lease_s = min(lease_s, config.lead_time_s)
         peer.gone_at = now + with_margin_s(lease_s)
-        self._context.log(logging.WARNING, "peer-declared-down", by=by, **peer.named())
+        self._context.log(logging.WARNING, "peer-declared-down", by=by, **peer.log_fields())
         self._context.internal_events.append(PeerChanged(peer))
 
     def on_beacon(self, data: bytes, now: float) -> None:

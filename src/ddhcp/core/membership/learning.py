@@ -24,7 +24,7 @@ class Learning(Component):
         self._known = (-1, 0)
 
     @property
-    def is_under_way(self) -> bool:
+    def is_running(self) -> bool:
         """Whether the learning phase is still in progress."""
         return self.until is not None
 
@@ -42,7 +42,7 @@ class Learning(Component):
         if self.until is None:
             return 0.0
         is_settled = self._known == (len(self._peers), len(self._table.known))
-        soon = self._look_at + (0 if is_settled else QUIET_S) if self._peers.are_all_ours() else math.inf
+        soon = self._look_at + (0 if is_settled else QUIET_S) if self._peers.are_all_ddhcp() else math.inf
         return max(0.0, min(self.until, soon) - now)
 
     def deadline(self) -> float:
@@ -56,7 +56,7 @@ class Learning(Component):
         if now >= self._look_at:
             self._look_at = now + QUIET_S
             before, self._known = self._known, (len(self._peers), len(self._table.known))
-            if self._known == before and self._peers.are_all_ours():
+            if self._known == before and self._peers.are_all_ddhcp():
                 self.until = now
         if now >= self.until:
             self.until = None

@@ -22,14 +22,14 @@ class PeerLog(Component):
         self._look_at = 0.0
         self._others: dict[str, float] = {}  # time of the last message, by swarm parameters
 
-    def heard(self, peer: Peer) -> None:
+    def on_peer_up(self, peer: Peer) -> None:
         """Log peer-up for a peer that is new or has returned."""
         peer.is_up = True
         if peer.address not in self._present:
             self._present[peer.address] = None
-            self._tell("peer-up", peer)
+            self._log("peer-up", peer)
 
-    def heard_elsewhere(self, pool: Pool, now: float) -> None:
+    def on_foreign_swarm(self, pool: Pool, now: float) -> None:
         """Record a message from a swarm with another prefix or block size, and warn the first time."""
         swarm = _parameters(pool)
         if swarm not in self._others:
@@ -56,13 +56,13 @@ class PeerLog(Component):
             del self._present[address]
             if peer is not None:  # otherwise it was evicted from the peer table
                 peer.is_up = False
-                self._tell("peer-down", peer)
+                self._log("peer-down", peer)
 
     def _patience_s(self, peer: Peer) -> float:
         return SILENT_PERIODS * max(self._context.config.block_timeout_s, peer.expected_s)
 
-    def _tell(self, event: str, peer: Peer) -> None:
-        self._context.log(logging.INFO, event, **peer.named())
+    def _log(self, event: str, peer: Peer) -> None:
+        self._context.log(logging.INFO, event, **peer.log_fields())
 
 
 def _parameters(pool: Pool) -> str:

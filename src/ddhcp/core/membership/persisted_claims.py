@@ -49,13 +49,13 @@ class PersistedClaims(Component):
         """Record that the store contains this claim."""
         self._rows[claim.index] = (claim.owner, claim.closed_until)
 
-    def forgotten(self, index: int, now: float, *, is_free: bool = False) -> None:
+    def forget(self, index: int, now: float, *, is_free: bool = False) -> None:
         """Schedule the deletion of a block's persisted claim; promptly if its owner released it (``is_free``)."""
         if index in self._rows:
             self._stale[index] = None
             self._save_by(now + (SAVE_AFTER_S if is_free else self._context.longest_lease_s))
 
-    def may_be_anothers(self, claim: StoredClaim) -> None:
+    def save_possible_owner(self, claim: StoredClaim) -> None:
         """Persist at once that a peer may own a block, by this node's consent or as its former owner."""
         if self._context.has(Remedy.CLAIM_MEMORY) and self._rows.get(claim.index) != (claim.owner, claim.closed_until):
             self._stale.pop(claim.index, None)
@@ -64,13 +64,13 @@ class PersistedClaims(Component):
 
     def _slack_s(self, block: Block) -> int:
         """Return by how long a row outlasts its claim. Relayed claims already include slack."""
-        return 0 if block.is_hearsay else self._context.silence_s
+        return 0 if block.is_relayed else self._context.silence_s
 
-    def heard(self, block: Block, now: float) -> None:
+    def on_claim(self, block: Block, now: float) -> None:
         """Schedule a write if the persisted row no longer matches a peer's claim of ``block``."""
         owner, until = self._rows.get(block.index, (b"", -math.inf))
         slack_s = self._slack_s(block)
-        is_too_long = until > block.expires_at + MOST_SLACK * slack_s and not block.is_hearsay
+        is_too_long = until > block.expires_at + MOST_SLACK * slack_s and not block.is_relayed
         if block.owner_address == owner and block.expires_at + slack_s / 2 <= until and not is_too_long:
             return
         self._stale[block.index] = None

@@ -46,18 +46,18 @@ class PersistedPeers(Component):
             self._context.effects.append(ForgetPeer(row.address))
             return
         self._rows[row.address] = row.known_until
-        self._peers.await_word(row.address, row.node_id, min(row.known_until, now + self._promise_s))
+        self._peers.assume_active(row.address, row.node_id, min(row.known_until, now + self._silence_s))
         peer = self._peers.get(row.address)
         if peer is None:
             return
         peer.node_id = row.node_id  # replica sets are restored first, and know only the address
         self._states[row.address] = (row.partner_address, row.is_down)
-        self._peers.call(peer, row.name)
+        self._peers.set_name(peer, row.name)
         self._peers.set_partner(peer, row.partner_address)
         if row.is_down:
             peer.gone_at, peer.is_unreachable = row.known_until, bool(row.partner_address)
         elif row.partner_address:
-            peer.awaited_until = now + self._promise_s
+            peer.awaited_until = now + self._silence_s
 
     def changed(self, peer: Peer) -> None:
         """Persist at once that a peer is a partner, is down, or is neither any longer."""
@@ -65,11 +65,11 @@ class PersistedPeers(Component):
         if self._states.get(peer.address, (0, False)) == state:
             return
         self._states[peer.address] = state
-        until = peer.gone_at if peer.is_down else max(peer.heard_at, self._context.started_at) + self._promise_s
+        until = peer.gone_at if peer.is_down else max(peer.heard_at, self._context.started_at) + self._silence_s
         self._rows[peer.address] = until
         self._context.effects.append(SavePeer(_row(peer, until)))
 
-    def heard(self, peer: Peer, now: float) -> None:
+    def on_hello(self, peer: Peer, now: float) -> None:
         """Schedule a new peer to be persisted, even a stopping one, which may restart beyond a partition."""
         if peer.address not in self._rows and peer.address not in self._new and self._context.has(Remedy.CLAIM_MEMORY):
             self._new[peer.address] = None
@@ -86,7 +86,7 @@ class PersistedPeers(Component):
                     self._save(address)
             self._saved_at = now
         elif now >= self._save_all_at:
-            self._save_all_at = now + WRITTEN_EVERY * self._promise_s
+            self._save_all_at = now + WRITTEN_EVERY * self._silence_s
             for address, until in list(self._rows.items()):
                 if until <= now and address not in self._peers.partners:
                     self._states.pop(address, None)
@@ -96,14 +96,14 @@ class PersistedPeers(Component):
                     self._save(address)
 
     @property
-    def _promise_s(self) -> int:
+    def _silence_s(self) -> int:
         return self._context.silence_s
 
     def _save(self, address: bytes) -> None:
         peer = self._peers.get(address)
-        if peer is None or not peer.is_ours or peer.is_down:
+        if peer is None or not peer.is_ddhcp or peer.is_down:
             return
-        until = peer.heard_at + peer.expected_s + (1 + WRITTEN_EVERY) * self._promise_s
+        until = peer.heard_at + peer.expected_s + (1 + WRITTEN_EVERY) * self._silence_s
         if until > self._rows.get(address, -math.inf):
             self._rows[address] = until
             self._context.effects.append(SavePeer(_row(peer, until)))

@@ -14,7 +14,7 @@ from ..state.component import Component, State
 from ..state.hash_ring import RING, RING_BITS, HashRing
 from ..state.peers import Peers
 
-MAX_STAND_INS: Final = 4  # replicas asked per attempt when an owner does not reply
+REPLICAS_ASKED: Final = 4  # replicas asked per attempt when an owner does not reply
 _SPREAD: Final = 0x9E3779B1  # multiplier for Fibonacci hashing
 
 
@@ -29,38 +29,42 @@ class Placement(Component):
         self._shared_by: bytes | None = None  # this node's address when the ring was built
         self.version = 0
 
-    def look(self, now: float) -> None:
+    def refresh(self, now: float) -> None:
         """Add new peers to the ring and remove expired ones."""
-        if self._peers.has_sharing_ended(now) or self._context.address != self._shared_by:
+        if self._peers.expire_ring_members(now) or self._context.address != self._shared_by:
             self._shared_by = self._context.address
             sharing = [peer for peer in self._peers if peer.has_share]
-            ddhcp_nodes = (peer.address for peer in sharing if Peers.may_be_ours(peer, now))
+            ddhcp_nodes = (peer.address for peer in sharing if Peers.may_be_ddhcp(peer, now))
             self._ring = HashRing([self._shared_by, *(peer.address for peer in sharing)])
             self._ddhcp_nodes = HashRing([self._shared_by, *ddhcp_nodes])
             self.version += 1
-        for peer in (*self._peers.take_sharing(), *self._peers.take_turned_out_ours()):
+        for peer in (*self._peers.take_ring_joiners(), *self._peers.take_identified()):
             if peer.has_share and peer.address not in self._ring:
                 self._ring.add(peer.address)
                 self.version += 1
-            if peer.has_share and Peers.may_be_ours(peer, now):
+            if peer.has_share and Peers.may_be_ddhcp(peer, now):
                 self._ddhcp_nodes.add(peer.address)
 
-    def first_before(self, place: int, count: int, may_count: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
-        """Return the first ``count`` ddhcp nodes at or before a ring position that satisfy ``may_count``."""
-        self.look(now)
-        return self._ddhcp_nodes.before(place, count, may_count)
+    def first_before(
+        self, place: int, count: int, is_eligible: Callable[[bytes], bool], now: float
+    ) -> tuple[bytes, ...]:
+        """Return the first ``count`` ddhcp nodes at or before a ring position that satisfy ``is_eligible``."""
+        self.refresh(now)
+        return self._ddhcp_nodes.before(place, count, is_eligible)
 
-    def keepers(self, index: int, count: int, may_count: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
+    def keepers(self, index: int, count: int, is_eligible: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
         """Return the first ``count`` eligible nodes that arbitrate the claims of block ``index``."""
-        return self.first_before(self._place(index), count, self._among_sharers(index, may_count), now)
+        return self.first_before(self._place(index), count, self._among_sharers(index, is_eligible), now)
 
-    def heirs(self, index: int, count: int, may_count: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
+    def replica_candidates(
+        self, index: int, count: int, is_eligible: Callable[[bytes], bool], now: float
+    ) -> tuple[bytes, ...]:
         """Return the first ``count`` eligible nodes to replicate or adopt a block. Adjacent blocks are spread out."""
         place = index * _SPREAD % RING if self._has_common_index(index) else self._place(index)
-        return self.first_before(place, count, self._among_sharers(index, may_count), now)
+        return self.first_before(place, count, self._among_sharers(index, is_eligible), now)
 
     def _has_common_index(self, index: int) -> bool:
-        """Whether all nodes that share the block have it in the same home prefix."""
+        """Return whether all nodes that share the block have it in the same home prefix."""
         pool = self._context.pool
         first = pool.first_address(index)
         return pool.is_home(index) and not any(peer.knows(first) for peer in self._peers.other_homes.values())
@@ -71,28 +75,28 @@ class Placement(Component):
         pool = self._context.pool
         return pool.first_address(index) // pool.block_size * _SPREAD % RING
 
-    def _among_sharers(self, index: int, may_count: Callable[[bytes], bool]) -> Callable[[bytes], bool]:
-        """Restrict ``may_count`` to the nodes that have the block in their pool, or may have added it unnoticed."""
+    def _among_sharers(self, index: int, is_eligible: Callable[[bytes], bool]) -> Callable[[bytes], bool]:
+        """Restrict ``is_eligible`` to the nodes that have the block in their pool, or may have added it unnoticed."""
         first = self._context.pool.first_address(index)
 
         def counts(address: bytes) -> bool:
             peer = self._peers.get(address)
-            return (peer is None or peer.knows(first) or peer.is_unaware_of(first)) and may_count(address)
+            return (peer is None or peer.knows(first) or peer.is_unaware_of(first)) and is_eligible(address)
 
         return counts
 
-    def stand_ins(self, index: int, owner: bytes, now: float, count: int = MAX_STAND_INS) -> tuple[bytes, ...]:
+    def likely_replicas(self, index: int, owner: bytes, now: float, count: int = REPLICAS_ASKED) -> tuple[bytes, ...]:
         """Return the likely replicas of block ``index`` other than ``owner``, the most likely first."""
 
         def may_keep(address: bytes) -> bool:
             peer = self._peers.get(address)
             return peer is not None and peer.can(STORES_REPLICAS) and address != owner
 
-        return self.heirs(index, count, may_keep, now)
+        return self.replica_candidates(index, count, may_keep, now)
 
-    def is_ours(self, index: int, now: float) -> bool:
+    def is_own_share(self, index: int, now: float) -> bool:
         """Return whether the ring assigns block ``index`` to this node's share."""
-        self.look(now)
+        self.refresh(now)
         first = self._context.pool.first_address(index)
         if any(peer.knows(first) and peer.is_unaware_of(first) for peer in self._peers.unconfirmed.values()):
             return False  # that peer still divides the subnet without this node
@@ -100,13 +104,13 @@ class Placement(Component):
         return self._ring.before(self._place(index), 1, sharers) == (self._shared_by,)
 
     def between(self, first: int, last: int) -> list[range]:
-        """This node's share of the home blocks from ``first`` to ``last``."""
+        """Return this node's share of the home blocks from ``first`` to ``last``."""
         assert self._shared_by is not None
         found: list[range] = []
         if not self._has_common_index(first):
             return found
         block_count, inside = self._context.pool.home_blocks, (1 << self._shift) - 1
-        for start, end in self._ring.stretches(self._shared_by):
+        for start, end in self._ring.arcs(self._shared_by):
             begin, behind = (start + inside) >> self._shift, (end + inside) >> self._shift
             for around in (0, block_count):  # one arc wraps around
                 blocks = range(max(first, begin - around), min(last + 1, behind - around, block_count))

@@ -91,7 +91,7 @@ class SubnetExchange(Component):
         if message.is_request:
             page = tuple(own.entries[message.offset : message.offset + SUBNETS_PER_MESSAGE])
             answer = Subnets(own.digest, message.digest, False, message.offset, len(own.entries), page)
-            self._context.tell(peer.address, answer)
+            self._context.send_extension(peer.address, answer)
             return
         request = self._requests.get(peer.address)
         if request is None or message.usage:
@@ -132,7 +132,7 @@ class SubnetExchange(Component):
         if not self._requests and not self._warn_at:
             self._due_at = math.inf
         if theirs is not None:
-            peer.served = None if self._context.authenticator.is_outsider(peer.address) else theirs.served
+            peer.served = None if self._context.authenticator.is_unauthenticated(peer.address) else theirs.served
             peer.differences = differences(self._own, theirs)
             before, peer.compared = peer.compared, (self._own.settings, theirs.settings)
             if peer.differences and peer.compared != before:
@@ -149,7 +149,7 @@ class SubnetExchange(Component):
         peer = request.peer
         offset = _NO_PAGE if peer.subnets_digest in self._lists else len(request.entries)
         if self._context.link_up:
-            self._context.tell(peer.address, Subnets(self._own.digest, peer.subnets_digest, True, offset))
+            self._context.send_extension(peer.address, Subnets(self._own.digest, peer.subnets_digest, True, offset))
         request.due_at, request.wait_s = now + request.wait_s, min(MAX_RETRY_S, 2 * request.wait_s)
         self._due_at = min(self._due_at, request.due_at)
 
@@ -170,5 +170,5 @@ class SubnetExchange(Component):
             del self._warn_at[address]
             peer = self._peers.get(address)
             if peer is not None and peer.differences:
-                self._context.log(logging.WARNING, "peer-plan-differs", **peer.named())
+                self._context.log(logging.WARNING, "peer-plan-differs", **peer.log_fields())
         self._due_at = min([math.inf, *self._warn_at.values(), *(each.due_at for each in self._requests.values())])

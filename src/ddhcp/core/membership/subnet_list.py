@@ -86,7 +86,7 @@ def _differences(ours: list[SubnetEntry], theirs: list[SubnetEntry]) -> Iterator
 
 
 def _nested(one: dict[Network, SubnetEntry], other: dict[Network, SubnetEntry]) -> Iterator[tuple[Network, Network]]:
-    """The networks that only ``one`` has and that lie inside a network of ``other``, each with that network."""
+    """Return the networks that only ``one`` has and that lie inside a network of ``other``, each with that network."""
     subnets = [network for network, entry in other.items() if not entry.is_prefix]
     prefix = next((network for network, entry in other.items() if entry.is_prefix), None)
     subnet_at = finder(subnets)

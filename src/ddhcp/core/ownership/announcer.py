@@ -23,15 +23,15 @@ from ..state.context import Context
 from ..state.limits import RateLimiter
 from ..state.peers import Peer
 from .claim_lifetime import (  # fmt: skip
+    CLAIM_MARGIN_S,
     LOST_REFRESHES_TOLERATED,
     PROMISE,
-    PROMISE_MARGIN_S,
     REFRESH_JITTER,
     beyond_leases_s,
     empty_timeout_s,
     full_timeout_s,
     longest_silence_s,
-    tells_of_leases,
+    signals_leases,
 )
 from .registry import Registry
 
@@ -39,7 +39,7 @@ SOON_S = 1.0  # delay before announcing that a block has its first lease
 REPEAT_S = 2.0  # between repeats of an important announcement; also the minimum between requested ones
 RETRY_S = 1.0  # after a failed multicast; doubles with each failure
 MAX_RETRY_S = 30.0
-TOLD_WITHIN_S = 1.0  # the driver reports a send failure within this time
+FAILURE_REPORTED_S = 1.0  # the driver reports a send failure within this time
 SLOW_DISK_S = 10.0  # or within this time, if the multicast waits for a commit
 ALL_AT_ONCE = 32  # with up to this many blocks, every announcement lists them all
 ANSWER_BURST = 4.0  # INQUIREs per block that are answered at once; classic nodes send bursts of three
@@ -51,7 +51,7 @@ CLAIMS_PER_MESSAGE = MAX_EXTENSION_TARGET // HEARD_CLAIM_SIZE  # in one HEARSAY
 _AT_ONCE: Final = 1 << 62  # greater than the number of any multicast
 
 
-class _Raise(NamedTuple):
+class _Extension(NamedTuple):
     """An extension of a claim's expiry from ``before``, to be undone if durable multicast ``number`` fails."""
 
     block: Block
@@ -60,12 +60,12 @@ class _Raise(NamedTuple):
     sent_at: float
 
 
-def tell_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> None:
+def send_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> None:
     """Send claims to one peer in HEARSAY messages, if it supports them."""
     told = [claim for claim in claims if claim.closed_s > 0]
     if peer.can(CAN_HEARSAY) and not context.stopping:
         for start in range(0, len(told), CLAIMS_PER_MESSAGE):
-            context.tell(peer.address, Hearsay(tuple(told[start : start + CLAIMS_PER_MESSAGE])))
+            context.send_extension(peer.address, Hearsay(tuple(told[start : start + CLAIMS_PER_MESSAGE])))
 
 
 class Announcer(Component):
@@ -80,7 +80,7 @@ class Announcer(Component):
         self._refreshed_at = -math.inf
         self._failed_at = -math.inf  # time of the last send failure
         self._retry_s = 0.0  # current retry interval
-        self._raised: dict[int, list[_Raise]] = {}  # possibly unsent extensions by block, oldest first
+        self._extensions: dict[int, list[_Extension]] = {}  # possibly unsent extensions by block, oldest first
         self._last_sent_at = -math.inf
         self._leasing: Block | None = None  # the block that is about to get a lease
         self._waits_until = -math.inf  # until then, announcements queue behind one that waits for a commit
@@ -101,21 +101,21 @@ class Announcer(Component):
             and not self._replica_sets.is_shared(block.index)
         )
 
-    def promise(self, block: Block, lease_s: int, now: float) -> int:
+    def cover_lease(self, block: Block, lease_s: int, now: float) -> int:
         """Return how many of ``lease_s`` seconds a block's claim covers, extending the claim first if needed."""
         if not self._context.has(PROMISE):
             return lease_s
         # A claim cannot outlast its registry entry.
-        last_at = now + min(lease_s + PROMISE_MARGIN_S, self._registry.left_s(block.index, now) - 1)
-        if block.expires_at < last_at and self._may_be_heard(now):
+        last_at = now + min(lease_s + CLAIM_MARGIN_S, self._registry.left_s(block.index, now) - 1)
+        if block.expires_at < last_at and self._can_send(now):
             self._leasing = block
             self.announce([block], now)
             self._leasing = None
-        elif not tells_of_leases(block.timeout_s, self._context.config.block_timeout_s):
+        elif not signals_leases(block.timeout_s, self._context.config.block_timeout_s):
             self.refresh_at = min(self.refresh_at, now + SOON_S)
         return max(0, min(lease_s, int(block.expires_at - self.margin_s(block, now) - now)))
 
-    def _may_be_heard(self, now: float) -> bool:
+    def _can_send(self, now: float) -> bool:
         return self._context.link_up and not self._has_just_failed(now)
 
     def _announced_s(self, block: Block, now: float) -> int:
@@ -125,19 +125,19 @@ class Announcer(Component):
 
     def margin_s(self, block: Block, now: float) -> float:
         """Return the margin between lease and claim expiry, which includes clock drift while sending fails."""
-        return PROMISE_MARGIN_S + (0.0 if self._may_be_heard(now) else DRIFT * block.timeout_s)
+        return CLAIM_MARGIN_S + (0.0 if self._can_send(now) else DRIFT * block.timeout_s)
 
     def counts_on(self, index: int, lease_s: int, now: float) -> int:
         """Return the number of the pending durable multicast that must precede the ACK of a lease, or 0."""
-        if now >= self._waits_until or index not in self._raised:
+        if now >= self._waits_until or index not in self._extensions:
             return 0
-        until = now + lease_s + PROMISE_MARGIN_S
-        numbers = [each.number for each in self._raised[index] if each.before < until and each.number < _AT_ONCE]
+        until = now + lease_s + CLAIM_MARGIN_S
+        numbers = [each.number for each in self._extensions[index] if each.before < until and each.number < _AT_ONCE]
         return numbers[-1] if numbers else 0
 
-    def forget_promises(self) -> None:
+    def forget_extensions(self) -> None:
         """Discard the record of claim extensions that may not have been sent."""
-        self._raised.clear()
+        self._extensions.clear()
 
     def announce_all(self, now: float) -> None:
         """Announce all own blocks, or send a keepalive HELLO if there are none, and restart the refresh timer."""
@@ -145,7 +145,7 @@ class Announcer(Component):
         if blocks:
             self._announce(blocks, now)
         else:
-            self._discovery.say_here(now)
+            self._discovery.send_keepalive(now)
         self._refreshed_at = now
         self.refresh_at = now + self._period_s(blocks, now)
 
@@ -169,7 +169,7 @@ class Announcer(Component):
         if not self._context.link_up or not announced:
             return
         if now > self._last_sent_at and now >= self._waits_until:
-            self._raised.clear()
+            self._extensions.clear()
         self._last_sent_at = now
         # Keep announcements in order: an earlier one may wait for its block to be persisted.
         waits = now < self._waits_until or not all(block.is_saved for block, _ in announced)
@@ -183,15 +183,15 @@ class Announcer(Component):
             if not is_unused or not block.is_saved or block.expires_at > until:
                 self._context.effects.append(SaveBlock(StoredBlock(block.index, stored_until)))
             if is_unused or block.expires_at < until:
-                self._note_raised(_Raise(block, number, block.expires_at, now))
-                self._table.set_lapse(block, until)
+                self._note_extension(_Extension(block, number, block.expires_at, now))
+                self._table.set_expiry(block, until)
             block.timeout_s, block.is_saved = timeout_s, True
         self._send([(block.index, timeout_s) for block, timeout_s in announced], durable=waits)
 
-    def _note_raised(self, latest: _Raise) -> None:
+    def _note_extension(self, latest: _Extension) -> None:
         index, since = latest.block.index, latest.sent_at - 2 * SLOW_DISK_S
-        earlier = self._raised.get(index, ())
-        self._raised[index] = [*(x for x in earlier if x.block is latest.block and x.sent_at >= since), latest]
+        earlier = self._extensions.get(index, ())
+        self._extensions[index] = [*(x for x in earlier if x.block is latest.block and x.sent_at >= since), latest]
 
     def _send(self, claims: Sequence[tuple[int, int]], *, durable: bool = True) -> None:
         """Multicast (block index, timeout in s) pairs in as many packets as needed.
@@ -215,7 +215,7 @@ class Announcer(Component):
         shortest_s = beyond_leases_s(context, full_timeout_s(context)) if context.has(PROMISE) else empty_s
         if any(self._is_empty(block) for block in blocks):
             shortest_s = min(shortest_s, empty_timeout_s(context, len(self._table.free)))
-        margin_s = min(PROMISE_MARGIN_S, empty_s / 10)
+        margin_s = min(CLAIM_MARGIN_S, empty_s / 10)
         period_s = (shortest_s - margin_s) / (LOST_REFRESHES_TOLERATED + 1)
         if self._peers.has_classic(now):
             period_s = min(period_s, empty_s / CLASSIC_NEWCOMER_FACTOR)
@@ -223,12 +223,12 @@ class Announcer(Component):
 
     # --- replies ----------------------------------------------------------------------------------
 
-    def tell_one(self, blocks: Iterable[Block], peer: Peer, now: float) -> None:
+    def unicast_claims(self, blocks: Iterable[Block], peer: Peer, now: float) -> None:
         """Unicast this node's claims of ``blocks`` to a peer, since wireless links often lose multicasts."""
         context = self._context
         if context.has(Remedy.STICKY_CLAIMS):
             promised = ((block.index, math.ceil(block.expires_at - now)) for block in blocks)
-            tell_claims(context, peer, [HeardClaim(x, s, context.node_id, context.address) for x, s in promised])
+            send_claims(context, peer, [HeardClaim(x, s, context.node_id, context.address) for x, s in promised])
 
     def may_answer(self, block: Block, now: float) -> bool:
         """Return whether the rate limit allows a reply to an INQUIRE for ``block``."""
@@ -266,12 +266,12 @@ class Announcer(Component):
     def send_failed(self, left: int, now: float) -> float:
         """Undo the claim extensions after the first ``left`` durable multicasts. Returns the retry delay."""
         # A later failure concerns some other packet.
-        is_recent = now <= max(self._last_sent_at + TOLD_WITHIN_S, self._waits_until)
-        for raises in self._raised.values() if is_recent else ():
+        is_recent = now <= max(self._last_sent_at + FAILURE_REPORTED_S, self._waits_until)
+        for raises in self._extensions.values() if is_recent else ():
             first = next((each for each in raises if each.number > left), None)
             if first and self._table.ours.get(first.block.index) is first.block:
-                self._table.set_lapse(first.block, first.before)
-        self._raised.clear()
+                self._table.set_expiry(first.block, first.before)
+        self._extensions.clear()
         self._waits_until = -math.inf  # a failing disk must not delay refreshes
         if now > self._failed_at:
             is_next_try = self._has_just_failed(now)
@@ -283,7 +283,7 @@ class Announcer(Component):
 
     def _has_just_failed(self, now: float) -> bool:
         """Return whether a multicast has failed and no retry is known to have succeeded."""
-        return now <= self._failed_at + self._retry_s + TOLD_WITHIN_S
+        return now <= self._failed_at + self._retry_s + FAILURE_REPORTED_S
 
     # --- releasing blocks -------------------------------------------------------------------------
 
@@ -303,7 +303,7 @@ class Announcer(Component):
             longest = max((lease.expires_at for lease in self._leases.in_block(block.index)), default=now)
             may_be_prolonged = self._replica_sets.is_shared(block.index)
             least_s = math.ceil(block.expires_at - now) if may_be_prolonged else 1
-            timeout_s = min(MAX_TIMEOUT_S, max(1, least_s, math.ceil(longest - now + PROMISE_MARGIN_S)))
+            timeout_s = min(MAX_TIMEOUT_S, max(1, least_s, math.ceil(longest - now + CLAIM_MARGIN_S)))
             promised_until = min(block.expires_at, now + timeout_s) if self._context.link_up else block.expires_at
             self._context.effects.append(SaveBlock(StoredBlock(block.index, promised_until)))
             claims.append((block.index, timeout_s))

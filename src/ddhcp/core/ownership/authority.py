@@ -14,7 +14,7 @@ from ..state.component import Component, State
 from ..state.lease import SELF, is_taken
 from ..state.replica_sets import ReplicaSet
 from .announcer import Announcer
-from .claim_lifetime import PROMISE_MARGIN_S
+from .claim_lifetime import CLAIM_MARGIN_S
 from .holds import Holds
 from .registry import Registry
 
@@ -100,7 +100,9 @@ class Authority(Component):
     def is_renewable(self, address: int) -> bool:
         """Return whether any client that renews an unbound address is believed, as a non-member may have leased it."""
         index = self._context.pool.index_of(address)
-        return self._holds.is_believing(index) and index in self._table.ours and self._leases.is_unbound(address)
+        return (
+            self._holds.accepts_unknown_leases(index) and index in self._table.ours and self._leases.is_unbound(address)
+        )
 
     # --- reservations -----------------------------------------------------------------------------
 
@@ -126,7 +128,7 @@ class Authority(Component):
     def open_reserved(self, address: int, now: float) -> None:
         """Begin to store the unclaimed block of a reserved address, so that its host need not wait for a claim."""
         index = self._context.pool.index_of(address)
-        if self._replica_sets.get(index) is not None or self._learning.is_under_way or self._is_capped(index, now):
+        if self._replica_sets.get(index) is not None or self._learning.is_running or self._is_capped(index, now):
             return
         block = self._table.get(index)
         is_unclaimed = block is None or (
@@ -174,11 +176,11 @@ class Authority(Component):
         if block is None:
             return self._replica_limit_s(index, lease_s, now)
         if lease_s <= COVERS_ANY_LEASE_S or (self._context.pool.is_home(index) and self.has_older_nodes(now)):
-            return self._announcer.promise(block, min(lease_s, LONGEST_GRANT_S), now)
-        covered_s = self._announcer.promise(block, COVERS_ANY_LEASE_S, now)
+            return self._announcer.cover_lease(block, min(lease_s, LONGEST_GRANT_S), now)
+        covered_s = self._announcer.cover_lease(block, COVERS_ANY_LEASE_S, now)
         if covered_s < COVERS_ANY_LEASE_S:
             return covered_s
-        return int(max(covered_s, min(lease_s, self._registry.left_s(index, now) - PROMISE_MARGIN_S)))
+        return int(max(covered_s, min(lease_s, self._registry.left_s(index, now) - CLAIM_MARGIN_S)))
 
     def _replica_limit_s(self, index: int, lease_s: int, now: float) -> int:
         block = self._table.get(index)

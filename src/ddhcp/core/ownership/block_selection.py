@@ -38,7 +38,7 @@ class BlockSelector(Component):
 
     def choose(self, wanted: int, now: float, zone: int = 0) -> list[int]:
         """Return up to ``wanted`` FREE blocks of a zone, the best first."""
-        self._placement.look(now)
+        self._placement.refresh(now)
         chosen: dict[int, None] = {}
         for index in self._candidates(zone, CANDIDATES * (wanted + 3), now):
             if len(chosen) == wanted:
@@ -60,7 +60,7 @@ class BlockSelector(Component):
         yield from filter(self._is_new, table.free.sample(rng, count, share))
         drawn = table.free.sample(rng, count, blocks)  # at random, so that nodes seldom collide
         unused = [index for index in drawn if self._is_new(index)]
-        yield from (index for index in unused if self._placement.is_ours(index, now))
+        yield from (index for index in unused if self._placement.is_own_share(index, now))
         yield from unused
         yield from islice(table.freed, MAX_CANDIDATES)
         yield from drawn

@@ -11,7 +11,7 @@ from ..state.context import Context
 
 PROMISE: Final = Remedy.PROMISE  # enum attribute access is slow in Python 3.11
 LOST_REFRESHES_TOLERATED: Final = 2  # consecutive refreshes that may be lost without a claim expiring
-PROMISE_MARGIN_S: Final = 5.0  # between lease expiry and claim expiry, for transit, clock drift and rounding
+CLAIM_MARGIN_S: Final = 5.0  # between lease expiry and claim expiry, for transit, clock drift and rounding
 EMPTY_PERIODS = 10  # the longest claim of an empty block, in block timeouts
 ABUNDANCE = 2  # free blocks are plentiful if at least one block in this many is free
 REFRESH_JITTER = 0.3  # refreshes come at 70-100 % of their interval, so that nodes do not synchronise
@@ -19,7 +19,7 @@ REFRESH_JITTER = 0.3  # refreshes come at 70-100 % of their interval, so that no
 
 def full_timeout_s(context: Context) -> int:
     """Return the claim lifetime of a block with leases: an even number above the block timeout, or the maximum."""
-    least_s = max(context.config.block_timeout_s + 1, context.promise_s)
+    least_s = max(context.config.block_timeout_s + 1, context.claim_lifetime_s)
     return min(MAX_TIMEOUT_S, least_s + least_s % 2)
 
 
@@ -36,14 +36,14 @@ def empty_timeout_s(context: Context, free_count: int) -> int:
     return max(block_timeout_s, longest_s - 1 + longest_s % 2)
 
 
-def tells_of_leases(timeout_s: int, block_timeout_s: int) -> bool:
+def signals_leases(timeout_s: int, block_timeout_s: int) -> bool:
     """Return whether a claim lifetime announced by a ddhcp node signals that the block has leases."""
     return (timeout_s > block_timeout_s and timeout_s % 2 == 0) or timeout_s == MAX_TIMEOUT_S
 
 
 def beyond_leases_s(context: Context, timeout_s: int) -> float:
     """Return by how many seconds a ddhcp node's claim outlasts the longest lease in the block."""
-    has_leases = tells_of_leases(timeout_s, context.config.block_timeout_s)
+    has_leases = signals_leases(timeout_s, context.config.block_timeout_s)
     return timeout_s - (min(context.longest_lease_s, timeout_s / 2) if has_leases else 0.0)
 
 
@@ -56,4 +56,4 @@ def longest_period_s(context: Context, timeout_s: int, *, is_classic: bool) -> f
 
 def longest_silence_s(context: Context) -> float:
     """Return the longest interval between keepalives of a ddhcp node without blocks."""
-    return context.promise_s / (LOST_REFRESHES_TOLERATED + 1)
+    return context.claim_lifetime_s / (LOST_REFRESHES_TOLERATED + 1)

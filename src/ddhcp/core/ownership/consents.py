@@ -65,16 +65,16 @@ class Consents(Component):
         self._claims.on_wanted(peer, wanted, now)
         refused: list[Block] = []
         for block in filter(None, map(self._table.get, wanted)):
-            if self._may_have(peer, block, now, was_its=are_owned):
-                if self._keepers.grant(block.index, peer, now, was_its=are_owned):
+            if self._may_have(peer, block, now, was_owner=are_owned):
+                if self._keepers.grant(block.index, peer, now, was_owner=are_owned):
                     agreed.add(block.index)
             elif block.state in (BlockState.CLAIMED, BlockState.ORPHAN):
                 refused.append(block)
-        self._relayed.tell(refused, peer, now)
+        self._relayed.send(refused, peer, now)
         return tuple(index for index in blocks if index in agreed)
 
     @staticmethod
-    def _may_have(peer: Peer, block: Block, now: float, *, was_its: bool) -> bool:
+    def _may_have(peer: Peer, block: Block, now: float, *, was_owner: bool) -> bool:
         """Return whether an inquired block is unowned, or an orphan that this peer owned before."""
-        is_nobodys = block.state is BlockState.TENTATIVE and (was_its or block.orphan_until <= now)
-        return is_nobodys or (was_its and block.state is BlockState.ORPHAN and block.owner_address == peer.address)
+        is_unowned = block.state is BlockState.TENTATIVE and (was_owner or block.orphan_until <= now)
+        return is_unowned or (was_owner and block.state is BlockState.ORPHAN and block.owner_address == peer.address)

@@ -21,7 +21,7 @@ from ..state.component import Component, State
 from ..state.peers import Peer
 from ..state.replica_sets import ReplicaSet
 from .announcer import CLAIMS_PER_MESSAGE, Announcer
-from .claim_lifetime import PROMISE_MARGIN_S, longest_period_s, longest_silence_s
+from .claim_lifetime import CLAIM_MARGIN_S, longest_period_s, longest_silence_s
 from .holds import Holds
 from .inquirer import Inquirer
 from .keepers import Keepers
@@ -80,7 +80,7 @@ class ForeignClaims(Component):
             self._holds.hold_adopted(claim.index, now)
             self._table.ours[claim.index].former_owner = claim.owner
         elif not is_closed or self._table.state(claim.index) is not BlockState.FREE:
-            self._persisted_claims.forgotten(claim.index, now)
+            self._persisted_claims.forget(claim.index, now)
         elif claim.owner_id == ZERO_ID and claim.owner != UNKNOWN_ADDRESS and not was_claimed:
             self._keepers.restore(claim)
         else:
@@ -95,13 +95,13 @@ class ForeignClaims(Component):
             self._relayed.on_inquired(indices, peer, now)
             self.on_wanted(peer, indices, now)
         elif self._context.config.has_registry:  # a multicast would be sent as one unicast per node
-            self._announcer.tell_one(self._table.ours.values(), peer, now)
+            self._announcer.unicast_claims(self._table.ours.values(), peer, now)
         elif self._context.has(Remedy.SYNC):
-            has_news = self._table.ours or not self._learning.is_under_way  # otherwise this node has just started too
+            has_claims = self._table.ours or not self._learning.is_running  # otherwise this node has just started too
             self._sync.on_asked(now)
-            if has_news:
+            if has_claims:
                 self._announcer.refresh_soon(now)
-            self._relayed.on_asked_for_all(peer, now)
+            self._relayed.on_claims_requested(peer, now)
 
     def on_wanted(self, peer: Peer, indices: Iterable[int], now: float) -> None:
         """Record a peer's intent to claim blocks, and object for those that this node owns."""
@@ -117,7 +117,7 @@ class ForeignClaims(Component):
                 claims.append(block)
         if claims:
             self._announcer.announce(claims, now)
-            self._announcer.tell_one(claims[:CLAIMS_PER_MESSAGE], peer, now)
+            self._announcer.unicast_claims(claims[:CLAIMS_PER_MESSAGE], peer, now)
         self._inquirer.ensure_supply(now)
 
     def _is_tracked(self, index: int, peer: Peer) -> bool:
@@ -130,7 +130,7 @@ class ForeignClaims(Component):
             self._table.apply(index, BlockEvent.TIMED_OUT)
         elif before is BlockState.CLAIMED and self._unreachable.is_given_up(self._table.known[index]):
             self._free(index, now)
-        elif self._orphans.is_to_be_adopted_at_once(index, peer, now):
+        elif self._orphans.must_adopt_now(index, peer, now):
             block = self._table.apply(index, BlockEvent.WE_ADOPT)
             self._own_blocks.own(block, now)
             return block
@@ -140,7 +140,7 @@ class ForeignClaims(Component):
                 self._context.count("swarm.claims_yielded")
                 self._orphans.on_yielded(block)
             self._table.set_owner(block, ZERO_ID, UNKNOWN_ADDRESS)
-            self._table.set_lapse(block, now + self._context.config.tentative_timeout_s)
+            self._table.set_expiry(block, now + self._context.config.tentative_timeout_s)
         return block
 
     # --- claims and objections ----------------------------------------------------------------------
@@ -151,36 +151,38 @@ class ForeignClaims(Component):
         self._contest(self._take(peer, claims, now), now)
         self._inquirer.ensure_supply(now)
 
-    def on_told_own(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
+    def on_unicast_claims(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
         """Handle claims that their owner sent by unicast.
 
         Objections are unicast too, without backoff: multicasts may not reach the peer, which takes silence for
         agreement.
         """
-        contested = self._take(peer, claims, now, is_hearsay=True)
+        contested = self._take(peer, claims, now, is_relayed=True)
         self._contest(contested, now)
-        self._announcer.tell_one([block for block in contested if self._announcer.may_answer(block, now)], peer, now)
+        self._announcer.unicast_claims(
+            [block for block in contested if self._announcer.may_answer(block, now)], peer, now
+        )
         self._inquirer.ensure_supply(now)
 
     def on_member_claim(self, replicas: ReplicaSet, peer: Peer, claim_s: int, now: float) -> None:
         """Take a member's claim from a SYNC section, in case its announcement was lost."""
         block = self._table.get(replicas.index)
         if block is None or block.state not in (BlockState.CLAIMED, BlockState.OURS):
-            is_news = True
+            is_new = True
         elif block.is_claimed_by(peer.address):
-            is_news = now + claim_s > block.promised_until + 2 * TRANSIT_S
+            is_new = now + claim_s > block.promised_until + 2 * TRANSIT_S
         else:  # a late section must not displace a newer announcement
-            is_news = block.state is BlockState.CLAIMED and (
-                block.is_overdue or (block.is_hearsay and now > block.announced_at + TRANSIT_S)
+            is_new = block.state is BlockState.CLAIMED and (
+                block.is_overdue or (block.is_relayed and now > block.announced_at + TRANSIT_S)
             )
-        if is_news:
+        if is_new:
             self._peers.note_claim(peer, now + claim_s)
-            self._take(peer, [Claim(replicas.index, claim_s)], now, is_hearsay=True)
+            self._take(peer, [Claim(replicas.index, claim_s)], now, is_relayed=True)
 
-    def _take(self, peer: Peer, claims: Sequence[Claim], now: float, *, is_hearsay: bool = False) -> list[Block]:
+    def _take(self, peer: Peer, claims: Sequence[Claim], now: float, *, is_relayed: bool = False) -> list[Block]:
         """Record a peer's claims, and return the disputed blocks that this node keeps.
 
-        ``is_hearsay``: the timeouts are remaining times, whose parity does not signal leases.
+        ``is_relayed``: the timeouts are remaining times, whose parity does not signal leases.
         """
         context = self._context
         stronger = context.outranks_us(peer.node_id, peer.address, is_claim=True)
@@ -200,9 +202,11 @@ class ForeignClaims(Component):
                     else stronger
                 )
                 event = BlockEvent.CLAIMED_BY_STRONGER if wins else BlockEvent.CLAIMED_BY_WEAKER
-                block = self._claimed(claim, event, peer, now, is_hearsay=is_hearsay)
+                block = self._claimed(claim, event, peer, now, is_relayed=is_relayed)
                 if block.state is BlockState.OURS and not context.stopping:
-                    if not context.authenticator.is_outsider(peer.address):  # only trusted peers can pause allocation
+                    if not context.authenticator.is_unauthenticated(
+                        peer.address
+                    ):  # only trusted peers can pause allocation
                         self._hold_contested(block, peer.address, now)
                     contested.append(block)
         return contested
@@ -214,7 +218,7 @@ class ForeignClaims(Component):
             self._context.count("swarm.disputes_won", len(contested))
             self._announcer.announce(contested, now)
 
-    def _claimed(self, claim: Claim, event: BlockEvent, peer: Peer, now: float, *, is_hearsay: bool = False) -> Block:
+    def _claimed(self, claim: Claim, event: BlockEvent, peer: Peer, now: float, *, is_relayed: bool = False) -> Block:
         before = self._table.state(claim.index)
         block = self._table.apply(claim.index, event)
         self._keepers.note_claimed(claim.index)
@@ -230,10 +234,10 @@ class ForeignClaims(Component):
         ):  # otherwise this is a regular takeover
             self._sync.ask(now)
             self._relayed.on_rival(block, peer, now)
-        self._table.enter_claim(block, peer.node_id, peer.address, claim.timeout_s, now, is_hearsay=is_hearsay)
+        self._table.enter_claim(block, peer.node_id, peer.address, claim.timeout_s, now, is_relayed=is_relayed)
         block.claim_count = 0
         self._orphans.on_claimed(block, now)
-        self._persisted_claims.heard(block, now)
+        self._persisted_claims.on_claim(block, now)
         return block
 
     def _hold_contested(self, block: Block, rival: bytes, now: float) -> None:
@@ -241,7 +245,7 @@ class ForeignClaims(Component):
         replicas = self._replica_sets.get(block.index)
         if replicas is not None and not replicas.has_live(rival) and self._context.has(Remedy.DISPUTES):
             self._replica_sets.note_contender(replicas, rival)
-            self._holds.hold(block.index, now + self._context.longest_lease_s + PROMISE_MARGIN_S)
+            self._holds.hold(block.index, now + self._context.longest_lease_s + CLAIM_MARGIN_S)
 
     def _free(self, index: int, now: float) -> None:
         """Mark a block as free because its owner has released it."""
@@ -252,8 +256,8 @@ class ForeignClaims(Component):
         block = self._table.get(index)
         if block is None:
             return
-        is_anothers = block.state in (BlockState.CLAIMED, BlockState.ORPHAN) and block.owner_address != peer.address
-        if is_anothers or (block.state is BlockState.TENTATIVE and block.orphan_until):
+        is_foreign = block.state in (BlockState.CLAIMED, BlockState.ORPHAN) and block.owner_address != peer.address
+        if is_foreign or (block.state is BlockState.TENTATIVE and block.orphan_until):
             return
         self._free(index, now)
         if peer.address not in self._table.claims_of:
@@ -261,7 +265,7 @@ class ForeignClaims(Component):
 
     # --- relayed claims ---------------------------------------------------------------------------
 
-    def told_own(self, message: Hearsay, peer: Peer) -> tuple[Claim, ...]:
+    def senders_claims(self, message: Hearsay, peer: Peer) -> tuple[Claim, ...]:
         """Return the sender's own claims in a HEARSAY that are new to this node."""
         own = (claim for claim in message.claims if claim.owner == peer.address and claim.closed_s)
         return tuple(
@@ -275,11 +279,11 @@ class ForeignClaims(Component):
         for claim in message.claims:
             if not self._is_tracked(claim.index, peer) or not claim.closed_s:
                 self._context.count("swarm.drop.bad-index")
-            elif claim.owner != peer.address:  # the sender's own claims go through ``on_told_own``
-                self._hear_of(claim, now)
+            elif claim.owner != peer.address:  # the sender's own claims go through ``on_unicast_claims``
+                self._on_relayed_claim(claim, now)
         self._inquirer.ensure_supply(now)
 
-    def _hear_of(self, claim: HeardClaim, now: float) -> None:
+    def _on_relayed_claim(self, claim: HeardClaim, now: float) -> None:
         """Accept a relayed claim of an unowned block, or put a restored own block on hold if it is disputed."""
         block, own_address = self._table.get(claim.index), self._context.address
         if block is not None and claim.owner == UNKNOWN_ADDRESS and self._orphans.is_adopting(block, now):
@@ -301,13 +305,13 @@ class ForeignClaims(Component):
         if block is not None and block.state is BlockState.OURS:
             self._enter(claim, now)
         elif block is not None and (block.was_free or block.owner_address != owner):
-            self._hear_of(claim, now)  # otherwise the entry of the unreachable owner has yet to expire
+            self._on_relayed_claim(claim, now)  # otherwise the entry of the unreachable owner has yet to expire
 
     def _enter(self, heard: HeardClaim, now: float) -> None:
         """Record a claim that comes from a third node, the store or the registry."""
         closed_s = min(MAX_TIMEOUT_S, heard.closed_s)
         owner = self._peers.note_missing(heard.owner, heard.owner_id, now + closed_s, now)
-        self._claimed(Claim(heard.index, closed_s), BlockEvent.CLAIMED_BY_STRONGER, owner, now, is_hearsay=True)
+        self._claimed(Claim(heard.index, closed_s), BlockEvent.CLAIMED_BY_STRONGER, owner, now, is_relayed=True)
         self._context.count("swarm.hearsay_taken")
 
     # --- peer liveness ----------------------------------------------------------------------------
@@ -318,7 +322,7 @@ class ForeignClaims(Component):
             self._sync.on_return(peer, now)
         timeouts = [claim.timeout_s for claim in claims if claim.timeout_s]
         if timeouts:
-            peer.expected_s = longest_period_s(self._context, min(timeouts), is_classic=not peer.is_ours)
+            peer.expected_s = longest_period_s(self._context, min(timeouts), is_classic=not peer.is_ddhcp)
             self._peers.note_claim(peer, now + max(timeouts))
 
     def note_owns_nothing(self, peer: Peer, now: float) -> None:

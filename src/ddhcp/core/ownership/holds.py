@@ -41,7 +41,7 @@ class Holds(Component):
         self._announcer = announcer
         self._look_at: Timers[int] = Timers()  # when a hold may end
         self._adopted_at: dict[int, float] = {}  # adoption time by block
-        self._believing = set[int]()  # blocks in which there may be leases that are not known here
+        self._with_unknown_leases = set[int]()  # blocks in which there may be leases that are not known here
 
     def __len__(self) -> int:
         return len(self._look_at)
@@ -49,12 +49,12 @@ class Holds(Component):
     def __contains__(self, index: int) -> bool:
         return index in self._look_at
 
-    def is_believing(self, index: int) -> bool:
+    def accepts_unknown_leases(self, index: int) -> bool:
         """Return whether block ``index`` may contain unknown leases, so that renewals of them are accepted."""
-        return index in self._believing
+        return index in self._with_unknown_leases
 
     def is_adopted(self, index: int) -> bool:
-        """Whether block ``index`` is held because this node adopted it."""
+        """Return whether block ``index`` is held because this node adopted it."""
         return index in self._adopted_at
 
     def deadline(self) -> float:
@@ -63,7 +63,7 @@ class Holds(Component):
 
     def hold(self, index: int, until: float) -> None:
         """Suspend allocation in a block until at least ``until``, when unknown leases in it have expired."""
-        self._believing.add(index)
+        self._with_unknown_leases.add(index)
         self._hold(index, until)
 
     def hold_adopted(self, index: int, now: float) -> None:
@@ -84,17 +84,17 @@ class Holds(Component):
         """Discard the hold on a block."""
         self._look_at.cancel(index)
         self._adopted_at.pop(index, None)
-        self._believing.discard(index)
+        self._with_unknown_leases.discard(index)
 
     def run(self, now: float) -> None:
         """End expired holds, and repeat the consent requests for adopted blocks."""
         asked: dict[bytes, tuple[Peer, list[Block]]] = {}
         while (index := self._look_at.pop(now)) is not None:
-            if index in self._believing and self._leases.has_block(index):
-                self._believing.remove(index)
+            if index in self._with_unknown_leases and self._leases.has_block(index):
+                self._with_unknown_leases.remove(index)
                 self._leases.taint_block(index)  # unknown clients may still use addresses
             block = self._table.ours.get(index) or self._table.claiming.get(index)  # it may be fenced
-            lacking = self._keepers.lacking(block, now) if block is not None and self.is_adopted(index) else []
+            lacking = self._keepers.missing_consents(block, now) if block is not None and self.is_adopted(index) else []
             if block is not None and lacking:
                 for peer in lacking:
                     asked.setdefault(peer.address, (peer, []))[1].append(block)
@@ -104,12 +104,12 @@ class Holds(Component):
             self.forget(index)
             if index in self._table.ours:
                 self._leases.resume_block(index)
-                self._persisted_claims.forgotten(index, now)
+                self._persisted_claims.forget(index, now)
                 self._context.internal_events.append(AddressesFree())
         for peer, blocks in asked.values():
             self._ask(peer, blocks[:MAX_ASKED], now)
 
     def _ask(self, peer: Peer, blocks: list[Block], now: float) -> None:
         """Unicast this node's claims of adopted blocks to a peer, and request its consent."""
-        self._announcer.tell_one(blocks, peer, now)
+        self._announcer.unicast_claims(blocks, peer, now)
         self._discovery.probe(peer.address, tuple(block.index for block in blocks), are_owned=True)

@@ -61,7 +61,7 @@ class Inquirer(Component):
     # --- selection ----------------------------------------------------------------------------------
 
     def _may_claim(self) -> bool:
-        return self._context.link_up and not self._context.stopping and not self._learning.is_under_way
+        return self._context.link_up and not self._context.stopping and not self._learning.is_running
 
     def want(self, index: int, now: float) -> None:
         """Begin claiming block ``index``, which a client needs, if it is free."""
@@ -135,7 +135,7 @@ class Inquirer(Component):
     def _hurry(self, now: float) -> None:
         """Speed up the claims of free blocks. Between partners it is shares and consent that prevent double claims."""
         self._hurried_at = now
-        if not self._context.is_careful or not self._has_listened(now):
+        if not self._context.assumes_partition or not self._has_listened(now):
             return
         for block in self._table.claiming.values():
             if block.was_free and block.inquiry_gap_s > LAN_BURST_GAP_S:
@@ -215,7 +215,7 @@ class Inquirer(Component):
         for block in blocks:
             is_late = now - block.claimed_since >= CONSENT_WITHIN_S
             if is_late and not block.is_forfeited:
-                self._keepers.note_in_vain(block, now)
+                self._keepers.note_refused(block, now)
                 self._context.count("swarm.claims_doubted")
                 self._table.apply(block.index, BlockEvent.WE_GIVE_UP)
                 continue

@@ -50,55 +50,55 @@ class Keepers(Component):
 
     def is_cautious(self, now: float) -> bool:
         """Return whether a missing peer restricts which blocks can be claimed. For status output."""
-        return self._context.is_careful and self._peers.is_any_missing(now)
+        return self._context.assumes_partition and self._peers.is_any_missing(now)
 
     @property
-    def _are_asked(self) -> bool:
-        return self._context.has(Remedy.KEEPERS) and self._context.is_careful
+    def _requires_consent(self) -> bool:
+        return self._context.has(Remedy.KEEPERS) and self._context.assumes_partition
 
     # --- finding keepers --------------------------------------------------------------------------
 
-    def _may_be_at_work(self, peer: Peer, now: float) -> bool:
+    def _may_be_active(self, peer: Peer, now: float) -> bool:
         """Return whether a peer may be a running ddhcp node, possibly beyond a partition."""
-        is_running = (not peer.has_left or bool(peer.partner_address)) and Peers.may_be_ours(peer, now)
-        return is_running and Peers.at_work_until(peer, self._context.silence_s) > now
+        is_running = (not peer.has_left or bool(peer.partner_address)) and Peers.may_be_ddhcp(peer, now)
+        return is_running and Peers.active_until(peer, self._context.silence_s) > now
 
     def _counts(self, address: bytes, index: int, now: float) -> bool:
         """Return whether a node may be a keeper of a block. One that fails probes drops out by that subnet's timer."""
         peer = self._peers.get(address)
-        if peer is None or not self._may_be_at_work(peer, now):
+        if peer is None or not self._may_be_active(peer, now):
             return address == self._context.address
         alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
         return not peer.is_unreachable or now < alive_at + self._context.keep_off_s(self._times.longest_s(index))
 
     def _of(self, index: int, now: float) -> tuple[bytes, ...]:
-        """The addresses of the keepers of a block, this node among them if it is one."""
+        """Return the addresses of the keepers of a block, this node among them if it is one."""
         return self._placement.keepers(index, KEEPERS, lambda address: self._counts(address, index, now), now)
 
-    def speaks_for(self, index: int, asking: Peer, now: float) -> bool:
+    def is_relay_for(self, index: int, asking: Peer, now: float) -> bool:
         """Return whether this node is one of the two live nodes that relay a block's claim to ``asking``."""
 
-        def is_there(address: bytes) -> bool:
+        def is_alive(address: bytes) -> bool:
             peer = self._peers.get(address)
             # Version 0.1 does not relay claims reliably.
-            is_heard = peer is not None and peer is not asking and peer.can(CAN_KEEP) and Peers.is_there(peer, now)
+            is_heard = peer is not None and peer is not asking and peer.can(CAN_KEEP) and Peers.is_alive(peer, now)
             return address == self._context.address or (is_heard and self._counts(address, index, now))
 
-        return self._context.address in self._placement.keepers(index, KEEPERS, is_there, now)
+        return self._context.address in self._placement.keepers(index, KEEPERS, is_alive, now)
 
     def _others(self, index: int, now: float) -> list[Peer]:
         """Return the peers that must consent before this node owns a block."""
         keepers = [self._peers.get(address) for address in self._of(index, now) if address != self._context.address]
         asked = [peer for peer in keepers if peer is not None]
         # Version 0.1 has no keepers, so each such node must be asked.
-        earlier = self._peers.earlier(now) if self._context.pool.is_home(index) else []
+        earlier = self._peers.without_keepers(now) if self._context.pool.is_home(index) else []
         return asked + [peer for peer in earlier if peer not in asked]
 
     # --- requesting consent -----------------------------------------------------------------------
 
     def may_choose(self, index: int, now: float) -> bool:
         """Return whether a claim of a free block is likely to get the required consent."""
-        if not self._are_asked:
+        if not self._requires_consent:
             return True
         if self._refused_until.get(index, -math.inf) > now or self.has_granted(index, now):
             self._doubt_if_unused(index, now)
@@ -107,7 +107,7 @@ class Keepers(Component):
 
     def _is_own_share(self, index: int, now: float) -> bool:
         """Return whether this node may claim a block without consent, as its first keeper."""
-        return self._placement.is_ours(index, now) and not self._unheard(now)
+        return self._placement.is_own_share(index, now) and not self._unheard(now)
 
     def _unheard(self, now: float) -> list[Peer]:
         """Return the peers that have not announced since a long pause of this node, in which they bypassed it."""
@@ -115,7 +115,7 @@ class Keepers(Component):
         if now >= context.counted_out_until:
             return []
         since = context.stood_still_at
-        unheard = [peer for peer in self._peers if peer.claims_at < since and self._may_be_at_work(peer, now)]
+        unheard = [peer for peer in self._peers if peer.claims_at < since and self._may_be_active(peer, now)]
         if not unheard:
             context.counted_out_until = -math.inf
         return unheard
@@ -127,17 +127,17 @@ class Keepers(Component):
     def have_consented(self, block: Block, now: float) -> bool:
         """Return whether a claim has the required consent. Adopted blocks get it later (``holds.py``)."""
         is_adopted = not block.was_free and not block.is_forfeited
-        return is_adopted or not (self.lacking(block, now) or self.has_granted(block.index, now))
+        return is_adopted or not (self.missing_consents(block, now) or self.has_granted(block.index, now))
 
-    def lacking(self, block: Block, now: float) -> list[Peer]:
+    def missing_consents(self, block: Block, now: float) -> list[Peer]:
         """Return the peers whose consent to a claim is outstanding: keepers, and a former owner that may be alive."""
-        if not self._are_asked or (block.was_free and self._is_own_share(block.index, now)):
+        if not self._requires_consent or (block.was_free and self._is_own_share(block.index, now)):
             return []
         if block.is_forfeited and (unheard := self._unheard(now)):
             return unheard
         asked = self._others(block.index, now)
         former = self._peers.get(block.former_owner)
-        if former is not None and former not in asked and self._may_be_at_work(former, now):
+        if former is not None and former not in asked and self._may_be_active(former, now):
             asked.append(former)
         return [peer for peer in asked if peer.address not in block.consents]
 
@@ -146,7 +146,7 @@ class Keepers(Component):
         asked: dict[tuple[bytes, bool], list[int]] = {}
         for block in blocks:
             self._doubt(block.index, now)
-            for peer in self.lacking(block, now):
+            for peer in self.missing_consents(block, now):
                 # Version 0.1 confirms ownership only while the claim is announced.
                 are_owned = block.is_forfeited and peer.can(CAN_KEEP)
                 asked.setdefault((peer.address, are_owned), []).append(block.index)
@@ -155,11 +155,11 @@ class Keepers(Component):
 
     def ask_former_owner(self, block: Block) -> None:
         """Unicast a consent request to a block's former owner, in case only its multicasts are lost."""
-        owner = self._peers.get(block.owner_address) if self._are_asked else None
+        owner = self._peers.get(block.owner_address) if self._requires_consent else None
         if owner is not None and owner.can(CAN_CONSENT):
             self._discovery.probe(owner.address, (block.index,))
 
-    def note_in_vain(self, block: Block, now: float) -> None:
+    def note_refused(self, block: Block, now: float) -> None:
         """Avoid a block that got no consent, and its unresponsive keepers, for a while."""
         self._refused_until = {index: until for index, until in self._refused_until.items() if until > now}
         self._refused_until[block.index] = now + self._context.config.tentative_timeout_s
@@ -177,20 +177,20 @@ class Keepers(Component):
         peer = self._peers.get(granted[0])
         if now < granted[1] + self._context.silence_s and (peer is None or now < peer.gone_at):
             return True
-        self._take_back(index, now)
+        self._revoke(index, now)
         return False
 
-    def grant(self, index: int, peer: Peer, now: float, *, was_its: bool = False) -> bool:
+    def grant(self, index: int, peer: Peer, now: float, *, was_owner: bool = False) -> bool:
         """Consent to a peer's claim of an unowned block and persist that, or return False.
 
-        ``was_its``: the peer has the block's leases, and also asks its former owner.
+        ``was_owner``: the peer has the block's leases, and also asks its former owner.
         """
-        if not self._are_asked:
+        if not self._requires_consent:
             return True
         if self._unheard(now):
             return False
         if peer.can(CAN_KEEP) and self._context.address not in self._of(index, now):
-            return was_its  # this node is not a keeper of the block
+            return was_owner  # this node is not a keeper of the block
         if self.has_granted(index, now) and self._granted[index][0] != peer.address:
             self._doubt(index, now)
             return False
@@ -200,7 +200,7 @@ class Keepers(Component):
         if now - granted_at > self._context.config.tentative_timeout_s:  # otherwise a retransmission
             self._granted[index] = (peer.address, now)
             until = now + self._context.silence_s
-            self._persisted_claims.may_be_anothers(StoredClaim(index, ZERO_ID, peer.address, until))
+            self._persisted_claims.save_possible_owner(StoredClaim(index, ZERO_ID, peer.address, until))
         return True
 
     def restore(self, claim: StoredClaim) -> None:
@@ -211,7 +211,7 @@ class Keepers(Component):
         """Ask the peer that has consent for a block whether it still claims it."""
         if self.has_granted(index, now) and now - self._doubted_at.get(index, -math.inf) >= ASK_AGAIN_S / 2:
             self._doubted_at[index] = now
-            self._discovery.doubt(self._granted[index][0], (index,))
+            self._discovery.verify_claims(self._granted[index][0], (index,))
 
     def _doubt_if_unused(self, index: int, now: float) -> None:
         """Ask about a consent that has not led to a claim: with long leases it would close the block for days."""
@@ -222,7 +222,7 @@ class Keepers(Component):
     def note_disclaimed(self, index: int, peer: Peer, now: float) -> None:
         """Withdraw the consent given to a peer that reports not owning the block."""
         if self._granted.get(index, (b"", 0.0))[0] == peer.address:
-            self._take_back(index, now)
+            self._revoke(index, now)
 
     def note_claimed(self, index: int) -> None:
         """Discard the consent for a block, which an announced claim supersedes."""
@@ -232,11 +232,11 @@ class Keepers(Component):
     def forget_owner(self, index: int, now: float, *, is_free: bool = False) -> None:
         """Delete a block's persisted claim unless it records a consent. ``is_free``: the owner released it."""
         if not self.has_granted(index, now):
-            self._persisted_claims.forgotten(index, now, is_free=is_free)
+            self._persisted_claims.forget(index, now, is_free=is_free)
 
-    def _take_back(self, index: int, now: float) -> None:
+    def _revoke(self, index: int, now: float) -> None:
         self.note_claimed(index)
-        self._persisted_claims.forgotten(index, now, is_free=True)
+        self._persisted_claims.forget(index, now, is_free=True)
 
 
 def is_late(block: Block, now: float) -> bool:

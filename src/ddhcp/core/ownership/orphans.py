@@ -19,17 +19,17 @@ from ..state.lease import TAKEN
 from ..state.leases import SHORTEST_GRANT_S
 from ..state.peers import Peer, Peers
 from ..state.timers import Timers
-from .claim_lifetime import tells_of_leases
+from .claim_lifetime import signals_leases
 from .holds import Holds
 from .inquirer import URGENT_GAP_S, Inquirer
 from .unreachable_owners import UnreachableOwners
 
 MAX_RANK = 16  # nodes of a higher rank share the last time slot
 URGENCY = 8  # divides the adoption delays if the block has clients
-LAST_WORD_S = 4.0  # the longest time for which a forwarded request is retried
+FORWARD_TIMEOUT_S = 4.0  # the longest time for which a forwarded request is retried
 TOGETHER_S = 0.1  # adoptions within this time share one INQUIRE
 MAX_AT_ONCE = 256  # adoptions per batch, which bounds the delay for clients
-FOREKNOWN_S = 2.0  # head start for the nodes that store an orphan's leases
+REPLICA_HEAD_START_S = 2.0  # head start for the nodes that store an orphan's leases
 SUCCESSION_S = 12.0  # how long after claim expiry clients wait for a new owner
 MAX_AWAITED = 1024  # blocks that clients can wait for; other clients have to retransmit
 
@@ -52,7 +52,7 @@ class Orphans(Component):
         self._holds = holds
         self._turns: Timers[int] = Timers()  # scheduled adoptions
         self._awaited: Timers[int] = Timers()  # blocks that clients wait for, with timeouts
-        self._in_vain: dict[int, float] = {}  # after such a timeout: until when clients do not wait again
+        self._backoff_until: dict[int, float] = {}  # after such a timeout: until when clients do not wait again
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due, infinity if never."""
@@ -64,30 +64,30 @@ class Orphans(Component):
         """Return whether this node is inquiring an orphaned block in order to adopt it."""
         return block.state is BlockState.CLAIMING and block.orphan_until > now
 
-    def on_lapsed(self, block: Block, now: float) -> None:
+    def on_timed_out(self, block: Block, now: float) -> None:
         """Handle the timeout of a foreign block: free it, orphan it, or keep it for an owner that may be alive."""
         if block.state is BlockState.CLAIMED:
             known_until = self._known_until(block.index) if self._context.has(Remedy.GUARDIAN) else 0.0
             block.orphan_until = max(self._unreachable.leases_end_at(block), known_until)
-            had_leases = tells_of_leases(block.timeout_s, self._context.config.block_timeout_s)
+            had_leases = signals_leases(block.timeout_s, self._context.config.block_timeout_s)
             has_leases = block.orphan_until > now and (had_leases or self._knows_leases(block.index, now))
-            at_work_until = self._unreachable.at_work_until(block, now)
-            outlasts_claim = at_work_until > block.promised_until + self._context.promise_s / 2 and had_leases
-            if at_work_until > now and (outlasts_claim or not has_leases):
+            active_until = self._unreachable.active_until(block, now)
+            outlasts_claim = active_until > block.promised_until + self._context.claim_lifetime_s / 2 and had_leases
+            if active_until > now and (outlasts_claim or not has_leases):
                 if outlasts_claim or block.index not in self._awaited:
                     # Adoption could start a dispute with a partitioned owner. Check again soon, since its next
                     # announcement may show that it released the block.
-                    self._table.set_lapse(block, min(at_work_until, now + self._context.config.block_timeout_s))
+                    self._table.set_expiry(block, min(active_until, now + self._context.config.block_timeout_s))
                     return
-                block.orphan_until = at_work_until
+                block.orphan_until = active_until
         if block.orphan_until <= now:
             self._table.apply(block.index, BlockEvent.TIMED_OUT)
             return
         self._table.apply(block.index, BlockEvent.LAPSED)
         self._context.count("swarm.blocks_orphaned")
         self._context.log(logging.INFO, "block-orphaned", block=block.index, seconds=int(block.orphan_until - now))
-        self._table.set_lapse(block, block.orphan_until)
-        wait_s = FOREKNOWN_S if self._is_best_known_elsewhere(block, now) else 0.0
+        self._table.set_expiry(block, block.orphan_until)
+        wait_s = REPLICA_HEAD_START_S if self._has_replicas_elsewhere(block, now) else 0.0
         self._plan(block, now, is_urgent=self._has_clients(block.index, now), wait_s=wait_s)
 
     def _knows_leases(self, index: int, now: float) -> bool:
@@ -108,10 +108,10 @@ class Orphans(Component):
 
         def is_living(address: bytes) -> bool:
             peer = self._peers.get(address)
-            is_there = peer is not None and peer.is_ours and peer.claimed_until > now and Peers.is_there(peer, now)
-            return is_there or address == own_address
+            is_alive = peer is not None and peer.is_ddhcp and peer.claimed_until > now and Peers.is_alive(peer, now)
+            return is_alive or address == own_address
 
-        first = self._placement.heirs(index, MAX_RANK, is_living, now)
+        first = self._placement.replica_candidates(index, MAX_RANK, is_living, now)
         return first.index(own_address) if own_address in first else MAX_RANK
 
     def _plan(self, block: Block, now: float, *, is_urgent: bool, wait_s: float = 0.0) -> None:
@@ -122,8 +122,8 @@ class Orphans(Component):
 
     def _may_adopt(self) -> bool:
         context = self._context
-        is_at_work = context.link_up and not context.stopping
-        return is_at_work and context.has(Remedy.GUARDIAN) and context.config.serves_clients
+        is_active = context.link_up and not context.stopping
+        return is_active and context.has(Remedy.GUARDIAN) and context.config.serves_clients
 
     def _adopt(self, index: int, now: float) -> None:
         gap_s = URGENT_GAP_S if self._has_clients(index, now) else math.inf
@@ -146,8 +146,8 @@ class Orphans(Component):
             self._adopt(index, now)
         while (index := self._awaited.pop(now)) is not None:
             if self._has_no_owner(index, now):
-                self._in_vain = {index: until for index, until in self._in_vain.items() if until > now}
-                self._in_vain[index] = now + self._context.config.block_timeout_s
+                self._backoff_until = {index: until for index, until in self._backoff_until.items() if until > now}
+                self._backoff_until[index] = now + self._context.config.block_timeout_s
             self._context.internal_events.append(BlockSettled(index))
 
     # --- waiting clients --------------------------------------------------------------------------
@@ -157,7 +157,7 @@ class Orphans(Component):
 
         If so, ``BlockSettled`` follows when the block has an owner or the wait times out.
         """
-        if not self._may_adopt() or self._in_vain.get(index, now) > now or not self._has_no_owner(index, now):
+        if not self._may_adopt() or self._backoff_until.get(index, now) > now or not self._has_no_owner(index, now):
             return False
         block = self._table.get(index)
         if index not in self._awaited:
@@ -166,16 +166,16 @@ class Orphans(Component):
             without_owner_from = block.promised_until if block.state is BlockState.CLAIMED else now
             self._awaited.set(index, without_owner_from + SUCCESSION_S)
         if block is not None and block.state is BlockState.ORPHAN:
-            if not self._is_best_known_elsewhere(block, now):
+            if not self._has_replicas_elsewhere(block, now):
                 self._adopt(index, now)
-            elif now + FOREKNOWN_S < self._turns.at(index):  # replicas go first
-                self._turns.set(index, now + FOREKNOWN_S)
+            elif now + REPLICA_HEAD_START_S < self._turns.at(index):  # replicas go first
+                self._turns.set(index, now + REPLICA_HEAD_START_S)
         return True
 
-    def _is_best_known_elsewhere(self, block: Block, now: float) -> bool:
+    def _has_replicas_elsewhere(self, block: Block, now: float) -> bool:
         """Return whether peers probably store an orphan's leases while this node does not."""
         owner = self._peers.get(block.owner_address)
-        is_replicated = owner is not None and owner.is_ours and self._context.is_replicated
+        is_replicated = owner is not None and owner.is_ddhcp and self._context.is_replicated
         return is_replicated and not self._knows_leases(block.index, now)
 
     def _has_no_owner(self, index: int, now: float) -> bool:
@@ -185,8 +185,10 @@ class Orphans(Component):
             return True
         if block.is_overdue or not self._unreachable.is_missing(block, now):
             return self.is_adopting(block, now)  # otherwise the owner may still be allocating
-        promise_s = min(block.timeout_s, self._context.promise_s)  # a relayed claim omits the original lifetime
-        margin_s = 2 * TRANSIT_S + DRIFT * promise_s + SHORTEST_GRANT_S + LAST_WORD_S
+        claim_lifetime_s = min(
+            block.timeout_s, self._context.claim_lifetime_s
+        )  # a relayed claim omits the original lifetime
+        margin_s = 2 * TRANSIT_S + DRIFT * claim_lifetime_s + SHORTEST_GRANT_S + FORWARD_TIMEOUT_S
         return now > block.promised_until - margin_s
 
     def settle(self, index: int) -> None:
@@ -197,7 +199,7 @@ class Orphans(Component):
 
     # --- peers' inquiries -------------------------------------------------------------------------
 
-    def is_to_be_adopted_at_once(self, index: int, peer: Peer, now: float) -> bool:
+    def must_adopt_now(self, index: int, peer: Peer, now: float) -> bool:
         """React to an INQUIRE for a possibly orphaned block. Returns whether to adopt it immediately.
 
         A ddhcp peer is adopting the block, so this node backs off. A classic peer takes it for free, and only a claim
@@ -211,7 +213,7 @@ class Orphans(Component):
             or not self._context.pool.has_block(index)
         ):
             return False
-        if peer.is_ours:
+        if peer.is_ddhcp:
             if block.state is BlockState.ORPHAN:
                 self._plan(block, now, is_urgent=False, wait_s=2 * self._context.config.tentative_timeout_s)
             return False

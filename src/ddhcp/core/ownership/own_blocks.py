@@ -60,7 +60,7 @@ class OwnBlocks(Component):
         block.is_resumed = block.is_forfeited = block.was_free = False
         block.missed_s = 0.0
         block.consents = frozenset()
-        self._persisted_claims.forgotten(block.index, now)
+        self._persisted_claims.forget(block.index, now)
         replicas = self._replica_sets.get(block.index)
         is_complete = replicas is not None and (
             former in replicas.members or (bool(replicas.peers) and not any(former))
@@ -75,8 +75,8 @@ class OwnBlocks(Component):
             if former == self._context.address:  # or a restart would take this node for a missing peer
                 former = UNKNOWN_ADDRESS
             block.former_owner = former
-            until = now + self._context.promise_s
-            self._persisted_claims.may_be_anothers(StoredClaim(block.index, former_id, former, until))
+            until = now + self._context.claim_lifetime_s
+            self._persisted_claims.save_possible_owner(StoredClaim(block.index, former_id, former, until))
 
     def own_inquired(self, blocks: list[Block], now: float) -> None:
         """Take ownership of blocks whose inquiries met no objection, and announce them."""
@@ -95,7 +95,7 @@ class OwnBlocks(Component):
         self.own(block, now)
         block.is_resumed = True
         block.is_saved = True  # otherwise an ACK could overtake an announcement that waits for a commit
-        self._table.set_lapse(block, max(now, stored.promised_until))
+        self._table.set_expiry(block, max(now, stored.promised_until))
         if stored.promised_until <= now and not self._context.has_partner:
             self._holds.hold_adopted(stored.index, now)
 
@@ -133,7 +133,7 @@ class OwnBlocks(Component):
         """Stop serving own blocks whose claims have expired, keep their leases, and inquire them again."""
         if not self._context.has(Remedy.FENCING):
             for block in blocks:
-                self._table.set_lapse(block, now + self._announcer.timeout_s(block))
+                self._table.set_expiry(block, now + self._announcer.timeout_s(block))
             return
         for block in blocks:
             self._table.apply(block.index, BlockEvent.TIMED_OUT)
@@ -145,7 +145,7 @@ class OwnBlocks(Component):
             self._context.log(logging.WARNING, "promise-lapsed", block=block.index)
         self._inquirer.begin(blocks, now, SOON_GAP_S if self._context.has_partner else math.inf)
 
-    def give_up_needless(self, now: float) -> None:
+    def release_unused(self, now: float) -> None:
         """Release blocks that were unused for the needless timeout, newest first, keeping enough spare addresses."""
         config = self._context.config
         keep = self._supply.needed(self._demand.at_home, now)
@@ -156,7 +156,7 @@ class OwnBlocks(Component):
             elif now - block.empty_since >= config.needless_timeout_s and self._leases.free_beside(block.index) >= keep:
                 given_up.append(block.index)
                 self._drop(block)
-        self._tell_given_up(given_up)
+        self._announce_released(given_up)
 
     def _may_give_up(self, index: int) -> bool:
         """Return whether all addresses of an own block are certainly free, and this node's to allocate."""
@@ -169,7 +169,7 @@ class OwnBlocks(Component):
         hosts = self._leases.plan.reserved_in(index)
         return bool(hosts and self._table.free) and any(self._leases.at(address) is not None for address in hosts)
 
-    def _tell_given_up(self, indices: list[int]) -> None:
+    def _announce_released(self, indices: list[int]) -> None:
         """Announce and log the release of these blocks."""
         if indices:
             self._announcer.give_up(indices)
@@ -188,4 +188,4 @@ class OwnBlocks(Component):
         unused = [block for block in self._table.ours.values() if self._may_give_up(block.index)]
         for block in unused:
             self._drop(block)
-        self._tell_given_up([block.index for block in unused])
+        self._announce_released([block.index for block in unused])

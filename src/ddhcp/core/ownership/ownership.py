@@ -51,9 +51,9 @@ class Ownership(Component):
 
     # --- queries ----------------------------------------------------------------------------------
 
-    def is_nobodys(self, index: int, now: float) -> bool:
+    def is_unowned(self, index: int, now: float) -> bool:
         """Return whether block ``index`` is certainly unowned, because all peers have announced their claims."""
-        hears = self._context.link_up and not self._learning.is_under_way and not self._registry.is_used
+        hears = self._context.link_up and not self._learning.is_running and not self._registry.is_used
         return hears and self._table.state(index) is BlockState.FREE and self._peers.have_all_announced(now)
 
     def find_owner(self, index: int, now: float, *, is_needed: bool) -> None:
@@ -64,19 +64,19 @@ class Ownership(Component):
     @property
     def is_learning(self) -> bool:
         """Whether the node is still listening for claims after its link came up."""
-        return self._learning.is_under_way
+        return self._learning.is_running
 
     @property
-    def is_asking(self) -> bool:
+    def is_syncing(self) -> bool:
         """Whether the node is still requesting its peers' claims."""
-        return self._sync.is_asking
+        return self._sync.is_syncing
 
     # --- timers -----------------------------------------------------------------------------------
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due, infinity if never."""
         at = min(self._holds.deadline(), self._persisted_claims.deadline())
-        at = min(at, self._table.next_lapse_at)
+        at = min(at, self._table.next_timeout_at)
         at = min(at, self._learning.deadline())
         if self._context.link_up:
             at = min(at, self._announcer.refresh_at)
@@ -89,11 +89,11 @@ class Ownership(Component):
     def catch_up(self, now: float) -> None:
         """Expire overdue claims. Called before every event, since the process may have been paused."""
         fenced = []
-        while (block := self._table.pop_lapsed(now)) is not None:
+        while (block := self._table.pop_timed_out(now)) is not None:
             if block.state is BlockState.OURS:
                 fenced.append(block)
                 continue
-            self._orphans.on_lapsed(block, now)
+            self._orphans.on_timed_out(block, now)
             if block.state is BlockState.FREE:
                 self._keepers.forget_owner(block.index, now)
         if fenced:
@@ -112,7 +112,7 @@ class Ownership(Component):
             )
             self._sync.run(now)
             if now >= self._announcer.refresh_at:
-                self._own_blocks.give_up_needless(now)
+                self._own_blocks.release_unused(now)
                 self._announcer.announce_all(now)
         self._inquirer.ensure_supply(now)
 
@@ -142,14 +142,14 @@ class Ownership(Component):
         Expired claims are inquired again before their blocks are served; the others are announced.
         """
         self._context.stood_still_at = now
-        if seconds > self._context.promise_s / 2:  # its last message may be much older than the pause
-            self._context.counted_out_until = now + self._context.promise_s
-        self._announcer.forget_promises()
+        if seconds > self._context.claim_lifetime_s / 2:  # its last message may be much older than the pause
+            self._context.counted_out_until = now + self._context.claim_lifetime_s
+        self._announcer.forget_extensions()
         self._registry.clock_stood_still(seconds)
         for block in self._table.known.values():
             block.missed_s += seconds
         for block in self._table.ours.values():
-            self._table.set_lapse(block, block.expires_at - seconds)
+            self._table.set_expiry(block, block.expires_at - seconds)
             block.is_forfeited = block.expires_at <= now
         self.catch_up(now)
         if self._context.link_up:
@@ -167,7 +167,7 @@ class Ownership(Component):
     # --- announcing -----------------------------------------------------------------------------
 
     @property
-    def longest_promise_s(self) -> int:
+    def longest_claim_s(self) -> int:
         """The claim lifetime of a block with leases, in seconds."""
         return full_timeout_s(self._context)
 

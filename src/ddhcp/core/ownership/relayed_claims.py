@@ -14,12 +14,12 @@ from ..remedies import Remedy
 from ..state.blocks import UNKNOWN_ADDRESS, ZERO_ID, Block, BlockState
 from ..state.component import Component, State
 from ..state.peers import Peer
-from .announcer import CLAIMS_PER_MESSAGE, tell_claims
+from .announcer import CLAIMS_PER_MESSAGE, send_claims
 from .keepers import Keepers
 from .unreachable_owners import UnreachableOwners
 
-MAX_TOLD = 8 * CLAIMS_PER_MESSAGE  # claims per reply; the others are relayed when they are inquired
-TELL_PAUSE_S = 1.0  # minimum interval between full replies to one peer
+MAX_REPORTED = 8 * CLAIMS_PER_MESSAGE  # claims per reply; the others are relayed when they are inquired
+REPLY_PAUSE_S = 1.0  # minimum interval between full replies to one peer
 
 
 class RelayedClaims(Component):
@@ -29,48 +29,48 @@ class RelayedClaims(Component):
         super().__init__(state)
         self._keepers = keepers
         self._unreachable = unreachable
-        self._told_at: dict[bytes, float] = {}
+        self._replied_at: dict[bytes, float] = {}
 
     # --- requests ---------------------------------------------------------------------------------
 
-    def on_asked_for_all(self, peer: Peer, now: float) -> None:
+    def on_claims_requested(self, peer: Peer, now: float) -> None:
         """Send a new peer the claims of unreachable owners, and its own if it may have lost its store."""
-        if now - self._told_at.get(peer.address, -math.inf) < TELL_PAUSE_S:
+        if now - self._replied_at.get(peer.address, -math.inf) < REPLY_PAUSE_S:
             return
-        has_forgotten = peer.claimed_until > now and peer.claims_at < peer.started_anew_at
+        has_forgotten = peer.claimed_until > now and peer.claims_at < peer.restarted_at
         if not has_forgotten and not self._table.counts[BlockState.ORPHAN] and not self._peers.is_any_missing(now):
             return
-        self._told_at = {address: at for address, at in self._told_at.items() if now - at < TELL_PAUSE_S}
-        self._told_at[peer.address] = now
+        self._replied_at = {address: at for address, at in self._replied_at.items() if now - at < REPLY_PAUSE_S}
+        self._replied_at[peer.address] = now
 
-        def is_news(block: Block) -> bool:
+        def is_new(block: Block) -> bool:
             is_its_own = has_forgotten and block.owner_address == peer.address and block.state is BlockState.CLAIMED
             is_unsaid = is_its_own or self._unreachable.is_silent(block, now)
-            return is_unsaid and self._keepers.speaks_for(block.index, peer, now)
+            return is_unsaid and self._keepers.is_relay_for(block.index, peer, now)
 
-        self.tell(list(islice(filter(is_news, self._table.known.values()), MAX_TOLD)), peer, now)
+        self.send(list(islice(filter(is_new, self._table.known.values()), MAX_REPORTED)), peer, now)
 
     def on_inquired(self, indices: Iterable[int], peer: Peer, now: float) -> None:
         """Send a peer the known claims of the blocks that it inquires, as it may not reach their owners."""
         blocks = (self._table.get(index) for index in indices)
-        self.tell([block for block in blocks if block is not None and self._is_to_know(peer, block, now)], peer, now)
+        self.send([block for block in blocks if block is not None and self._must_relay(peer, block, now)], peer, now)
 
-    def _is_to_know(self, peer: Peer, block: Block, now: float) -> bool:
+    def _must_relay(self, peer: Peer, block: Block, now: float) -> bool:
         """Return whether this node is responsible for relaying a block's claim to a peer."""
         is_owned = block.state is BlockState.CLAIMED and self._unreachable.may_still_own(block)
-        return is_owned and self._keepers.speaks_for(block.index, peer, now)
+        return is_owned and self._keepers.is_relay_for(block.index, peer, now)
 
     def on_rival(self, block: Block, peer: Peer, now: float) -> None:
         """Send the existing claim of a block to a second claimant, since the two may not reach each other."""
         owner = self._peers.get(block.owner_address)
-        if owner is not None and not owner.has_left and self._is_to_know(peer, block, now):
-            self.tell([block], peer, now)
+        if owner is not None and not owner.has_left and self._must_relay(peer, block, now):
+            self.send([block], peer, now)
 
     def answer_for(self, address: int, xid: int, chaddr: bytes, peer: Peer, now: float) -> None:
         """Answer a request about a third node's address with a REDIRECT, or with its claim if it is unreachable."""
         block = self._table.get(self._context.pool.index_of(address))
         if block is not None and block.state is BlockState.CLAIMED and self._unreachable.is_silent(block, now):
-            self.tell([block], peer, now)
+            self.send([block], peer, now)
         else:
             self.redirect(address, xid, chaddr, peer)
 
@@ -81,15 +81,15 @@ class RelayedClaims(Component):
             return False
         if block.owner_address in (UNKNOWN_ADDRESS, peer.address):
             return False
-        self._context.tell(peer.address, Redirect(address, xid, chaddr, block.owner_address))
+        self._context.send_extension(peer.address, Redirect(address, xid, chaddr, block.owner_address))
         return True
 
     # --- replies ----------------------------------------------------------------------------------
 
-    def tell(self, blocks: Iterable[Block], peer: Peer, now: float) -> None:
+    def send(self, blocks: Iterable[Block], peer: Peer, now: float) -> None:
         """Send a peer the owners and remaining claim lifetimes of these blocks."""
         if self._context.has(Remedy.GUARDIAN):
-            tell_claims(self._context, peer, [self._claim(block, peer, now) for block in blocks])
+            send_claims(self._context, peer, [self._claim(block, peer, now) for block in blocks])
 
     def _claim(self, block: Block, peer: Peer, now: float) -> HeardClaim:
         """Build the relayed claim of a block. An orphan's former owner is named only to that owner.

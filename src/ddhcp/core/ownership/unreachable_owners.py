@@ -9,7 +9,7 @@ from ..remedies import Remedy
 from ..state.blocks import Block, BlockState
 from ..state.component import Component
 from ..state.peers import MISSING_AFTER, Peers
-from .claim_lifetime import PROMISE_MARGIN_S
+from .claim_lifetime import CLAIM_MARGIN_S
 
 
 class UnreachableOwners(Component):
@@ -25,7 +25,7 @@ class UnreachableOwners(Component):
         if block.state is BlockState.ORPHAN or self.is_missing(block, now):
             return True
         owner = self._peers.get(block.owner_address)
-        return block.is_overdue and owner is not None and not Peers.is_there(owner, now)
+        return block.is_overdue and owner is not None and not Peers.is_alive(owner, now)
 
     def may_still_own(self, block: Block) -> bool:
         """Return False if the owner's recent announcements omit a block, which implies a lost release message."""
@@ -34,7 +34,7 @@ class UnreachableOwners(Component):
 
     def is_given_up(self, block: Block) -> bool:
         """Return whether the owner no longer announces a block and no first-hand claim of it is still valid."""
-        return (block.is_hearsay or block.is_overdue) and not self.may_still_own(block)
+        return (block.is_relayed or block.is_overdue) and not self.may_still_own(block)
 
     def leases_end_at(self, block: Block) -> float:
         """Return when the last lease in a foreign block can end.
@@ -42,22 +42,24 @@ class UnreachableOwners(Component):
         A classic owner may have granted one just before its next refresh was due, so this can be after claim expiry.
         """
         refresh_s = block.timeout_s / CLASSIC_NEWCOMER_FACTOR
-        left_s = self._context.longest_lease_s + refresh_s + PROMISE_MARGIN_S - block.timeout_s
+        left_s = self._context.longest_lease_s + refresh_s + CLAIM_MARGIN_S - block.timeout_s
         return block.promised_until + (max(0.0, left_s) if self._context.has(Remedy.QUARANTINE) else 0.0)
 
-    def at_work_until(self, block: Block, now: float) -> float:
+    def active_until(self, block: Block, now: float) -> float:
         """Return until when a block's owner may allocate from it beyond a partition; 0 if it cannot."""
         owner = self._peers.get(block.owner_address)
-        if owner is None or not self._context.is_careful or not Peers.may_be_ours(owner, now):
+        if owner is None or not self._context.assumes_partition or not Peers.may_be_ddhcp(owner, now):
             return 0.0
         if not self.may_still_own(block):
             return 0.0
-        promise_s = self._context.keep_off_s(max(self._context.longest_lease_s, self._times.longest_s(block.index)))
-        until = Peers.at_work_until(owner, promise_s)
+        claim_lifetime_s = self._context.keep_off_s(
+            max(self._context.longest_lease_s, self._times.longest_s(block.index))
+        )
+        until = Peers.active_until(owner, claim_lifetime_s)
         # Longer claims of the same owner concern other blocks.
-        return until if owner.heard_at == -math.inf else min(until, owner.heard_at + promise_s)
+        return until if owner.heard_at == -math.inf else min(until, owner.heard_at + claim_lifetime_s)
 
     def owned_until(self, block: Block, now: float) -> float:
         """Return until when a foreign block may be in use. Relayed claims get no allowance, which would add up."""
         until = self.leases_end_at(block)
-        return until if block.is_hearsay else max(until, self.at_work_until(block, now))
+        return until if block.is_relayed else max(until, self.active_until(block, now))

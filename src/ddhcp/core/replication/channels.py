@@ -143,7 +143,7 @@ class Channels(Component):
             peer.is_unreachable = True
             if not peer.has_left:
                 self._context.count("swarm.replicas_lost")
-                self._context.log(logging.WARNING, "peer-unreachable", **peer.named())
+                self._context.log(logging.WARNING, "peer-unreachable", **peer.log_fields())
             self._context.internal_events.append(PeerChanged(peer))
 
     def _requeue(self, channel: Channel, now: float) -> None:
@@ -192,7 +192,7 @@ class Channels(Component):
             self._context.internal_events.append(RecordsStored(peer.address, sections))
         if peer.is_unreachable:
             peer.is_unreachable = False
-            self._context.log(logging.INFO, "peer-reachable", **peer.named())
+            self._context.log(logging.INFO, "peer-reachable", **peer.log_fields())
             self._context.internal_events.append(PeerChanged(peer))
 
     # --- sending ----------------------------------------------------------------------------------
@@ -251,7 +251,7 @@ class Channels(Component):
             return math.inf
         if peer.is_unreachable:
             return channel.sent_at + MESH_PROBE_S
-        return max(peer.heard_at, channel.sent_at) + min(MAX_MESH_SILENCE_S, context.promise_s / 3 + TRANSIT_S)
+        return max(peer.heard_at, channel.sent_at) + min(MAX_MESH_SILENCE_S, context.claim_lifetime_s / 3 + TRANSIT_S)
 
     def _on_timeout(self, channel: Channel, now: float) -> None:
         channel.sent_at = now
@@ -267,9 +267,9 @@ class Channels(Component):
     def _send(self, channel: Channel, number: int, sections: list[BlockSection], now: float) -> None:
         context, address = self._context, channel.peer.address
         channel.owes_ack = False
-        if context.has_carrier and not context.authenticator.is_outsider(address):
+        if context.has_carrier and not context.authenticator.is_unauthenticated(address):
             message = Sync(
                 context.incarnation, channel.incarnation, number, channel.base, channel.received,
                 self._data_loss.sequence(now), channel.seen, sections,
             )  # fmt: skip
-            context.tell(address, message, durable=True)
+            context.send_extension(address, message, durable=True)

@@ -125,7 +125,7 @@ class RecordMerger(Component):
         expires_at = now + record.remaining_s
         if replaced is not None and (replaced.state is LEASED or state is not LEASED):
             expires_at = max(expires_at, replaced.expires_at)
-        offer = self._leases.beside(record.address, record.identity)
+        offer = self._leases.other_binding(record.address, record.identity)
         if offer is not None and offer.state is OFFERED and record.flags & wire.IS_OWN_GRANT and same is None:
             self._leases.forget(offer)  # the client has chosen the sender's
         lease = self._leases.bind(record.address, record.identity, record.chaddr, state, expires_at)
@@ -138,7 +138,7 @@ class RecordMerger(Component):
         if state is LEASED:
             lease.cover(record.remaining_s, self._context.config.renewal_slack_s)
         elif state is DECLINED:
-            self._leases.keep_out_of_service(record.address, expires_at)
+            self._leases.extend_quarantine(record.address, expires_at)
 
     def _on_renewed(self, lease: Lease, record: AddressRecord, sender: bytes, now: float) -> None:
         """Take the expiry of a lease that runs at the sender."""

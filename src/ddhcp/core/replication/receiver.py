@@ -127,10 +127,10 @@ class SyncReceiver(Component):
             address, rank, state, lost_s = member
             known = replicas.members.get(self._node(address))
             if known is None:
-                is_news = state != DOWN or lost_s < self._context.down_remembered_s / 2
+                is_new = state != DOWN or lost_s < self._context.down_remembered_s / 2
             else:
-                is_news = known.rank != rank or known.state != state or lost_s != wire.NOT_LOST
-            if is_news:
+                is_new = known.rank != rank or known.state != state or lost_s != wire.NOT_LOST
+            if is_new:
                 found.append(self._member(member, now))
         return found
 

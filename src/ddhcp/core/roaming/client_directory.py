@@ -22,7 +22,7 @@ from ..state.limits import remember
 from ..state.peers import Peer, Peers
 
 REGISTRARS: Final = 2  # per client
-TOLD: Final = 2  # how often a lease is registered with each
+REGISTRATIONS: Final = 2  # how often a lease is registered with each
 INFORMED_AFTER: Final = 0.6  # fraction of the lease time after which a new registrar knows all its clients
 LOSSY: Final = 20  # a link is lossy if it drops more than one refresh in this many
 MAX_REGISTERED: Final = 65536  # entries per table, about 10 MB; the oldest are evicted
@@ -48,12 +48,12 @@ class ClientDirectory(Component):
     def of(self, chaddr: bytes, now: float) -> tuple[bytes, ...]:
         """Return the nodes that store a client's directory entry, which may include this one."""
 
-        def is_there(address: bytes) -> bool:
+        def is_alive(address: bytes) -> bool:
             peer = self._peers.get(address)
-            is_one = peer is not None and peer.can(CAN_KEEP) and Peers.is_there(peer, now)
+            is_one = peer is not None and peer.can(CAN_KEEP) and Peers.is_alive(peer, now)
             return is_one or address == self._context.address
 
-        return self._placement.first_before(zlib.crc32(chaddr), REGISTRARS, is_there, now)
+        return self._placement.first_before(zlib.crc32(chaddr), REGISTRARS, is_alive, now)
 
     def to_ask(self, registrars: Sequence[bytes], now: float) -> list[Peer]:
         """Choose the registrars to query: one that has been up long enough, or all on a lossy link."""
@@ -61,12 +61,12 @@ class ClientDirectory(Component):
         # A change of the refresh interval looks like one loss.
         if any((peer.refreshes_lost - 1) * LOSSY > peer.refreshes for peer in peers):
             return peers
-        came_at = {peer.address: peer.came_at for peer in peers} | {self._context.address: self._context.link_up_at}
+        joined_at = {peer.address: peer.joined_at for peer in peers} | {self._context.address: self._context.link_up_at}
         informed_at = now - INFORMED_AFTER * self._context.longest_lease_s
-        best = min(registrars, key=lambda address: max(informed_at, came_at[address]), default=b"")
+        best = min(registrars, key=lambda address: max(informed_at, joined_at[address]), default=b"")
         return [peer for peer in peers if peer.address == best]
 
-    def where(self, zone: int, chaddr: bytes) -> int | None:
+    def address_of(self, zone: int, chaddr: bytes) -> int | None:
         """Return the registered address of a client in a zone, if any."""
         return self._registry.get((zone, chaddr))
 
@@ -102,17 +102,17 @@ class ClientDirectory(Component):
             if isinstance(effect, (SaveLease, ProlongLease)):
                 lease = self._leases.at(effect.lease.address if isinstance(effect, SaveLease) else effect.address)
                 if lease is not None and lease.state is LEASED and lease.granted_at == now:
-                    self._tell(lease, now)
+                    self._register_lease(lease, now)
 
-    def on_started_anew(self) -> None:
+    def on_peer_restarted(self) -> None:
         """Have leases registered again, because a restarted peer has lost its directory."""
         self._restarts += 1
 
-    def _tell(self, lease: Lease, now: float) -> None:
+    def _register_lease(self, lease: Lease, now: float) -> None:
         version = self._placement.version + self._restarts
         if lease.registered_at != version:
             lease.registered_at, lease.registrations = version, 0
-        if lease.registrations >= TOLD:
+        if lease.registrations >= REGISTRATIONS:
             return
         lease.registrations += 1
         informed = self._informed.pop(lease.chaddr, b"")
@@ -120,6 +120,6 @@ class ClientDirectory(Component):
             if registrar == self._context.address:
                 self.register(lease.chaddr, lease.address)
             elif registrar != informed:
-                self._context.tell(
+                self._context.send_extension(
                     registrar, LookupMessage(lease.address, 0, lease.chaddr, lease.identity, is_note=True)
                 )

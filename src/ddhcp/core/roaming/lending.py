@@ -43,7 +43,7 @@ class Lending(Component):
         super().__init__(state)
         self._authority = authority
         self._granting = granting
-        self.questions: PendingRequests[tuple[int, bytes], _Loan] = PendingRequests(
+        self.pending: PendingRequests[tuple[int, bytes], _Loan] = PendingRequests(
             DELAYS_S, MAX_LOANS, ask=self._send, give_up=lambda loan, now: None
         )
         self._has_none_until: dict[bytes, float] = {}  # nodes that had no free address
@@ -51,12 +51,7 @@ class Lending(Component):
     def borrow(self, request: Message, link: str, identity: bytes, zone: int, now: float) -> None:
         """Ask peers for a free address for the client of a DISCOVER."""
         key = (request.xid, request.chaddr)
-        if (
-            key in self.questions
-            or self.questions.is_full
-            or not self._context.has_carrier
-            or not self._context.can_commit
-        ):
+        if key in self.pending or self.pending.is_full or not self._context.has_carrier or not self._context.can_commit:
             return
         self._has_none_until = {address: until for address, until in self._has_none_until.items() if until > now}
         owners = [
@@ -64,12 +59,12 @@ class Lending(Component):
         ]
         lenders = self._context.rng.sample(owners, min(LENDERS, len(owners)))
         if lenders:
-            self.questions.put(key, _Loan(request, link, identity, zone, lenders), now)
+            self.pending.put(key, _Loan(request, link, identity, zone, lenders), now)
 
     def _may_lend(self, address: bytes, now: float) -> bool:
         peer = self._peers.get(address)
-        is_there = peer is not None and peer.can(CAN_KEEP) and not (peer.is_unreachable or Peers.is_missing(peer, now))
-        return is_there and address not in self._has_none_until
+        is_alive = peer is not None and peer.can(CAN_KEEP) and not (peer.is_unreachable or Peers.is_missing(peer, now))
+        return is_alive and address not in self._has_none_until
 
     def locate(self, request: Message, identity: bytes, zone: int, *, wants_any: bool = False) -> Locate:
         """Build a LOCATE for a client's existing address in a zone or, with ``wants_any``, for a free one."""
@@ -79,16 +74,16 @@ class Lending(Component):
     def _send(self, loan: _Loan, attempt: int, now: float) -> None:
         """Ask the first lender, and all of them on a retry, so that usually only one holds an address."""
         for lender in loan.lenders if attempt > 1 else loan.lenders[:1]:
-            self._context.tell(lender, self.locate(loan.request, loan.identity, loan.zone, wants_any=True))
+            self._context.send_extension(lender, self.locate(loan.request, loan.identity, loan.zone, wants_any=True))
 
     def on_found(self, message: Found, peer: Peer, now: float) -> None:
         """Handle a lender's reply: report the address, or try the next lender."""
         key = (message.xid, message.chaddr)
-        loan = self.questions.get(key)
+        loan = self.pending.get(key)
         if loan is None or peer.address not in loan.lenders:
             self._context.count("swarm.drop.unasked-answer")
         elif message.holds_it and self._leases.plan.zone_at(message.address) == loan.zone:
-            self.questions.take(key)
+            self.pending.take(key)
             located = ClientLocated(loan.request, loan.link, loan.identity, message.address, is_held=False)
             self._context.internal_events.append(located)
         elif not message.holds_it:
@@ -97,7 +92,7 @@ class Lending(Component):
             if loan.lenders:
                 self._send(loan, 1, now)
             else:
-                self.questions.take(key)
+                self.pending.take(key)
 
     def lend(self, client: WantedClient, zone: int, now: float) -> int | None:
         """Hold and return a free address for a peer's client. A repeated request gets the same address."""

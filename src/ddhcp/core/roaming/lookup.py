@@ -31,7 +31,7 @@ ASKED_ALL_PER_S: Final = 2.0  # rate limit of multicast lookups, which only vers
 
 
 @dataclass(slots=True)
-class _Question:
+class _Query:
     """A DISCOVER that waits for the result of a lookup.
 
     ``asked``: the peers whose replies are accepted.
@@ -66,8 +66,8 @@ class Lookup(Component):
         self._relayed = relayed
         self._directory = directory
         self._lending = lending
-        self.questions: PendingRequests[tuple[int, bytes], _Question] = PendingRequests(
-            DELAYS_S, MAX_LOOKUPS, ask=self._send, give_up=self._on_silence
+        self.pending: PendingRequests[tuple[int, bytes], _Query] = PendingRequests(
+            DELAYS_S, MAX_LOOKUPS, ask=self._send, give_up=self._on_timeout
         )
         self._asked_all = RateLimiter(0, 1, ASKED_ALL_PER_S, ASKED_ALL_PER_S)
 
@@ -81,130 +81,128 @@ class Lookup(Component):
 
     def ask(self, request: Message, link: str, identity: bytes, zone: int, now: float) -> bool:
         """Start looking for a client's lease at other nodes. Returns False if there is no peer to ask."""
-        if (request.xid, request.chaddr) in self.questions:
+        if (request.xid, request.chaddr) in self.pending:
             return True
-        question = _Question(request, link, identity, zone)
+        query = _Query(request, link, identity, zone)
         known = self.known_addresses(request, identity, zone, now)
-        return any(self._ask_owner(question, address, now) for address in known) or self._ask_registrars(question, now)
+        return any(self._ask_owner(query, address, now) for address in known) or self._ask_registrars(query, now)
 
     def ask_for(self, request: Message, link: str, identity: bytes, address: int, now: float) -> bool:
         """Ask the owner of ``address`` whether a client may have it. Returns False if there is no peer to ask."""
-        question = _Question(request, link, identity, self._leases.plan.zone_at(address) or 0)
-        return (request.xid, request.chaddr) in self.questions or self._ask_owner(question, address, now)
+        query = _Query(request, link, identity, self._leases.plan.zone_at(address) or 0)
+        return (request.xid, request.chaddr) in self.pending or self._ask_owner(query, address, now)
 
-    def _ask_owner(self, question: _Question, address: int, now: float) -> bool:
+    def _ask_owner(self, query: _Query, address: int, now: float) -> bool:
         owner = self._authority.node_for(address, now)
         peer = self._peers.get(owner) if owner is not None else None
         if (
             peer is None
             or not peer.can(CAN_LOOKUP)
             or (peer.is_unreachable and peer.partner_address)
-            or self.questions.is_full
+            or self.pending.is_full
         ):
             return False
-        question.address, question.asked = address, (peer.address,)
-        self.questions.put((question.request.xid, question.request.chaddr), question, now)
+        query.address, query.asked = address, (peer.address,)
+        self.pending.put((query.request.xid, query.request.chaddr), query, now)
         return True
 
-    def _ask_registrars(self, question: _Question, now: float) -> bool:
+    def _ask_registrars(self, query: _Query, now: float) -> bool:
         """Query the client directory, locally if possible. Returns whether a request was sent."""
-        if self.questions.is_full or not self._directory.is_needed():
+        if self.pending.is_full or not self._directory.is_needed():
             return False
-        chaddr, own_address = question.request.chaddr, self._context.address
+        chaddr, own_address = query.request.chaddr, self._context.address
         directory = self._directory.of(chaddr, now)
         server = None
         if own_address in directory:
-            address = self._directory.where(question.zone, chaddr)
-            if address is not None and self._ask_owner(question, address, now):
+            address = self._directory.address_of(query.zone, chaddr)
+            if address is not None and self._ask_owner(query, address, now):
                 return True
-            server = self._peers.get(self._directory.served_by(question.zone, chaddr, own_address))
-        question.was_redirected = server is not None
+            server = self._peers.get(self._directory.served_by(query.zone, chaddr, own_address))
+        query.was_redirected = server is not None
         peers = [server] if server is not None else self._directory.to_ask(directory, now)
-        earlier = self._peers.earlier(now)
+        earlier = self._peers.without_keepers(now)
         if earlier and self._asked_all.allows(b"", now):
-            self._context.tell_all(self._locate(question), for_ddhcp=False)
+            self._context.multicast_extension(self._locate(query), for_ddhcp=False)
             peers += (peer for peer in earlier if peer not in peers)
-        question.asked = tuple(peer.address for peer in peers)
-        if question.asked:
-            self.questions.put((question.request.xid, chaddr), question, now)
-        return bool(question.asked)
+        query.asked = tuple(peer.address for peer in peers)
+        if query.asked:
+            self.pending.put((query.request.xid, chaddr), query, now)
+        return bool(query.asked)
 
-    def _locate(self, question: _Question) -> Locate:
-        return self._lending.locate(question.request, question.identity, question.zone)
+    def _locate(self, query: _Query) -> Locate:
+        return self._lending.locate(query.request, query.identity, query.zone)
 
-    def _send(self, question: _Question, attempt: int, now: float) -> None:
-        request, address, is_first = question.request, question.address, attempt == 1
+    def _send(self, query: _Query, attempt: int, now: float) -> None:
+        request, address, is_first = query.request, query.address, attempt == 1
         if address is not None:
-            if len(question.asked) == 1:
-                question.asked += self._stand_ins(address, question.asked[0], now, is_first=is_first)
-            message: Locate | LookupMessage = LookupMessage(address, request.xid, request.chaddr, question.identity)
+            if len(query.asked) == 1:
+                query.asked += self._likely_replicas(address, query.asked[0], now, is_first=is_first)
+            message: Locate | LookupMessage = LookupMessage(address, request.xid, request.chaddr, query.identity)
         else:
             if not is_first:  # the first registrar may have failed
-                known = (*question.asked, self._context.address)
-                question.asked += tuple(x for x in self._directory.of(request.chaddr, now) if x not in known)
-            message = self._locate(question)
-        for asked in question.asked:
-            self._context.tell(asked, message)
+                known = (*query.asked, self._context.address)
+                query.asked += tuple(x for x in self._directory.of(request.chaddr, now) if x not in known)
+            message = self._locate(query)
+        for asked in query.asked:
+            self._context.send_extension(asked, message)
 
-    def _stand_ins(self, address: int, owner: bytes, now: float, *, is_first: bool) -> tuple[bytes, ...]:
+    def _likely_replicas(self, address: int, owner: bytes, now: float, *, is_first: bool) -> tuple[bytes, ...]:
         """Return the replicas to ask when the owner of an address does not reply."""
         peer = self._peers.get(owner)
         if peer is None or not self._context.is_replicated or self._leases.at(address) is not None:
             return ()
         if is_first and not self._peers.is_missing(peer, now):
             return ()
-        return self._placement.stand_ins(self._context.pool.index_of(address), owner, now)
+        return self._placement.likely_replicas(self._context.pool.index_of(address), owner, now)
 
     # --- replies ----------------------------------------------------------------------------------
 
-    def _resolve(self, question: _Question, address: int | None, *, is_held: bool = True) -> None:
-        self.questions.take((question.request.xid, question.request.chaddr))
-        self._context.internal_events.append(
-            ClientLocated(question.request, question.link, question.identity, address, is_held)
-        )
+    def _resolve(self, query: _Query, address: int | None, *, is_held: bool = True) -> None:
+        self.pending.take((query.request.xid, query.request.chaddr))
+        self._context.internal_events.append(ClientLocated(query.request, query.link, query.identity, address, is_held))
 
-    def _on_silence(self, question: _Question, now: float) -> None:
-        self._resolve(question, None)
+    def _on_timeout(self, query: _Query, now: float) -> None:
+        self._resolve(query, None)
 
     def on_found(self, message: Found, peer: Peer, now: float) -> None:
         """Handle a FOUND, the reply to a lookup or to a request to borrow an address."""
         if message.address not in self._context.pool:
             self._context.count("swarm.drop.outside-pool")
             return
-        question = self.questions.get((message.xid, message.chaddr))
-        if question is None:
+        query = self.pending.get((message.xid, message.chaddr))
+        if query is None:
             self._lending.on_found(message, peer, now)
-        elif peer.address not in question.asked or question.address not in (None, message.address):
+        elif peer.address not in query.asked or query.address not in (None, message.address):
             self._context.count("swarm.drop.unasked-answer")
         elif message.holds_it:
-            if self._leases.plan.zone_at(message.address) == question.zone:
-                self._resolve(question, message.address, is_held=message.remaining_s > 0)
+            if self._leases.plan.zone_at(message.address) == query.zone:
+                self._resolve(query, message.address, is_held=message.remaining_s > 0)
             # An address in another subnet does not rule out one in this subnet.
-        elif question.address is None:
-            question.asked = tuple(address for address in question.asked if address != peer.address)
-            if question.asked:
+        elif query.address is None:
+            query.asked = tuple(address for address in query.asked if address != peer.address)
+            if query.asked:
                 return  # wait for the other peers
-            if not question.was_redirected:
+            if not query.was_redirected:
                 self._directory.note_informed(message.chaddr, peer.address)
-            self._resolve(question, None)
-        elif peer.address == question.asked[0]:  # a negative reply counts only from the owner
-            self._resolve(question, None)
+            self._resolve(query, None)
+        elif peer.address == query.asked[0]:  # a negative reply counts only from the owner
+            self._resolve(query, None)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
         """Continue a lookup at the node that a REDIRECT names. Returns False if no lookup matches."""
         key = (message.xid, message.chaddr)
-        question = self.questions.get(key)
-        if question is None or peer.address not in question.asked or question.address not in (None, message.address):
+        query = self.pending.get(key)
+        if query is None or peer.address not in query.asked or query.address not in (None, message.address):
             return False
-        if not message.address and not question.was_redirected and self._peers.get(message.owner) is not None:
-            question.was_redirected, question.asked = True, (message.owner,)
-            self.questions.put(key, question, now)
-        elif question.address is None:
-            self.questions.take(key)
-            if not self._ask_owner(question, message.address, now):
-                self._resolve(question, None)
-        elif peer.address == question.asked[0]:  # no time is left for another round trip
-            self._resolve(question, None)
+        if not message.address and not query.was_redirected and self._peers.get(message.owner) is not None:
+            query.was_redirected, query.asked = True, (message.owner,)
+            self.pending.put(key, query, now)
+        elif query.address is None:
+            self.pending.take(key)
+            if not self._ask_owner(query, message.address, now):
+                self._resolve(query, None)
+        elif peer.address == query.asked[0]:  # no time is left for another round trip
+            self._resolve(query, None)
         return True
 
     # --- answering peers --------------------------------------------------------------------------
@@ -220,54 +218,54 @@ class Lookup(Component):
             lease = self._leases.at(address)
             holds_it = self._holds(lease, message)
             left_s = lease.expires_at - now if lease is not None and holds_it else 0.0
-            self._context.tell(
+            self._context.send_extension(
                 peer.address, Found(holds_it, address, xid, chaddr, max(0, min(MAX_UINT32, math.ceil(left_s))))
             )
         else:  # this node does not decide about the address
             self._relayed.answer_for(address, xid, chaddr, peer, now)
 
     def _holds(self, lease: Lease | None, message: LookupMessage) -> bool:
-        """Whether the address is leased to the client, or free and reserved for it or last used by it."""
+        """Return whether the address is leased to the client, or free and reserved for it or last used by it."""
         leases, address = self._leases, message.address
         is_its_own = lease is not None and leases.belongs(lease, message.identity, message.chaddr)
         if lease is not None and lease.state in HELD:
-            return is_its_own or leases.is_its_hosts(lease, message.chaddr)
+            return is_its_own or leases.is_reservation_holder(lease, message.chaddr)
         if not is_its_own and leases.plan.reservation(address) is None:
             return False
-        return leases.is_open_to(address, message.identity, message.chaddr, is_vouched_for=True)
+        return leases.is_available_to(address, message.identity, message.chaddr, is_matched_by_peer=True)
 
-    def on_locate(self, message: Locate, peer: Peer, now: float, *, is_to_all: bool) -> None:
+    def on_locate(self, message: Locate, peer: Peer, now: float, *, is_multicast: bool) -> None:
         """Handle a LOCATE: report each client's lease, lend it an address, or redirect the sender."""
         zone = self._leases.plan.zone_at(message.near) or 0 if message.near else 0
         for client in message.clients:
             held = [lease for lease in self._leases.all_of(client.identity, client.chaddr) if lease.state in HELD]
             here = [lease for lease in held if self._is_serving(lease.address, now)]
             for lease in here:
-                self._tell_found(peer, client, lease.address, lease.expires_at - now)
-            if here or is_to_all:
+                self._send_found(peer, client, lease.address, lease.expires_at - now)
+            if here or is_multicast:
                 continue
             if message.wants_any:
-                self._tell_found(peer, client, self._lending.lend(client, zone, now), OFFER_LIFETIME_S)
-            elif not self._tell_where(client, zone, peer):
-                self._tell_found(peer, client, None, 0.0)
+                self._send_found(peer, client, self._lending.lend(client, zone, now), OFFER_LIFETIME_S)
+            elif not self._redirect(client, zone, peer):
+                self._send_found(peer, client, None, 0.0)
 
     def _is_serving(self, address: int, now: float) -> bool:
         return self._authority.node_for(address, now) == SELF
 
-    def _tell_found(self, peer: Peer, client: WantedClient, address: int | None, left_s: float) -> None:
+    def _send_found(self, peer: Peer, client: WantedClient, address: int | None, left_s: float) -> None:
         """Send a FOUND with a client's address and remaining time, or a negative one if ``address`` is None."""
         found = Found(False, self._context.pool.prefix, client.xid, client.chaddr, 0)
         if address is not None:
             found = Found(True, address, client.xid, client.chaddr, max(0, min(MAX_UINT32, math.ceil(left_s))))
-        self._context.tell(peer.address, found)
+        self._context.send_extension(peer.address, found)
 
-    def _tell_where(self, client: WantedClient, zone: int, peer: Peer) -> bool:
+    def _redirect(self, client: WantedClient, zone: int, peer: Peer) -> bool:
         """Redirect a peer to the node that the directory lists for a client. Returns whether there is one."""
-        address = self._directory.where(zone, client.chaddr)
+        address = self._directory.address_of(zone, client.chaddr)
         if address is not None:
             return self._relayed.redirect(address, client.xid, client.chaddr, peer)
         server = self._directory.served_by(zone, client.chaddr, peer.address)
         if server == peer.address:
             return False
-        self._context.tell(peer.address, Redirect(0, client.xid, client.chaddr, server))
+        self._context.send_extension(peer.address, Redirect(0, client.xid, client.chaddr, server))
         return True

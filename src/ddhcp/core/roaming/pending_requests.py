@@ -49,11 +49,11 @@ class PendingRequests(Generic[K, Q]):
         asked = self._asked.get(key)
         return None if asked is None else asked[0]
 
-    def put(self, key: K, question: Q, now: float, attempt: int = 1) -> None:
+    def put(self, key: K, query: Q, now: float, attempt: int = 1) -> None:
         """Send a request and schedule its retries, replacing one with the same key. Check ``is_full`` first."""
-        self._asked[key] = (question, attempt)
+        self._asked[key] = (query, attempt)
         self._due.set(key, now + self._delays_s[attempt - 1])
-        self._ask(question, attempt, now)
+        self._ask(query, attempt, now)
 
     def take(self, key: K) -> None:
         """Remove a request and cancel its retries."""
@@ -63,12 +63,12 @@ class PendingRequests(Generic[K, Q]):
     def run(self, now: float) -> None:
         """Retransmit overdue requests, and give up those without attempts left."""
         while (key := self._due.pop(now)) is not None:
-            question, attempt = self._asked[key]
+            query, attempt = self._asked[key]
             if attempt < len(self._delays_s):
-                self.put(key, question, now, attempt + 1)
+                self.put(key, query, now, attempt + 1)
             else:
                 del self._asked[key]
-                self._give_up(question, now)
+                self._give_up(query, now)
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due, infinity if never."""

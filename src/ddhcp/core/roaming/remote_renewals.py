@@ -26,7 +26,7 @@ from ..remedies import Remedy
 from ..state.blocks import BlockState
 from ..state.component import Component, State
 from ..state.lease import DECLINED, LEASED, SELF, TAKEN
-from ..state.peers import GREETINGS, Peer
+from ..state.peers import HELLO_ATTEMPTS, Peer
 from .forwarding import NAMES, Forwarding
 
 _ETHERNET_ADDRESS_SIZE = 6
@@ -89,12 +89,12 @@ class RemoteRenewals(Component):
             and self._authority.is_serving(index, now)
             and peer.can(CAN_REDIRECT)
         ):
-            self._context.tell(peer.address, Redirect(address, message.xid, message.chaddr, node))
+            self._context.send_extension(peer.address, Redirect(address, message.xid, message.chaddr, node))
             return
         # After a restart this node may have lost a block, and has not identified its peers yet.
-        may_be_ours = peer.is_ours or (now < self._context.past_until and peer.hello_count < GREETINGS)
+        may_be_ddhcp = peer.is_ddhcp or (now < self._context.past_until and peer.hello_count < HELLO_ATTEMPTS)
         has_no_owner = self._table.state(index) in (BlockState.FREE, BlockState.BLOCKED)
-        if has_no_owner and not may_be_ours and not self._ownership.is_asking:
+        if has_no_owner and not may_be_ddhcp and not self._ownership.is_syncing:
             self._refuse(message, address, "no-owner", peer, now)  # as classic nodes do
             return
         # A NAK from a node that does not decide would cost the client a lease that may be valid.
@@ -108,7 +108,7 @@ class RemoteRenewals(Component):
             return
         default_s = self._context.lease_time_s
         # A ddhcp peer has applied the client's policy, which may exceed the default lease time.
-        limit_s = max(default_s, self._context.longest_term_s) if peer.is_ours else default_s
+        limit_s = max(default_s, self._context.longest_term_s) if peer.is_ddhcp else default_s
         wanted_s = min(message.lease_time_s, limit_s) if message.lease_time_s else default_s
         granted_s = self._granting.bind(address, key, message.chaddr, wanted_s, now, at=peer.address)
         if granted_s > 0:
@@ -130,14 +130,14 @@ class RemoteRenewals(Component):
         if lease is not None and lease.state in TAKEN:
             is_holder = lease.chaddr == chaddr or not self._context.has(Remedy.CORRECT_OWNER)
             # A replica that had not yet received the DECLINE may have offered the address again.
-            is_declined = lease.state is DECLINED and not (peer.is_ours and self._replica_sets.at(address).peers)
-            is_its_hosts = peer.is_ours and self._leases.is_its_hosts(lease, chaddr)
-            if is_declined or not (is_holder or is_its_hosts):
+            is_declined = lease.state is DECLINED and not (peer.is_ddhcp and self._replica_sets.at(address).peers)
+            is_reservation_holder = peer.is_ddhcp and self._leases.is_reservation_holder(lease, chaddr)
+            if is_declined or not (is_holder or is_reservation_holder):
                 return key, "in-use"
             return lease.identity if is_holder else key, ""
-        is_open = self._leases.is_open_to(address, key, chaddr, is_vouched_for=peer.is_ours)
-        is_free = is_open and not self._leases.holds_another(address, key, chaddr)
-        is_refused = self._context.authenticator.is_outsider(peer.address)
+        is_open = self._leases.is_available_to(address, key, chaddr, is_matched_by_peer=peer.is_ddhcp)
+        is_free = is_open and not self._leases.has_other_lease(address, key, chaddr)
+        is_refused = self._context.authenticator.is_unauthenticated(peer.address)
         return key, "" if (is_free or self._authority.is_renewable(address)) and not is_refused else "not-available"
 
     def _on_release(self, message: LeaseMessage, address: int, now: float) -> None:
@@ -146,7 +146,7 @@ class RemoteRenewals(Component):
         if lease is None or lease.state is not LEASED or lease.chaddr != message.chaddr:
             self._context.count("swarm.drop.release-of-no-lease")
             return
-        self._termination.release(address, now, is_hearsay=True)
+        self._termination.release(address, now, is_relayed=True)
 
     def _refuse(self, message: LeaseMessage, address: int, reason: str, peer: Peer, now: float) -> None:
         self._decisions.note(message.chaddr, now, "RENEWLEASE", "refused", reason, address)

@@ -9,7 +9,7 @@ from ...swarm import CAN_SURRENDER, Redirect, Surrender, SurrenderAck
 from ..bindings.termination import Termination
 from ..ownership.relayed_claims import RelayedClaims
 from ..state.component import Component, State
-from ..state.lease import LEASED, is_named_by
+from ..state.lease import LEASED, is_held_by
 from ..state.peers import Peer
 from .forwarding import Forwarding
 from .pending_requests import PendingRequests
@@ -19,7 +19,7 @@ MAX_SURRENDERS = 1024  # pending messages; beyond this, leases are left to expir
 
 
 @dataclass(slots=True)
-class _Question:
+class _Query:
     message: Surrender
     owner: bytes
     was_redirected: bool = False
@@ -33,52 +33,52 @@ class Surrenders(Component):
         self._relayed = relayed
         self._termination = termination
         self._forwarding = forwarding
-        self.questions: PendingRequests[tuple[int, int, bytes], _Question] = PendingRequests(
-            DELAYS_S, MAX_SURRENDERS, ask=self._send, give_up=self._on_silence
+        self.pending: PendingRequests[tuple[int, int, bytes], _Query] = PendingRequests(
+            DELAYS_S, MAX_SURRENDERS, ask=self._send, give_up=self._on_timeout
         )
 
     def release(self, request: Message, identity: bytes, owner: bytes, now: float) -> None:
         """Forward a client's RELEASE to the owner of its address, by the classic protocol if necessary."""
-        if not self.tell(Surrender(request.ciaddr, request.xid, request.chaddr, identity), owner, now):
-            self._forwarding.tell_released(request, request.ciaddr, owner)
+        if not self.forward(Surrender(request.ciaddr, request.xid, request.chaddr, identity), owner, now):
+            self._forwarding.forward_release(request, request.ciaddr, owner)
 
-    def tell(self, message: Surrender, owner: bytes, now: float) -> bool:
+    def forward(self, message: Surrender, owner: bytes, now: float) -> bool:
         """Send a SURRENDER to ``owner``. Returns False if that node does not support the message."""
         peer = self._peers.get(owner)
         if peer is None or not peer.can(CAN_SURRENDER):
             return False
         key = (message.address, message.xid, message.chaddr)
-        if key not in self.questions and not self.questions.is_full:
-            self.questions.put(key, _Question(message, owner), now)
+        if key not in self.pending and not self.pending.is_full:
+            self.pending.put(key, _Query(message, owner), now)
         return True
 
-    def _send(self, question: _Question, attempt: int, now: float) -> None:
-        self._context.tell(question.owner, question.message)
+    def _send(self, query: _Query, attempt: int, now: float) -> None:
+        self._context.send_extension(query.owner, query.message)
 
-    def _on_silence(self, question: _Question, now: float) -> None:
+    def _on_timeout(self, query: _Query, now: float) -> None:
         self._context.count("swarm.surrenders_unanswered")
 
     def on_ack(self, message: SurrenderAck, peer: Peer, now: float) -> None:
         """Stop retransmitting an acknowledged SURRENDER."""
         key = (message.address, message.xid, message.chaddr)
-        question = self.questions.get(key)
-        if question is None or question.owner != peer.address:
+        query = self.pending.get(key)
+        if query is None or query.owner != peer.address:
             self._context.count("swarm.drop.unasked-answer")
             return
-        self.questions.take(key)
+        self.pending.take(key)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
         """Resend a SURRENDER to the node that a REDIRECT names. Returns False if none matches."""
         key = (message.address, message.xid, message.chaddr)
-        question = self.questions.get(key)
-        if question is None or question.owner != peer.address:
+        query = self.pending.get(key)
+        if query is None or query.owner != peer.address:
             return False
         owner = self._peers.get(message.owner)
-        if question.was_redirected or owner is None or not owner.can(CAN_SURRENDER):
-            self.questions.take(key)
+        if query.was_redirected or owner is None or not owner.can(CAN_SURRENDER):
+            self.pending.take(key)
         else:
-            question.was_redirected, question.owner = True, message.owner
-            self.questions.put(key, question, now)
+            query.was_redirected, query.owner = True, message.owner
+            self.pending.put(key, query, now)
         return True
 
     def on_surrender(self, message: Surrender, peer: Peer, now: float) -> None:
@@ -92,8 +92,8 @@ class Surrenders(Component):
         lease = self._leases.at(message.address)
         if message.is_declined:
             if self._termination.may_decline(message.address, message.identity, message.chaddr, now):
-                self._termination.decline(message.address, now, is_hearsay=True)
-        elif lease is not None and lease.state is LEASED and is_named_by(lease, message.identity, message.chaddr):
-            self._termination.release(message.address, now, is_hearsay=True)
+                self._termination.decline(message.address, now, is_relayed=True)
+        elif lease is not None and lease.state is LEASED and is_held_by(lease, message.identity, message.chaddr):
+            self._termination.release(message.address, now, is_relayed=True)
         answer = SurrenderAck(message.address, message.xid, message.chaddr)
-        self._context.tell(peer.address, answer, durable=True)
+        self._context.send_extension(peer.address, answer, durable=True)

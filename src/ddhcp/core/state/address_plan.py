@@ -128,23 +128,23 @@ class AddressPlan:
         return AddressSet([gap for first, last in self.configured_spans(zone) for gap in routers.gaps(first, last)])
 
     def configured_spans(self, zone: int) -> list[Span]:
-        """A zone's ranges as configured, without the network and broadcast addresses."""
+        """Return a zone's ranges as configured, without the network and broadcast addresses."""
         network, ranges = self.network_of(zone), self.zones[zone].ranges
         if not self.zones[zone].is_dynamic or network.prefix + 1 >= network.last:
             return []
         return (_as_set(ranges) if ranges else AddressSet([network.span])).within(network.prefix + 1, network.last - 1)
 
     def network_of(self, zone: int) -> Network:
-        """The network that a zone is in."""
+        """Return the network that a zone is in."""
         subnet = self.zones[zone].subnet
         return subnet.network if subnet is not None else self.prefix
 
     def subnet_zones(self) -> list[int]:
-        """The zones that stand for subnets, with zone 0 if it has addresses."""
+        """Return the zones that stand for subnets, with zone 0 if it has addresses."""
         return sorted({self.zones[zone].network for _, _, zone in self._segments})
 
     def longest_lease_s(self, zone: int, default_s: int) -> int:
-        """The longest lease that a client can get in a zone's subnet, given the default lease time."""
+        """Return the longest lease that a client can get in a zone's subnet, given the default lease time."""
         subnet = self.subnet(zone)
         profile = subnet.profile if subnet is not None else self._policy.everyone
         longest_s = max(
@@ -153,7 +153,7 @@ class AddressPlan:
         return max(longest_s, self._longer.get(None, 0), self._longer.get(self.zones[zone].network, 0))
 
     def _longer_leases(self) -> dict[int | None, int]:
-        """The longest dynamic lease of any class or host, by subnet; None for every subnet."""
+        """Return the longest dynamic lease of any class or host, by subnet; None for every subnet."""
         groups = [(each.profile, each.subnets) for each in self._policy.classes]
         groups += [(each.profile, each.subnets) for each in self._policy.reservations if each.address is None]
         found: dict[int | None, int] = {}
@@ -177,14 +177,14 @@ class AddressPlan:
                     sizes[self.zone_at(address) or 0] -= 1
         return sizes
 
-    def reserved_otherwise(self, before: AddressPlan) -> set[int] | None:
-        """The addresses that only one of the two plans reserves; None if the plans differ in more than that."""
+    def changed_reservations(self, before: AddressPlan) -> set[int] | None:
+        """Return the addresses that only one of the two plans reserves; None if the plans differ in more than that."""
         if self.zones != before.zones or self._segments != before._segments or self.prefix != before.prefix:
             return None
         return (self._reserved.keys() ^ before._reserved.keys()) | (self._infrastructure ^ before._infrastructure)
 
     def zone_at(self, address: int) -> int | None:
-        """The zone of an address; None if it is in none."""
+        """Return the zone of an address; None if it is in none."""
         at = bisect_right(self._firsts, address) - 1
         if at < 0:
             return None
@@ -192,58 +192,58 @@ class AddressPlan:
         return zone if address <= last else None
 
     def zones_in(self, index: int) -> tuple[int, ...]:
-        """The zones that have addresses in block ``index``."""
+        """Return the zones that have addresses in block ``index``."""
         first = self.pool.first_address(index)
         start = max(0, bisect_right(self._firsts, first) - 1)
         near = self._segments[start : bisect_right(self._firsts, first + self.pool.block_size - 1)]
         return tuple({zone: None for _, last, zone in near if last >= first})
 
     def dynamic_spans(self, zone: int) -> list[Span]:
-        """The spans from which a zone's dynamic addresses come, ascending."""
+        """Return the spans from which a zone's dynamic addresses come, ascending."""
         return self._dynamic_spans[zone]
 
     def size_of(self, zone: int) -> int:
-        """The number of addresses in a zone for which :meth:`is_for_anyone` holds."""
+        """Return the number of addresses in a zone for which :meth:`is_dynamic` holds."""
         return self._sizes[zone]
 
     def blocks_of(self, zone: int) -> list[range]:
-        """The indices of the blocks with dynamic addresses of a zone."""
+        """Return the indices of the blocks with dynamic addresses of a zone."""
         return self.pool.blocks_in(self._dynamic_spans[zone])
 
     def address_in(self, zone: int) -> int:
-        """An address that identifies a zone to peers, whose zone numbers differ."""
+        """Return an address that identifies a zone to peers, whose zone numbers differ."""
         spans = self._dynamic_spans[zone]
         return spans[0][0] if spans else self.network_of(zone).prefix
 
     def is_useful(self, index: int, zone: int) -> bool:
-        """Whether block ``index`` overlaps the dynamic spans of a zone."""
+        """Return whether block ``index`` overlaps the dynamic spans of a zone."""
         first = self.pool.first_address(index)
         last = first + self.pool.block_size - 1
         return any(low <= last and first <= high for low, high in self._dynamic_spans[zone])
 
     def subnet(self, zone: int) -> Subnet | None:
-        """The subnet that a zone is in, if any."""
+        """Return the subnet that a zone is in, if any."""
         return self.zones[zone].subnet
 
     def network_at(self, address: int) -> int | None:
-        """The zone of the subnet that an address is in; None if it is in no zone."""
+        """Return the zone of the subnet that an address is in; None if it is in no zone."""
         zone = self.zone_at(address)
         return self.zones[zone].network if zone is not None else None
 
     def zones_of(self, network: int) -> list[int]:
-        """The zones of one subnet, class ranges first."""
+        """Return the zones of one subnet, class ranges first."""
         return [*self._class_zones.get(network, ()), network]
 
     def reservation(self, address: int) -> Reservation | None:
-        """The reservation of an address, if any."""
+        """Return the reservation of an address, if any."""
         return self._reserved.get(address)
 
     def reserved_in(self, index: int) -> list[int]:
-        """The reserved addresses of block ``index``."""
+        """Return the reserved addresses of block ``index``."""
         return [address for address in self._excepted.get(index, ()) if address in self._reserved]
 
-    def for_anyone(self, index: int) -> dict[int, None]:
-        """The addresses of block ``index`` for which :meth:`is_for_anyone` holds, ascending."""
+    def dynamic_addresses(self, index: int) -> dict[int, None]:
+        """Return the addresses of block ``index`` for which :meth:`is_dynamic` holds, ascending."""
         first = self.pool.first_address(index)
         last = first + self.pool.block_size - 1
         free: dict[int, None] = {}
@@ -256,14 +256,14 @@ class AddressPlan:
                 free.pop(address, None)
         return free
 
-    def is_for_anyone(self, address: int) -> bool:
-        """Whether ``address`` may be leased to a client without a reservation."""
+    def is_dynamic(self, address: int) -> bool:
+        """Return whether ``address`` may be leased to a client without a reservation."""
         if address in self._reserved or address in self._infrastructure or self._is_edge(address):
             return False
         return address in self._dynamic
 
     def is_in_ranges(self, address: int) -> bool:
-        """Whether ``address`` is in a dynamic span."""
+        """Return whether ``address`` is in a dynamic span."""
         return address in self._dynamic
 
     def _is_edge(self, address: int) -> bool:
@@ -275,13 +275,13 @@ def _as_set(ranges: Iterable[AddressRange]) -> AddressSet:
 
 
 def _relays(policy: Policy) -> Iterator[int]:
-    """The relay agents that are configured by their single address."""
+    """Return the relay agents that are configured by their single address."""
     for relays in (policy.relays, *(subnet.relays for subnet in policy.subnets)):
         yield from (relay.prefix for relay in relays if relay.prefix_len == _HOST)
 
 
 def _routers(policy: Policy) -> Iterator[int]:
-    """The routers that option 3 of some clients names."""
+    """Return the routers that option 3 of some clients names."""
     for group in (policy.subnets, policy.classes, policy.reservations):
         for each in group:
             value = each.profile.options.get(OPT_ROUTER, b"")

@@ -139,11 +139,11 @@ class Authenticator:
             self.is_mixed = ring.is_mixed
 
     def is_trusted(self, address: bytes) -> bool:
-        """Whether the node at ``address`` has proved that it holds the key."""
+        """Return whether the node at ``address`` has proved that it holds the key."""
         session = self._sessions.get(address)
         return session is not None and bool(session.epoch)
 
-    def is_outsider(self, address: bytes) -> bool:
+    def is_unauthenticated(self, address: bytes) -> bool:
         """Return whether the node at ``address`` is unauthenticated, but accepted because of mixed mode."""
         return self.is_mixed and not self.is_trusted(address)
 
@@ -161,23 +161,23 @@ class Authenticator:
             self._floors = (former, self._sealer.number + 1)
             self._floor_at = now
 
-    def doubt_time(self) -> None:
+    def invalidate_clock_offsets(self) -> None:
         """Require a new challenge of every peer, because a clock stop has invalidated the clock offsets."""
         for session in self._sessions.values():
             session.proved_at = -math.inf
 
     # --- sending --------------------------------------------------------------------------------
 
-    def for_all(self, data: bytes) -> list[bytes]:
+    def wrap_multicast(self, data: bytes) -> list[bytes]:
         """Return the datagrams for a multicast. In mixed mode a plain copy follows the authenticated one."""
         if self._sealer is None:
             return [data]
         sealed = self._sealer.seal(data, self._own_address(), MULTICAST_GROUP)
         return [sealed, data] if self.is_mixed else [sealed]
 
-    def for_one(self, data: bytes, destination: bytes) -> bytes:
+    def wrap_unicast(self, data: bytes, destination: bytes) -> bytes:
         """Return the datagram for a unicast, authenticated unless the peer has no key."""
-        if self._sealer is None or self.is_outsider(destination):
+        if self._sealer is None or self.is_unauthenticated(destination):
             return data
         return self._sealer.seal(data, self._own_address(), destination)
 
@@ -228,7 +228,7 @@ class Authenticator:
 
     def _challenge(self, session: _Session, source: bytes, now: float) -> None:
         if now - session.challenged_at >= CHALLENGE_INTERVAL_S:
-            self._tell(Challenge(self._nonce(session, now), NO_NONCE, 0), source)
+            self._send_challenge(Challenge(self._nonce(session, now), NO_NONCE, 0), source)
 
     def _on_challenge(
         self, session: _Session, source: bytes, opened: Opened, is_recent: bool, now: float
@@ -240,7 +240,7 @@ class Authenticator:
         is_proof = challenge.answer == session.nonce != NO_NONCE and now <= session.challenged_at + ANSWER_WITHIN_S
         if challenge.nonce != NO_NONCE:
             nonce = NO_NONCE if is_recent or is_proof else self._nonce(session, now)
-            self._tell(Challenge(nonce, challenge.nonce, self._floors[0]), source)
+            self._send_challenge(Challenge(nonce, challenge.nonce, self._floors[0]), source)
         return self._on_proof(session, source, opened, challenge.floor, now) if is_proof else []
 
     def _on_proof(
@@ -271,7 +271,7 @@ class Authenticator:
             session.nonce, session.challenged_at = self._sealer.nonce(), now
         return session.nonce
 
-    def _tell(self, challenge: Challenge, destination: bytes) -> None:
+    def _send_challenge(self, challenge: Challenge, destination: bytes) -> None:
         assert self._sealer is not None
         data = self._write(challenge)
         self._send(self._sealer.seal(data, self._own_address(), destination), destination)

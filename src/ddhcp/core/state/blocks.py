@@ -139,7 +139,7 @@ class Block:
     ``expires_at``: when the state times out; for an own block, the claim expiry.
     ``owner_id``, ``owner_address``: zeros if unknown.
     ``announced_at``, ``timeout_s``, ``promised_until``: time, lifetime and expiry of the last announcement.
-    ``is_hearsay``: the claim was relayed or restored from the store.
+    ``is_relayed``: the claim was relayed or restored from the store.
     ``missed_s``: how long the local clock has been stopped since the announcement.
     ``orphan_until``: when the last lease of an unreachable owner can end, else 0.
 
@@ -164,7 +164,7 @@ class Block:
     owner_id: bytes = ZERO_ID
     owner_address: bytes = UNKNOWN_ADDRESS
     timeout_s: int = 0
-    is_hearsay: bool = False
+    is_relayed: bool = False
     announced_at: float = -math.inf
     promised_until: float = 0.0
     missed_s: float = 0.0
@@ -197,7 +197,7 @@ class Block:
     @property
     def certain_until(self) -> float:
         """The earliest time at which a peer's claim can expire, allowing for message delay and clock drift."""
-        transits = 2 if self.is_hearsay else 1
+        transits = 2 if self.is_relayed else 1
         return (
             self.promised_until
             - self.missed_s
@@ -244,7 +244,7 @@ class FreeBlocks:
 
 
 def _nth(ranges: list[range], position: int) -> int:
-    """The element at ``position`` of the concatenated ranges."""
+    """Return the element at ``position`` of the concatenated ranges."""
     for each in ranges:
         if position < len(each):
             return each[position]
@@ -266,7 +266,7 @@ class BlockTable:
         self.freed: OrderedDict[int, None] = OrderedDict()  # previously owned FREE blocks, oldest first
         self.claims_of: dict[bytes, int] = {}  # how many blocks are CLAIMED by the node at each address
         # Heap of (expiry, index). A refresh leaves the old entry, which is requeued when it surfaces.
-        self._lapses: list[tuple[float, int]] = []
+        self._timeouts: list[tuple[float, int]] = []
         self._queued_at: dict[int, float] = {}
 
     def grow(self, pool: Pool) -> None:
@@ -275,7 +275,7 @@ class BlockTable:
         self.free = FreeBlocks(pool, self.known)
 
     def has_room_for(self, index: int) -> bool:
-        """Whether a block outside the pool can be tracked."""
+        """Return whether a block outside the pool can be tracked."""
         outside = len(self.known) + len(self.free) - self.pool.block_count
         return index in self.known or (index < self.pool.index_limit and outside < MAX_OUTSIDE)
 
@@ -284,7 +284,7 @@ class BlockTable:
         return self.known.get(index)
 
     def state(self, index: int) -> BlockState:
-        """The state of block ``index``."""
+        """Return the state of block ``index``."""
         block = self.known.get(index)
         return block.state if block is not None else BlockState.FREE
 
@@ -320,15 +320,15 @@ class BlockTable:
         block.owner_id, block.owner_address = node_id, address
 
     def enter_claim(
-        self, block: Block, node_id: bytes, address: bytes, timeout_s: int, now: float, *, is_hearsay: bool = False
+        self, block: Block, node_id: bytes, address: bytes, timeout_s: int, now: float, *, is_relayed: bool = False
     ) -> None:
-        """Record the owner and lifetime of a peer's claim. ``is_hearsay``: it was relayed or restored."""
+        """Record the owner and lifetime of a peer's claim. ``is_relayed``: it was relayed or restored."""
         self.set_owner(block, node_id, address)
         # A relayed time includes quarantine; the maximum timeout prevents adding it again.
-        block.timeout_s = MAX_TIMEOUT_S if is_hearsay else timeout_s
-        block.is_hearsay, block.announced_at, block.missed_s = is_hearsay, now, 0.0
+        block.timeout_s = MAX_TIMEOUT_S if is_relayed else timeout_s
+        block.is_relayed, block.announced_at, block.missed_s = is_relayed, now, 0.0
         block.promised_until = now + timeout_s
-        self.set_lapse(block, block.promised_until)
+        self.set_expiry(block, block.promised_until)
 
     def _count_claim(self, address: bytes, change: int) -> None:
         count = self.claims_of.get(address, 0) + change
@@ -337,7 +337,7 @@ class BlockTable:
         else:
             self.claims_of.pop(address, None)
 
-    def set_lapse(self, block: Block, at: float) -> None:
+    def set_expiry(self, block: Block, at: float) -> None:
         """Set when a TENTATIVE, CLAIMED, ORPHAN or OURS block times out."""
         block.expires_at = at
         queued_at = self._queued_at.get(block.index)
@@ -346,12 +346,12 @@ class BlockTable:
 
     def _queue(self, block: Block) -> None:
         self._queued_at[block.index] = block.expires_at
-        heapq.heappush(self._lapses, (block.expires_at, block.index))
+        heapq.heappush(self._timeouts, (block.expires_at, block.index))
 
-    def pop_lapsed(self, now: float) -> Block | None:
+    def pop_timed_out(self, now: float) -> Block | None:
         """Remove and return the next block that has timed out, or None."""
-        while self._lapses and self._lapses[0][0] <= now:
-            at, index = heapq.heappop(self._lapses)
+        while self._timeouts and self._timeouts[0][0] <= now:
+            at, index = heapq.heappop(self._timeouts)
             if self._queued_at.get(index) != at:
                 continue  # superseded by an earlier entry
             del self._queued_at[index]
@@ -363,22 +363,22 @@ class BlockTable:
             self._queue(block)
         return None
 
-    def look_at_lapses(self, now: float) -> None:
+    def requeue_refreshed(self, now: float) -> None:
         """Requeue imminent expiry entries of refreshed claims, to avoid needless wakeups."""
-        while self._lapses and self._lapses[0][0] <= now + LOOK_AHEAD_S:
-            at, index = self._lapses[0]
+        while self._timeouts and self._timeouts[0][0] <= now + LOOK_AHEAD_S:
+            at, index = self._timeouts[0]
             block = self.known.get(index)
             if block is None or block.state not in _LAPSING or self._queued_at.get(index) != at:
                 return  # left to pop_lapsed
             if block.expires_at <= at:
                 return
             self._queued_at[index] = block.expires_at
-            heapq.heapreplace(self._lapses, (block.expires_at, index))
+            heapq.heapreplace(self._timeouts, (block.expires_at, index))
 
     @property
-    def next_lapse_at(self) -> float:
+    def next_timeout_at(self) -> float:
         """A lower bound for the next block timeout; infinity if there is none."""
-        return self._lapses[0][0] if self._lapses else math.inf
+        return self._timeouts[0][0] if self._timeouts else math.inf
 
     def _leave(self, block: Block) -> None:
         if block.state is BlockState.OURS:

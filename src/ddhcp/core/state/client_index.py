@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from .lease import HELD, ITS_CLIENTS, OFFERED, Lease, belongs, twin_identity
+from .lease import ASSIGNED, HELD, OFFERED, Lease, belongs, duplicate_identity
 
 CROWD: Final = 8  # from this many bindings on one MAC, idle ones are reclaimed when the pool is full
 
@@ -16,7 +16,7 @@ class ClientIndex:
     messages. A client has one binding, except that it keeps its old one while another address is on offer.
     """
 
-    __slots__ = ("_by_chaddr", "_by_identity", "_crowds", "_large_crowds", "_several")
+    __slots__ = ("_by_chaddr", "_by_identity", "_crowded_macs", "_several", "_shared_macs")
 
     def __init__(self) -> None:
         self._by_identity: dict[bytes, Lease] = {}
@@ -24,30 +24,30 @@ class ClientIndex:
         # The current bindings of identities that have several, the latest last.
         self._several: dict[bytes, dict[int, Lease]] = {}
         # The current bindings of MACs that have several, least recently used first.
-        self._crowds: dict[bytes, dict[int, Lease]] = {}
-        self._large_crowds: dict[bytes, None] = {}
+        self._shared_macs: dict[bytes, dict[int, Lease]] = {}
+        self._crowded_macs: dict[bytes, None] = {}
 
     # --- queries ----------------------------------------------------------------------------------
 
     def of(self, identity: bytes, chaddr: bytes) -> Lease | None:
-        """This client's binding, of any state."""
+        """Return this client's binding, of any state."""
         lease = self._by_identity.get(identity)
         if lease is not None:
-            twin = self._by_identity.get(twin_identity(identity, chaddr)) if lease.chaddr != chaddr else None
-            return lease if twin is None else twin
+            duplicate = self._by_identity.get(duplicate_identity(identity, chaddr)) if lease.chaddr != chaddr else None
+            return lease if duplicate is None else duplicate
         lease = self._by_chaddr.get(chaddr)
         return lease if lease is not None and belongs(lease, identity, chaddr) else None
 
     def all_of(self, identity: bytes, chaddr: bytes) -> dict[int, Lease]:
         """Return all bindings with this identity or hardware address, by address."""
         found = dict(self._several.get(identity, ()))
-        found.update(self._crowds.get(chaddr, ()))
+        found.update(self._shared_macs.get(chaddr, ()))
         for lease in (self._by_identity.get(identity), self._by_chaddr.get(chaddr)):
             if lease is not None:
                 found[lease.address] = lease
         return found
 
-    def beside(self, address: int, identity: bytes) -> Lease | None:
+    def other_binding(self, address: int, identity: bytes) -> Lease | None:
         """Return a binding of this identity to an address other than ``address``, preferring leases to offers."""
         several = self._several.get(identity)
         if several is None:
@@ -56,22 +56,22 @@ class ClientIndex:
         others = [lease for lease in several.values() if lease.address != address]
         return next((lease for lease in others if lease.state in HELD), others[0])
 
-    def longest_unused(self, chaddr: bytes) -> Lease | None:
+    def least_recently_used(self, chaddr: bytes) -> Lease | None:
         """Return the least recently renewed binding of a hardware address that has several."""
-        crowd = self._crowds.get(chaddr)
+        crowd = self._shared_macs.get(chaddr)
         return next(iter(crowd.values())) if crowd is not None else None
 
-    def crowd(self) -> bytes | None:
+    def crowded_mac(self) -> bytes | None:
         """Return a hardware address with at least ``CROWD`` bindings, if there is one."""
-        return next(iter(self._large_crowds), None)
+        return next(iter(self._crowded_macs), None)
 
     def count(self, chaddr: bytes) -> int:
-        """How many addresses are offered to, leased to or kept for clients with this hardware address."""
-        crowd = self._crowds.get(chaddr)
+        """Return how many addresses are offered to, leased to or kept for clients with this hardware address."""
+        crowd = self._shared_macs.get(chaddr)
         if crowd is not None:
             return len(crowd)
         lease = self._by_chaddr.get(chaddr)
-        return 1 if lease is not None and lease.state in ITS_CLIENTS else 0
+        return 1 if lease is not None and lease.state in ASSIGNED else 0
 
     def has_served(self, chaddr: bytes) -> bool:
         """Return whether a hardware address has or had a lease; offers do not count."""
@@ -83,25 +83,25 @@ class ClientIndex:
     def bound(self, lease: Lease) -> None:
         """Index a binding that was created, renewed or changed."""
         identity, chaddr = lease.identity, lease.chaddr
-        is_its_clients = lease.state in ITS_CLIENTS
+        is_assigned = lease.state in ASSIGNED
         before = self._by_identity.get(identity)
-        if before is None or before is lease or is_its_clients or before.state not in ITS_CLIENTS:
-            if is_its_clients and before is not None and before is not lease and before.state in ITS_CLIENTS:
+        if before is None or before is lease or is_assigned or before.state not in ASSIGNED:
+            if is_assigned and before is not None and before is not lease and before.state in ASSIGNED:
                 self._several.setdefault(identity, {before.address: before})
             self._by_identity[identity] = lease
-        if is_its_clients and (several := self._several.get(identity)) is not None:
+        if is_assigned and (several := self._several.get(identity)) is not None:
             several.pop(lease.address, None)
             several[lease.address] = lease
         latest = self._by_chaddr.get(chaddr)
-        if latest is None or latest is lease or latest.state not in ITS_CLIENTS:
+        if latest is None or latest is lease or latest.state not in ASSIGNED:
             self._by_chaddr[chaddr] = lease
-        elif is_its_clients:
+        elif is_assigned:
             self._by_chaddr[chaddr] = lease
-            crowd = self._crowds.setdefault(chaddr, {latest.address: latest})
+            crowd = self._shared_macs.setdefault(chaddr, {latest.address: latest})
             crowd.pop(lease.address, None)
             crowd[lease.address] = lease
             if len(crowd) == CROWD:
-                self._large_crowds[chaddr] = None
+                self._crowded_macs[chaddr] = None
 
     def restored(self, lease: Lease) -> bool:
         """Index a binding loaded in any order, preferring current ones. Returns False if its client has another."""
@@ -109,7 +109,7 @@ class ClientIndex:
         latest = self._by_chaddr.setdefault(lease.chaddr, lease)
         if before is lease and latest is lease:
             return True
-        if lease.state in ITS_CLIENTS or before.expires_at <= lease.expires_at:
+        if lease.state in ASSIGNED or before.expires_at <= lease.expires_at:
             self.bound(lease)
         return False
 
@@ -121,13 +121,13 @@ class ClientIndex:
                 self._by_identity[lease.identity] = next(reversed(several.values()))
             if len(several) == 1:
                 del self._several[lease.identity]
-        crowd = self._crowds.get(lease.chaddr)
+        crowd = self._shared_macs.get(lease.chaddr)
         if crowd is not None and crowd.pop(lease.address, None) is not None:
             self._by_chaddr[lease.chaddr] = next(reversed(crowd.values()))
             if len(crowd) < CROWD:
-                self._large_crowds.pop(lease.chaddr, None)
+                self._crowded_macs.pop(lease.chaddr, None)
             if len(crowd) == 1:
-                del self._crowds[lease.chaddr]
+                del self._shared_macs[lease.chaddr]
 
     def forget(self, lease: Lease) -> None:
         """Remove a binding from the index."""

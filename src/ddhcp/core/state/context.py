@@ -23,7 +23,7 @@ from ..remedies import Remedy
 from .authentication import Authenticator
 from .blocks import UNKNOWN_ADDRESS, ZERO_ID
 
-PROMISE_SLACK_S = 100  # a block with leases is claimed for twice the lease time plus this
+CLAIM_SLACK_S = 100  # a block with leases is claimed for twice the lease time plus this
 
 # Counter names of the extension messages.
 _KINDS: dict[type, str] = {
@@ -126,7 +126,7 @@ class Context:
         return SwarmCodec(self.node_id, self.pool.prefix, self.pool.prefix_len, self.pool.block_size)
 
     def take_effects(self) -> list[Effect]:
-        """The effects collected since the last call, in order."""
+        """Return the effects collected since the last call, in order."""
         effects, self.effects = self.effects, []
         return effects
 
@@ -136,12 +136,12 @@ class Context:
         return not without or remedy not in without
 
     @property
-    def promise_s(self) -> int:
+    def claim_lifetime_s(self) -> int:
         """The claim lifetime that covers the longest lease despite lost refreshes, in seconds."""
-        return 2 * self.longest_lease_s + PROMISE_SLACK_S
+        return 2 * self.longest_lease_s + CLAIM_SLACK_S
 
     @property
-    def is_careful(self) -> bool:
+    def assumes_partition(self) -> bool:
         """Whether silent peers are assumed to be partitioned rather than dead."""
         is_told = self.config.has_registry  # the registry arbitrates claims even in a partition
         return self.has(Remedy.MISSING_PEERS) and not self.config.prefer_availability and not is_told
@@ -151,7 +151,7 @@ class Context:
 
         Without the tie-break, as in ddhcpd, nodes with equal ids both yield to a claim and neither to an inquiry.
         """
-        if self.config.has_registry or self.authenticator.is_outsider(source):
+        if self.config.has_registry or self.authenticator.is_unauthenticated(source):
             return False
         if not self.has(Remedy.TIE_BREAK):
             return node_id > self.node_id or (is_claim and node_id == self.node_id)
@@ -165,11 +165,11 @@ class Context:
     def down_after_s(self, lease_s: int) -> int:
         """Return after how many seconds a silent peer is declared down in a subnet with that lease time."""
         configured_s = self.config.peer_down_after_s
-        return 2 * lease_s + PROMISE_SLACK_S if configured_s is None else configured_s
+        return 2 * lease_s + CLAIM_SLACK_S if configured_s is None else configured_s
 
     def keep_off_s(self, lease_s: int) -> int:
         """Return for how long a node that does not store a silent peer's leases stays out of its blocks."""
-        return min(NEVER, max(2 * lease_s + PROMISE_SLACK_S, (self.config.peer_down_after_s or 0) + lease_s))
+        return min(NEVER, max(2 * lease_s + CLAIM_SLACK_S, (self.config.peer_down_after_s or 0) + lease_s))
 
     @property
     def silence_s(self) -> int:
@@ -196,7 +196,7 @@ class Context:
         self.counters[name] = self.counters.get(name, 0) + amount
 
     def statistics(self) -> dict[str, int]:
-        """All counters by name."""
+        """Return all counters by name."""
         return self.counters | self.tally.named()
 
     def reset_statistics(self) -> None:
@@ -214,7 +214,7 @@ class Context:
             return
         counters = self.counters
         self.count(f"mcast.send_{kind}")
-        for datagram in self.authenticator.for_all(data):
+        for datagram in self.authenticator.wrap_multicast(data):
             counters["mcast.send_pkg"] += 1
             counters["mcast.send_byte"] += len(datagram)
             self.durable_multicasts += durable
@@ -228,7 +228,7 @@ class Context:
             return
         self.count(f"direct.send_{kind}")
         if self.authenticator.has_key:
-            data = self.authenticator.for_one(data, destination)
+            data = self.authenticator.wrap_unicast(data, destination)
         self._unicast_as_is(data, destination, durable, binding)
 
     def _unicast_as_is(
@@ -238,10 +238,10 @@ class Context:
         self.counters["direct.send_byte"] += len(data)
         self.effects.append(SendUnicast(data, destination, durable, binding))
 
-    def tell(self, destination: bytes, message: ExtensionMessage, durable: bool = False) -> None:
+    def send_extension(self, destination: bytes, message: ExtensionMessage, durable: bool = False) -> None:
         """Send an extension message to one peer."""
         self.unicast(self.codec.write(message), destination, _KINDS[type(message)], durable)
 
-    def tell_all(self, message: ExtensionMessage, *, for_ddhcp: bool) -> None:
+    def multicast_extension(self, message: ExtensionMessage, *, for_ddhcp: bool) -> None:
         """Multicast an extension message. ``for_ddhcp``: use the group without classic and version 0.1 nodes."""
         self.multicast(self.codec.write(message), _KINDS[type(message)], for_ddhcp=for_ddhcp)

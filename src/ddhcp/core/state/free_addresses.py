@@ -49,7 +49,7 @@ class FreeAddresses:
         """Index the free addresses of a block that has none indexed."""
         if block.taken == len(block.bindings):
             return
-        for address in self.plan.for_anyone(block.index):
+        for address in self.plan.dynamic_addresses(block.index):
             lease = block.bindings[address - block.first]
             if address not in self._blocked and (lease is None or not is_taken(lease.state)):
                 self._file(block, address)
@@ -66,7 +66,7 @@ class FreeAddresses:
         self._unfile(block, address)
         lease = block.bindings[address - block.first]
         is_unbound = lease is None or not is_taken(lease.state)
-        if is_unbound and address not in self._blocked and self.plan.is_for_anyone(address):
+        if is_unbound and address not in self._blocked and self.plan.is_dynamic(address):
             self._file(block, address)
 
     def _file(self, block: BlockLeases, address: int) -> None:

@@ -62,7 +62,7 @@ class HashRing:
                 self._points.insert(at, point)
                 self._owners.insert(at, address)
 
-    def stretches(self, address: bytes) -> list[tuple[int, int]]:
+    def arcs(self, address: bytes) -> list[tuple[int, int]]:
         """Return the (start, end) arcs of the ring that belong to a node. The last may end beyond ``RING``."""
         found = []
         for point in points(address):
@@ -71,8 +71,8 @@ class HashRing:
             found.append((point, end if following < len(self._points) else end + RING))
         return found
 
-    def before(self, place: int, count: int, may_count: Callable[[bytes], bool]) -> tuple[bytes, ...]:
-        """Return the first ``count`` nodes that satisfy ``may_count``, walking backwards from ``place``."""
+    def before(self, place: int, count: int, is_eligible: Callable[[bytes], bool]) -> tuple[bytes, ...]:
+        """Return the first ``count`` nodes that satisfy ``is_eligible``, walking backwards from ``place``."""
         found: list[bytes] = []
         passed: set[bytes] = set()
         start = bisect_left(self._points, (place + 1) << _ADDRESS_BITS)
@@ -82,6 +82,6 @@ class HashRing:
             address = self._owners[start - number]
             if address not in passed:
                 passed.add(address)
-                if may_count(address):
+                if is_eligible(address):
                     found.append(address)
         return tuple(found)

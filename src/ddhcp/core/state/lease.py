@@ -36,7 +36,7 @@ DECLINED: Final = LeaseState.DECLINED
 
 ACTIVE: Final = (OFFERED, LEASED)
 HELD: Final = (LEASED, KEPT)  # acknowledged to a client
-ITS_CLIENTS: Final = (OFFERED, LEASED, KEPT)
+ASSIGNED: Final = (OFFERED, LEASED, KEPT)
 TAKEN: Final = (OFFERED, LEASED, KEPT, DECLINED)
 
 
@@ -86,7 +86,7 @@ class Lease:
         self.registered_at = self.registrations = 0
         self.scheduled_at = 0.0  # instant of this lease's entry in the expiry heap, 0 if it has none
 
-    def has_stayed(self) -> bool:
+    def was_renewed(self) -> bool:
         """Return whether the lease has been renewed at least once, or predates this node's start."""
         return self.state is not OFFERED and (self.since is None or self.renewed_at > self.since)
 
@@ -120,20 +120,20 @@ class Lease:
 
 
 # Identities that no client sends; see ddhcp.dhcp.identity for the others.
-_TWIN: Final = b"\2"
+_DUPLICATE: Final = b"\2"
 _USER: Final = b"\3"
 _MAC_SIZE: Final = 6
 _MAX_IDENTITY: Final = 256
 
 
-def twin_identity(identity: bytes, chaddr: bytes) -> bytes:
+def duplicate_identity(identity: bytes, chaddr: bytes) -> bytes:
     """Return a distinct identity for a machine that duplicates another's client identifier, such as a clone."""
-    return (_TWIN + chaddr[:_MAC_SIZE] + identity)[:_MAX_IDENTITY]
+    return (_DUPLICATE + chaddr[:_MAC_SIZE] + identity)[:_MAX_IDENTITY]
 
 
-def is_twin(lease: Lease) -> bool:
+def has_duplicate_id(lease: Lease) -> bool:
     """Return whether a lease belongs to a machine with a duplicate client identifier."""
-    return lease.identity[:1] == _TWIN
+    return lease.identity[:1] == _DUPLICATE
 
 
 def user_identity(mac: bytes) -> bytes:
@@ -146,7 +146,7 @@ def is_used_by(lease: Lease | StoredLease, chaddr: bytes) -> bool:
     return lease.identity == _USER + chaddr[:_MAC_SIZE]
 
 
-def is_named_by(lease: Lease, identity: bytes, chaddr: bytes) -> bool:
+def is_held_by(lease: Lease, identity: bytes, chaddr: bytes) -> bool:
     """Return whether the sender of a RELEASE or DECLINE holds ``lease``.
 
     A MAC is easy to forge, so it suffices only for a lease without a client identifier.

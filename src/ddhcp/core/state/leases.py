@@ -14,10 +14,10 @@ from .block_leases import BlockLeases
 from .expiry_queue import ExpiryQueue
 from .free_addresses import FreeAddresses
 from .lease import (
+    ASSIGNED,
     DECLINED,
     FREE_ROW,
     HELD,
-    ITS_CLIENTS,
     KEPT,
     LEASED,
     MAX_UINT32,
@@ -62,15 +62,15 @@ class LeaseTable(FreeAddresses):
 
     def replan(self, plan: AddressPlan) -> bool:
         """Apply a changed plan without ending a binding. Returns whether zones changed, which rebuilds all indices."""
-        reserved_otherwise = plan.reserved_otherwise(self.plan)
-        if reserved_otherwise is not None:
-            blocks = [self._blocks[x] for x in set(map(self._pool.index_of, reserved_otherwise)) if x in self._blocks]
+        changed_reservations = plan.changed_reservations(self.plan)
+        if changed_reservations is not None:
+            blocks = [self._blocks[x] for x in set(map(self._pool.index_of, changed_reservations)) if x in self._blocks]
             for block in blocks:
                 self._tally_block(block, -1)
             self.plan, self._pool = plan, plan.pool
             for block in blocks:
                 self._tally_block(block, 1)
-            for address in reserved_otherwise:
+            for address in changed_reservations:
                 self._refile(address)
             return False
         probation = {x.address: self._subnet_at(x.address).put_back(x.address) for x in self if x.state is DECLINED}
@@ -89,7 +89,7 @@ class LeaseTable(FreeAddresses):
             if lease.state is OFFERED:
                 subnet.offers[lease.address] = None
             elif lease.state is DECLINED:
-                subnet.put_out_of_service(lease.address, probation[lease.address])
+                subnet.quarantine(lease.address, probation[lease.address])
         return True
 
     # --- blocks ---------------------------------------------------------------------------------
@@ -218,7 +218,7 @@ class LeaseTable(FreeAddresses):
         return next((lease for lease in found if lease.state in HELD), found[0] if found else None)
 
     def all_of(self, identity: bytes, chaddr: bytes) -> list[Lease]:
-        """This client's bindings, at most one in each subnet."""
+        """Return this client's bindings, at most one in each subnet."""
         found = []
         for subnet in self._subnets:
             lease = subnet.clients.of(identity, chaddr)
@@ -226,36 +226,36 @@ class LeaseTable(FreeAddresses):
                 found.append(lease)
         return found
 
-    def everywhere(self, identity: bytes, chaddr: bytes) -> list[Lease]:
+    def all_leases(self, identity: bytes, chaddr: bytes) -> list[Lease]:
         """Return all leases with this identity or hardware address, most recently renewed first."""
         found = [lease for subnet in self._subnets for lease in subnet.clients.all_of(identity, chaddr).values()]
         return sorted((x for x in found if x.state is LEASED), key=attrgetter("renewed_at", "expires_at"), reverse=True)
 
     def in_zone(self, zone: int, identity: bytes, chaddr: bytes) -> Lease | None:
-        """This client's binding in one subnet (RFC 2131 2.1: an address is bound to a client in a subnet)."""
+        """Return this client's binding in one subnet (RFC 2131 2.1: an address is bound to a client in a subnet)."""
         return self._subnets[zone].clients.of(identity, chaddr)
 
-    def beside(self, address: int, identity: bytes) -> Lease | None:
+    def other_binding(self, address: int, identity: bytes) -> Lease | None:
         """Return a client's other binding in the zone of ``address``, preferring leases to offers."""
-        return self._subnet_at(address).clients.beside(address, identity)
+        return self._subnet_at(address).clients.other_binding(address, identity)
 
     @staticmethod
     def belongs(lease: Lease | StoredLease, identity: bytes, chaddr: bytes) -> bool:
-        """Whether ``lease`` is this client's (see :func:`~ddhcp.core.state.lease.belongs`)."""
+        """Return whether ``lease`` is this client's (see :func:`~ddhcp.core.state.lease.belongs`)."""
         return belongs(lease, identity, chaddr)
 
-    def is_its_hosts(self, lease: Lease, chaddr: bytes) -> bool:
+    def is_reservation_holder(self, lease: Lease, chaddr: bytes) -> bool:
         """Return whether a reserved address is bound to its host, possibly under another identity.
 
         Firmware and operating system may send different client identifiers, and a host may have several interfaces.
         ``chaddr`` is that of a client that matched the reservation.
         """
         reservation = self.plan.reservation(lease.address)
-        if reservation is None or lease.state not in ITS_CLIENTS:
+        if reservation is None or lease.state not in ASSIGNED:
             return False
         return lease.chaddr == chaddr or reservation.lists(lease.identity, lease.chaddr)
 
-    def holds_another(self, address: int, identity: bytes, chaddr: bytes) -> bool:
+    def has_other_lease(self, address: int, identity: bytes, chaddr: bytes) -> bool:
         """Return whether a client already leases a different address in the zone of ``address``."""
         other = self._subnet_at(address).clients.of(identity, chaddr)
         return other is not None and other.state is LEASED and other.address != address
@@ -269,10 +269,12 @@ class LeaseTable(FreeAddresses):
         is_reserved = self.plan.reservation(address) is not None and (lease is None or lease.state not in TAKEN)
         return address in block.free or is_reserved
 
-    def is_open_to(self, address: int, identity: bytes, chaddr: bytes, *, is_vouched_for: bool = False) -> bool:
+    def is_available_to(
+        self, address: int, identity: bytes, chaddr: bytes, *, is_matched_by_peer: bool = False
+    ) -> bool:
         """Return whether ``address`` is free, or reserved for this client and not bound to another host.
 
-        ``is_vouched_for``: a ddhcp peer that saw the whole request has matched the reservation.
+        ``is_matched_by_peer``: a ddhcp peer that saw the whole request has matched the reservation.
         """
         reservation = self.plan.reservation(address)
         if reservation is None:
@@ -283,42 +285,42 @@ class LeaseTable(FreeAddresses):
             block is not None
             and not block.is_suspended
             and address not in self._blocked
-            and (lease is None or lease.state not in TAKEN or self.is_its_hosts(lease, chaddr))
-            and (is_vouched_for or reservation.recognises(identity, chaddr))
+            and (lease is None or lease.state not in TAKEN or self.is_reservation_holder(lease, chaddr))
+            and (is_matched_by_peer or reservation.recognises(identity, chaddr))
         )
 
     def oldest_offer(self, zone: int) -> Lease | None:
-        """The offer in a subnet that has waited longest for its REQUEST."""
+        """Return the offer in a subnet that has waited longest for its REQUEST."""
         for address in self._subnets[zone].offers:
             return self.at(address)
         return None
 
     def taken_by(self, chaddr: bytes, zone: int = 0) -> int:
-        """How many addresses of a subnet are offered to, leased to or kept for this hardware address."""
+        """Return how many addresses of a subnet are offered to, leased to or kept for this hardware address."""
         return self._subnets[zone].clients.count(chaddr)
 
     def has_served(self, chaddr: bytes, zone: int) -> bool:
         """Return whether a hardware address has or had a lease."""
         return self._subnets[zone].clients.has_served(chaddr) or chaddr in self._former
 
-    def make_room(self, zone: int, chaddr: bytes = b"") -> Lease | None:
+    def eviction_candidate(self, zone: int, chaddr: bytes = b"") -> Lease | None:
         """Return the least recently used binding of a MAC with several; without ``chaddr``, of any MAC with many."""
         clients = self._subnets[zone].clients
-        crowd = chaddr or clients.crowd()
-        return clients.longest_unused(crowd) if crowd is not None else None
+        crowd = chaddr or clients.crowded_mac()
+        return clients.least_recently_used(crowd) if crowd is not None else None
 
     def note_alive(self, lease: Lease) -> None:
         """Mark a lease as recently used, because its address answered a probe."""
         self._subnet_at(lease.address).clients.bound(lease)
 
-    def longest_out_of_service(self, zone: int, now: float) -> Lease | None:
+    def oldest_quarantined(self, zone: int, now: float) -> Lease | None:
         """Return the oldest quarantined binding of a zone that may be probed again."""
-        address = self._subnets[zone].longest_out_of_service(now)
+        address = self._subnets[zone].oldest_quarantined(now)
         return self.at(address) if address is not None else None
 
-    def keep_out_of_service(self, address: int, until: float) -> None:
+    def extend_quarantine(self, address: int, until: float) -> None:
         """Move a DECLINED address to the end of the quarantine queue, not to be probed before ``until``."""
-        self._subnet_at(address).put_out_of_service(address, until)
+        self._subnet_at(address).quarantine(address, until)
 
     # --- updates ----------------------------------------------------------------------------------
 
@@ -341,7 +343,7 @@ class LeaseTable(FreeAddresses):
         else:
             if lease.identity != identity or lease.chaddr != chaddr:
                 clients.forget(lease)
-                if lease.has_stayed():
+                if lease.was_renewed():
                     remember(self._former, lease.chaddr, None, MAX_FORMER)
                 lease.identity, lease.chaddr, lease.hostname = identity, chaddr, b""
                 lease.granted_s, lease.held_until = 0, 0.0
@@ -390,7 +392,7 @@ class LeaseTable(FreeAddresses):
             if not subnet.clients.restored(lease):
                 self._prefer_latest(subnet, lease)
             if lease.state is DECLINED:
-                subnet.put_out_of_service(lease.address, lease.expires_at)
+                subnet.quarantine(lease.address, lease.expires_at)
         self._expiries.restore(leases)
         self._size += len(leases)
 
@@ -466,14 +468,14 @@ class LeaseTable(FreeAddresses):
         if old is DECLINED:
             subnet.put_back(address)
         elif new is DECLINED:
-            subnet.put_out_of_service(address)
+            subnet.quarantine(address)
         was_taken, is_bound = is_taken(old), is_taken(new)
         if was_taken and (new is DECLINED or not is_bound):
             subnet.clients.ended(lease)
         if is_bound and not was_taken:
             subnet.allocated += new is not DECLINED and block.is_open and address in block.free
             self._unfile(block, address)
-        elif was_taken and not is_bound and address not in self._blocked and self.plan.is_for_anyone(address):
+        elif was_taken and not is_bound and address not in self._blocked and self.plan.is_dynamic(address):
             self._file(block, address)
 
     def _tally_block(self, block: BlockLeases, change: int) -> None:
@@ -490,7 +492,7 @@ class LeaseTable(FreeAddresses):
             block.offered += change
             self.offered_count += change
             return
-        if self.plan.is_for_anyone(address):
+        if self.plan.is_dynamic(address):
             subnet.used += change
             if block.is_own:
                 subnet.own += change

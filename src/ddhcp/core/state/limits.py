@@ -34,8 +34,8 @@ class RateLimiter:
     def __len__(self) -> int:
         return len(self._buckets)
 
-    def allows(self, key: bytes | int, now: float, *, goes_first: bool = False) -> bool:
-        """Take a token for ``key`` and return whether there was one. ``goes_first`` bypasses the total limit."""
+    def allows(self, key: bytes | int, now: float, *, is_priority: bool = False) -> bool:
+        """Take a token for ``key`` and return whether there was one. ``is_priority`` bypasses the total limit."""
         if self._per_s:
             tokens = self._burst
             bucket = self._buckets.get(key)
@@ -45,7 +45,7 @@ class RateLimiter:
             remember(self._buckets, key, (tokens - 1 if is_allowed else tokens, now), MAX_BUCKETS)
             if not is_allowed:
                 return False
-        return goes_first or self._allows_all(now)
+        return is_priority or self._allows_all(now)
 
     def _allows_all(self, now: float) -> bool:
         if not self._total_per_s:

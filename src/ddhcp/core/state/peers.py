@@ -14,10 +14,10 @@ from ..compat.classic import ClassicPresence
 from ..compat.older_versions import lacks_keepers, lacks_replica_sets
 from ..pool import Pool
 
-GREETINGS = 4  # unanswered HELLOs after which a peer is assumed to be classic
+HELLO_ATTEMPTS = 4  # unanswered HELLOs after which a peer is assumed to be classic
 MISSING_AFTER = 1.5  # refresh intervals of silence after which a peer counts as missing
 KNOWN_FOR_S = 600.0  # minimum time for which a silent peer stays on the hash ring
-LOOK_AGAIN_S = 5.0  # minimum interval between scans of the table
+RESCAN_S = 5.0  # minimum interval between scans of the table
 MAX_PEERS = 4096  # bounds memory under a flood of senders; long-silent peers are evicted
 SAME_REFRESH_S = 1.0  # announcements closer together than this count as one refresh
 REFRESH_WEIGHT = 0.25  # weight of the latest interval in the moving average
@@ -37,11 +37,11 @@ class Peer:
     """Another node, identified by its source address, since the node ids of ddhcpd are not unique.
 
     ``order``: its byte order in lease messages, None if unknown.
-    ``is_ours``: it has sent a HELLO, so it runs ddhcp.
+    ``is_ddhcp``: it has sent a HELLO, so it runs ddhcp.
     ``hello_count``, ``hello_at``: the number of HELLO requests to it, and the time of the last.
     ``version``, ``capabilities``, ``incarnation``, ``software``, ``name``: from its HELLO.
-    ``started_anew_at``: when its incarnation last changed.
-    ``came_at``: when it joined or restarted; minus infinity if that was before this node started.
+    ``restarted_at``: when its incarnation last changed.
+    ``joined_at``: when it joined or restarted; minus infinity if that was before this node started.
     ``has_left``: it has announced its shutdown.
 
     ``claims_at``, ``claimed_until``: the time of its last announcement, and its latest claim expiry.
@@ -67,7 +67,7 @@ class Peer:
     node_id: bytes
     heard_at: float
     order: AddressOrder | None = None
-    is_ours: bool = False
+    is_ddhcp: bool = False
     hello_count: int = 0
     hello_at: float = -math.inf
     claimed_until: float = -math.inf
@@ -81,8 +81,8 @@ class Peer:
     version: int = 0
     capabilities: int = 0
     incarnation: bytes = b""
-    started_anew_at: float = -math.inf
-    came_at: float = -math.inf
+    restarted_at: float = -math.inf
+    joined_at: float = -math.inf
     software: str = ""
     name: str = ""
     plans: tuple[bytes, bytes] = (b"", b"")
@@ -103,15 +103,15 @@ class Peer:
     confirmed: AddressSet | None = None
 
     def is_unaware_of(self, address: int) -> bool:
-        """Whether this node has added ``address`` to its pool and the peer has not confirmed that yet."""
+        """Return whether this node has added ``address`` to its pool and the peer has not confirmed that yet."""
         return self.confirmed is not None and address not in self.confirmed
 
     def knows(self, address: int) -> bool:
-        """Whether ``address`` is in the peer's pool. True until the peer has reported its pool."""
+        """Return whether ``address`` is in the peer's pool. True until the peer has reported its pool."""
         return self.pool is None or address in self.pool
 
     def serves(self, address: int) -> bool:
-        """Whether the peer has clients in the subnet of ``address``, on a link or behind a relay."""
+        """Return whether the peer has clients in the subnet of ``address``, on a link or behind a relay."""
         return self.served is not None and address in self.served
 
     def note_refresh(self, now: float) -> None:
@@ -129,7 +129,7 @@ class Peer:
         self.refreshes += 1
         self.claims_at = now
 
-    def named(self) -> dict[str, object]:
+    def log_fields(self) -> dict[str, object]:
         """Return the log fields that identify this peer."""
         name: dict[str, object] = {"name": self.name} if self.name else {}
         return {"address": address_text(self.address), "node_id": self.node_id.hex(), **name}
@@ -149,20 +149,20 @@ class Peer:
 
     def can(self, capability: int) -> bool:
         """Return whether the peer has advertised any of these ``CAN_…`` bits."""
-        return self.is_ours and bool(self.capabilities & capability)
+        return self.is_ddhcp and bool(self.capabilities & capability)
 
 
 class Peers:
-    """The known peers by source address. ``promise_s`` returns how long a silent peer may still have leases."""
+    """The known peers by source address. ``claim_lifetime_s`` returns how long a silent peer may still have leases."""
 
-    def __init__(self, promise_s: Callable[[], float] = lambda: KNOWN_FOR_S) -> None:
-        self._promise_s = promise_s
+    def __init__(self, claim_lifetime_s: Callable[[], float] = lambda: KNOWN_FOR_S) -> None:
+        self._silence_s = claim_lifetime_s
         self._peers: dict[bytes, Peer] = {}
         self._sharing: dict[bytes, Peer] = {}  # peers to be added to the hash ring
         self._sharing_until = math.inf  # lower bound for the next removal from the ring
         self._looked_at = -math.inf
         self._is_one_forgotten = False
-        self._turned_out_ours: dict[bytes, Peer] = {}  # newly identified ddhcp peers
+        self._identified: dict[bytes, Peer] = {}  # newly identified ddhcp peers
         self._classic = ClassicPresence()
         self._earlier: tuple[float, list[Peer]] = (-math.inf, [])  # cache expiry and result
         self._none_missing = (-math.inf, math.inf)  # interval in which no peer can be missing
@@ -175,7 +175,7 @@ class Peers:
     def __len__(self) -> int:
         return len(self._peers)
 
-    def hear(self, address: bytes, node_id: bytes, now: float) -> Peer:
+    def note_message(self, address: bytes, node_id: bytes, now: float) -> Peer:
         """Record a message from the node at ``address``, and return its entry."""
         peer = self._peers.get(address)
         if peer is None:
@@ -185,9 +185,9 @@ class Peers:
         peer.node_id, peer.has_left, peer.gone_at = node_id, False, math.inf
         peer.heard_at = max(peer.heard_at, now)
         # A partner from the store is not classic, unless it ignores HELLO and sends no extension message.
-        if not peer.is_ours and not (peer.partner_address and peer.hello_count <= GREETINGS):
-            self._classic.note_message(address, peer.hello_count >= GREETINGS, now)
-        self._share_with(peer)
+        if not peer.is_ddhcp and not (peer.partner_address and peer.hello_count <= HELLO_ATTEMPTS):
+            self._classic.note_message(address, peer.hello_count >= HELLO_ATTEMPTS, now)
+        self._join_ring(peer)
         return peer
 
     def pin(self, address: bytes) -> Peer:
@@ -222,8 +222,8 @@ class Peers:
             peer.queued_at = peer.heard_at
             self._peers[address] = peer
         self._classic.forget(address)
-        self._turned_out_ours.pop(address, None)
-        self.call(peer, "")
+        self._identified.pop(address, None)
+        self.set_name(peer, "")
         self.set_home(peer, None)
         self.set_confirmed(peer, None)
         if peer.has_share:
@@ -245,7 +245,7 @@ class Peers:
         else:
             self.unconfirmed[peer.address] = peer
 
-    def call(self, peer: Peer, name: str) -> None:
+    def set_name(self, peer: Peer, name: str) -> None:
         """Set a peer's name, "" for none."""
         if peer.name:
             self._names[peer.name] -= 1
@@ -255,74 +255,74 @@ class Peers:
             self._names[name] = self._names.get(name, 0) + 1
         peer.name = name
 
-    def called(self, name: str) -> int:
+    def count_named(self, name: str) -> int:
         """Return how many peers have this name."""
         return self._names.get(name, 0)
 
-    def _share_with(self, peer: Peer) -> None:
+    def _join_ring(self, peer: Peer) -> None:
         """Queue a peer for addition to the hash ring, unless it is on it."""
         if not peer.has_share:
             peer.has_share = True
-            self._sharing_until = min(self._sharing_until, self._sharing_ends(peer))
+            self._sharing_until = min(self._sharing_until, self._ring_expiry(peer))
             self._sharing[peer.address] = peer
 
-    def take_sharing(self) -> list[Peer]:
+    def take_ring_joiners(self) -> list[Peer]:
         """Return the peers that have joined the hash ring since the last call."""
         if not self._sharing:
             return []
         sharing, self._sharing = list(self._sharing.values()), {}
         return sharing
 
-    def take_turned_out_ours(self) -> list[Peer]:
+    def take_identified(self) -> list[Peer]:
         """Return the ddhcp peers that were identified or have restarted since the last call."""
-        if not self._turned_out_ours:
+        if not self._identified:
             return []
-        found, self._turned_out_ours = list(self._turned_out_ours.values()), {}
+        found, self._identified = list(self._identified.values()), {}
         return found
 
-    def _sharing_ends(self, peer: Peer) -> float:
+    def _ring_expiry(self, peer: Peer) -> float:
         """Return when a peer leaves the hash ring if it stays silent."""
-        known_s = max(KNOWN_FOR_S, self._promise_s())
+        known_s = max(KNOWN_FOR_S, self._silence_s())
         return max(peer.claimed_until, peer.awaited_until, peer.heard_at + known_s)
 
-    def has_sharing_ended(self, now: float) -> bool:
+    def expire_ring_members(self, now: float) -> bool:
         """Expire silent peers from the hash ring, possibly a few seconds late. Returns whether any have left."""
-        if now < self._sharing_until or 0.0 <= now - self._looked_at < LOOK_AGAIN_S:
+        if now < self._sharing_until or 0.0 <= now - self._looked_at < RESCAN_S:
             return False
         has_ended, until = self._is_one_forgotten, math.inf
         for peer in self._peers.values():
             if not peer.has_share:
                 continue
-            if self.is_to_be_reckoned_with(peer, now):
-                until = min(until, self._sharing_ends(peer))
+            if self.is_active(peer, now):
+                until = min(until, self._ring_expiry(peer))
             else:
                 peer.has_share, has_ended = False, True
         self._is_one_forgotten, self._sharing_until, self._looked_at = False, until, now
         return has_ended
 
-    def earlier(self, now: float) -> list[Peer]:
+    def without_keepers(self, now: float) -> list[Peer]:
         """Return the peers of version 0.1 that may be running."""
-        if not 0.0 <= self._earlier[0] - now <= LOOK_AGAIN_S:
-            ours = (peer for peer in self._peers.values() if peer.is_ours and lacks_keepers(peer.capabilities))
-            found = [peer for peer in ours if self.at_work_until(peer, self._promise_s()) > now]
-            self._earlier = (now + LOOK_AGAIN_S, found)
+        if not 0.0 <= self._earlier[0] - now <= RESCAN_S:
+            ours = (peer for peer in self._peers.values() if peer.is_ddhcp and lacks_keepers(peer.capabilities))
+            found = [peer for peer in ours if self.active_until(peer, self._silence_s()) > now]
+            self._earlier = (now + RESCAN_S, found)
         return self._earlier[1]
 
     def has_older(self, now: float) -> bool:
         """Return whether a ddhcp node without replica sets may be running."""
-        if not 0.0 <= self._older[0] - now <= LOOK_AGAIN_S:
-            older = (peer for peer in self._peers.values() if peer.is_ours and lacks_replica_sets(peer.capabilities))
-            self._older = (now + LOOK_AGAIN_S, any(self.at_work_until(x, self._promise_s()) > now for x in older))
+        if not 0.0 <= self._older[0] - now <= RESCAN_S:
+            older = (peer for peer in self._peers.values() if peer.is_ddhcp and lacks_replica_sets(peer.capabilities))
+            self._older = (now + RESCAN_S, any(self.active_until(x, self._silence_s()) > now for x in older))
         return self._older[1]
 
-    def turned_out_ours(self, peer: Peer) -> None:
+    def mark_identified(self, peer: Peer) -> None:
         """Record that a peer runs ddhcp, correcting an earlier assumption that it is classic."""
         self._earlier, self._older = (-math.inf, []), (-math.inf, False)
-        self._turned_out_ours[peer.address] = peer
+        self._identified[peer.address] = peer
         self._classic.forget(peer.address)
         if self._classic.seen_at == -math.inf:
             return
-        if all(peer.is_ours or peer.hello_count < GREETINGS for peer in self._peers.values()):
+        if all(peer.is_ddhcp or peer.hello_count < HELLO_ATTEMPTS for peer in self._peers.values()):
             self._classic.seen_at = -math.inf
 
     def __iter__(self) -> Iterator[Peer]:
@@ -330,20 +330,20 @@ class Peers:
 
     def note_missing(self, address: bytes, node_id: bytes, until: float, now: float) -> Peer:
         """Record a second-hand report that a peer has claims up to ``until``, and return its entry."""
-        peer = self._heard_of(address, node_id)
+        peer = self._entry(address, node_id)
         self.note_claim(peer, until)
         if address in self._peers:
-            self._share_with(peer)
+            self._join_ring(peer)
         return peer
 
-    def await_word(self, address: bytes, node_id: bytes, until: float) -> None:
+    def assume_active(self, address: bytes, node_id: bytes, until: float) -> None:
         """Assume that a ddhcp peer restored from the store is active up to ``until``."""
-        peer = self._heard_of(address, node_id)
+        peer = self._entry(address, node_id)
         peer.awaited_until = max(peer.awaited_until, until)
         if address in self._peers:
-            self._share_with(peer)
+            self._join_ring(peer)
 
-    def _heard_of(self, address: bytes, node_id: bytes) -> Peer:
+    def _entry(self, address: bytes, node_id: bytes) -> Peer:
         """Return or create a peer's entry. It is not stored if the table is full or the address is all zeros."""
         peer = self._peers.get(address)
         if peer is None:
@@ -358,9 +358,9 @@ class Peers:
         since, before = self._none_missing
         self._none_missing = (since, min(before, self._missing_from(peer)))
 
-    def are_all_ours(self) -> bool:
+    def are_all_ddhcp(self) -> bool:
         """Return whether all peers seen so far run ddhcp."""
-        return all(peer.is_ours for peer in self._peers.values() if peer.heard_at > -math.inf)
+        return all(peer.is_ddhcp for peer in self._peers.values() if peer.heard_at > -math.inf)
 
     def has_classic(self, now: float) -> bool:
         """Return whether a classic or unidentified peer was seen recently."""
@@ -377,7 +377,7 @@ class Peers:
         return now - peer.heard_at > MISSING_AFTER * peer.expected_s
 
     @staticmethod
-    def is_there(peer: Peer, now: float) -> bool:
+    def is_alive(peer: Peer, now: float) -> bool:
         """Return whether a peer has been seen, has not shut down, and is refreshing on time."""
         if peer.has_left or peer.heard_at == -math.inf:
             return False
@@ -402,35 +402,35 @@ class Peers:
         self._none_missing = (now, before)
         return False
 
-    def is_to_be_reckoned_with(self, peer: Peer, now: float) -> bool:
+    def is_active(self, peer: Peer, now: float) -> bool:
         """Return whether a peer has valid claims or was seen recently, so that it stays on the hash ring."""
-        return self._sharing_ends(peer) > now
+        return self._ring_expiry(peer) > now
 
     def have_all_announced(self, now: float) -> bool:
         """Return whether every active peer has announced its claims recently."""
         return all(
             now - peer.claims_at <= MISSING_AFTER * peer.expected_s
             for peer in self._peers.values()
-            if not peer.has_left and self.is_to_be_reckoned_with(peer, now)
+            if not peer.has_left and self.is_active(peer, now)
         )
 
     @staticmethod
-    def at_work_until(peer: Peer, promise_s: float) -> float:
+    def active_until(peer: Peer, claim_lifetime_s: float) -> float:
         """Return until when a silent ddhcp peer may own blocks beyond a partition.
 
-        This is at least ``promise_s`` after its last message, since it may have claimed a block unnoticed. After a
+        This is at least ``claim_lifetime_s`` after its last message, as it may have claimed a block unnoticed. After a
         clean shutdown only its announced claims count.
         """
         if peer.heard_at == -math.inf and peer.awaited_until > -math.inf:
             return min(peer.awaited_until, peer.gone_at)
         has_left = peer.has_left and not peer.partner_address  # a partner may return beyond a partition
-        unheard_until = -math.inf if has_left else max(peer.awaited_until, peer.heard_at + promise_s)
+        unheard_until = -math.inf if has_left else max(peer.awaited_until, peer.heard_at + claim_lifetime_s)
         return min(max(peer.claimed_until, unheard_until), peer.gone_at)
 
     @staticmethod
-    def may_be_ours(peer: Peer, now: float) -> bool:
+    def may_be_ddhcp(peer: Peer, now: float) -> bool:
         """Return whether a peer runs ddhcp, did so according to the store, or has never been seen directly."""
-        return peer.is_ours or peer.awaited_until > now or peer.heard_at == -math.inf
+        return peer.is_ddhcp or peer.awaited_until > now or peer.heard_at == -math.inf
 
     def get(self, address: bytes) -> Peer | None:
         """Return the peer at ``address``, if it is known."""
@@ -438,4 +438,4 @@ class Peers:
 
     def ours(self, heard_since: float) -> list[Peer]:
         """Return the ddhcp peers that have sent a message since ``heard_since``."""
-        return [peer for peer in self._peers.values() if peer.is_ours and peer.heard_at >= heard_since]
+        return [peer for peer in self._peers.values() if peer.is_ddhcp and peer.heard_at >= heard_since]

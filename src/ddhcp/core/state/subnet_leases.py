@@ -20,7 +20,7 @@ class SubnetLeases:
     """
 
     __slots__ = (
-        "_out_of_service",
+        "_quarantined",
         "allocated",
         "clients",
         "free_count",
@@ -40,7 +40,7 @@ class SubnetLeases:
         self.free_elsewhere: dict[bytes, int] = {}
         self.offers: dict[int, None] = {}
         # Quarantined (DECLINED) addresses, oldest first, with the earliest time to probe each again.
-        self._out_of_service: dict[int, float] = {}
+        self._quarantined: dict[int, float] = {}
 
     def count_free(self, index: int, change: int) -> None:
         """Adjust the number of addresses that this node can allocate in a block."""
@@ -55,18 +55,18 @@ class SubnetLeases:
         if not count:
             del self.free_elsewhere[node]
 
-    def put_out_of_service(self, address: int, until: float = -math.inf) -> None:
+    def quarantine(self, address: int, until: float = -math.inf) -> None:
         """Move an address to the end of the quarantine queue, not to be probed before ``until``."""
-        self._out_of_service.pop(address, None)
-        self._out_of_service[address] = until
+        self._quarantined.pop(address, None)
+        self._quarantined[address] = until
 
     def put_back(self, address: int) -> float:
         """Remove an address from quarantine. Returns the time from which it could have been probed."""
-        return self._out_of_service.pop(address, -math.inf)
+        return self._quarantined.pop(address, -math.inf)
 
-    def longest_out_of_service(self, now: float) -> int | None:
+    def oldest_quarantined(self, now: float) -> int | None:
         """Return the oldest quarantined address that may be probed again, if any."""
-        for address in islice(self._out_of_service, MAX_TRIED):
-            if self._out_of_service[address] <= now:
+        for address in islice(self._quarantined, MAX_TRIED):
+            if self._quarantined[address] <= now:
                 return address
         return None

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from ddhcp.core.state.context import PROMISE_SLACK_S
+from ddhcp.core.state.context import CLAIM_SLACK_S
 
 from ..faults import WallClock
 from ..mesh import Mesh
@@ -30,7 +30,7 @@ GROWTH_BYTES = 2 << 20
 GROWTH_SHARE = 0.05
 GROWTH_FILES = 4
 MISDATED_REALM = 1
-PROMISE_S = 2.0 * LEASE_S + PROMISE_SLACK_S
+PROMISE_S = 2.0 * LEASE_S + CLAIM_SLACK_S
 RESTARTED_REALM = REALMS - 1  # the others run throughout, so that leaks show
 
 TROUBLE = re.compile(r"^(?:\S+ )?(?:warning|error|critical) |Traceback \(most recent call last\)")

@@ -46,59 +46,61 @@ class Admission(Component):
         if any(ciaddr := data[_CIADDR_AT : _CIADDR_AT + 4]):
             return self._rate_limits.has_address(chaddr, int.from_bytes(ciaddr, "big"))
         giaddr = int.from_bytes(data[CHADDR_AT - 4 : CHADDR_AT], "big")
-        if giaddr and not self._policies.places.accepts_relay(giaddr):
+        if giaddr and not self._policies.subnets.accepts_relay(giaddr):
             return False
-        zones = self._policies.places.zones_near(event.link, giaddr)
+        zones = self._policies.subnets.zones_near(event.link, giaddr)
         return any(self._rate_limits.is_known(chaddr, zone) for zone in zones)
 
     def admit(self, request: Message, key: bytes, link: ClientLink, event: DhcpReceived, now: float) -> Exchange | None:
         """Return the exchange for a message, or None if its relay, client or subnet is not served."""
         reason = self._relays.check(request.giaddr, link, event.is_astray, now) if request.giaddr else ""
-        terms: ClientPolicy | None = None
+        policy: ClientPolicy | None = None
         if not reason and self._policies.is_denied(request):
             reason = "denied"
         elif not reason:
-            terms = self._policies.of(request, link)
-            reason = terms.denied if terms is not None else "no-subnet"
-            if terms is None and request.giaddr and not self._policies.places.networks(request, link):
+            policy = self._policies.resolve(request, link)
+            reason = policy.denied if policy is not None else "no-subnet"
+            if policy is None and request.giaddr and not self._policies.subnets.networks(request, link):
                 self._relays.note_dropped(request.giaddr, link.name, reason, now)
-        if terms is None or reason:
+        if policy is None or reason:
             self._replies.ignore(request, link.name, reason, now)
             return None
-        return Exchange(request, terms, key, event.source, event.destination != c.BROADCAST_ADDRESS)
+        return Exchange(request, policy, key, event.source, event.destination != c.BROADCAST_ADDRESS)
 
-    def admit_discover(self, x: Exchange, now: float) -> bool:
+    def admit_discover(self, exchange: Exchange, now: float) -> bool:
         """Return whether a DISCOVER is answered now. One that is deferred comes back from :meth:`take_deferred`."""
-        if self._load_balancer.puts_off(x, now) or self._context.stopping:
+        if self._load_balancer.defer(exchange, now) or self._context.stopping:
             return False
-        return self.check_rate(x, "discover-rate", now)
+        return self.check_rate(exchange, "discover-rate", now)
 
-    def admit_inform(self, x: Exchange, address: int, now: float) -> bool:
+    def admit_inform(self, exchange: Exchange, address: int, now: float) -> bool:
         """Return whether an INFORM from ``address`` is answered."""
-        if not address or not (address in x.terms.network or is_on_link(address, x.terms.link)):
+        if not address or not (address in exchange.policy.network or is_on_link(address, exchange.policy.link)):
             reason = "inform-from-elsewhere"
-        elif not self._rate_limits.may_be_informed(x, now):
+        elif not self._rate_limits.may_be_informed(exchange, now):
             reason = "inform-rate"
         else:
             return True
-        self._replies.ignore(x.request, x.link, reason, now, address)
+        self._replies.ignore(exchange.request, exchange.link, reason, now, address)
         return False
 
-    def admit_selection(self, x: Exchange, now: float) -> bool:
+    def admit_selection(self, exchange: Exchange, now: float) -> bool:
         """Return whether a REQUEST in the SELECTING state names this server (RFC 2131 4.3.2)."""
-        request = x.request
-        if not self._policies.names_another(request, x.terms):
+        request = exchange.request
+        if not self._policies.names_other_server(request, exchange.policy):
             return True
-        self._load_balancer.chosen(x, request.server_identifier or 0)
+        self._load_balancer.on_server_selected(exchange, request.server_identifier or 0)
         self._context.count("dhcp.other_server_chosen")
-        self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "other-server-chosen", request.requested_address or 0)
+        self._decisions.note(
+            exchange.chaddr, now, "REQUEST", "ignored", "other-server-chosen", request.requested_address or 0
+        )
         return False
 
-    def check_rate(self, x: Exchange, reason: str, now: float, address: int = 0) -> bool:
+    def check_rate(self, exchange: Exchange, reason: str, now: float, address: int = 0) -> bool:
         """Return whether a client is within the allocation rate limit. If not, record a drop, given a ``reason``."""
-        is_allowed = self._rate_limits.may_ask(x, now)
+        is_allowed = self._rate_limits.may_ask(exchange, now)
         if reason and not is_allowed:
-            self._replies.ignore(x.request, x.link, reason, now, address)
+            self._replies.ignore(exchange.request, exchange.link, reason, now, address)
         return is_allowed
 
     def take_deferred(self, now: float) -> list[Exchange]:

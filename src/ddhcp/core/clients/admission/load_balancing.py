@@ -24,29 +24,29 @@ from ..exchange import Exchange
 from ..subnets.client_policy import PolicyResolver
 
 # The preferred server's head start. It covers a peer lookup and a probe, and ends before clients retransmit.
-FIRST_WORD_S: Final = 0.7
-MAX_PUT_OFF: Final = 4096  # deferred DISCOVERs; any more are answered at once
+DEFER_S: Final = 0.7
+MAX_DEFERRED: Final = 4096  # deferred DISCOVERs; any more are answered at once
 MAX_ADDRESSES: Final = 1024  # addresses of other servers that are excluded from allocation
-IN_VAIN: Final = 2  # after this many unanswered clients, a peer is skipped until its next message
+MAX_MISSED: Final = 2  # after this many unanswered clients, a peer is skipped until its next message
 _DIGEST_SIZE: Final = 8
 _MAC_SIZE: Final = 6
 
 
 @dataclass(slots=True)
 class _LinkPeer:
-    """A peer that serves clients on the local ``links``. ``left_waiting``: clients it missed since ``heard_at``."""
+    """A peer that serves clients on the local ``links``. ``missed``: clients it missed since ``heard_at``."""
 
     peer: Peer
     addresses: frozenset[int]
     links: set[str] = field(default_factory=set)
-    told: tuple[bytes, bytes] = (b"", b"")
-    left_waiting: int = 0
+    compared: tuple[bytes, bytes] = (b"", b"")
+    missed: int = 0
     heard_at: float = 0.0
 
 
 @dataclass(slots=True)
 class _DeferredMessage:
-    x: Exchange
+    exchange: Exchange
     until: float
     first: _LinkPeer
 
@@ -59,7 +59,7 @@ class LoadBalancer(Component):
         self._address_space = address_space
         self._policies = policies
         self._known: dict[bytes, _LinkPeer] = {}  # by address on the server link
-        self._put_off: dict[tuple[str, bytes], _DeferredMessage] = {}  # by link and client, oldest first
+        self._deferred: dict[tuple[str, bytes], _DeferredMessage] = {}  # by link and client, oldest first
         self._reserved: set[int] = set()
 
     # --- servers on the link ----------------------------------------------------------------------
@@ -75,10 +75,10 @@ class LoadBalancer(Component):
     def _digest(self, link: ClientLink) -> bytes:
         """Hash the lease time and options of a link, without the server identifier."""
         options = {code: value for code, value in self._policies.options(link).items() if code != c.OPT_SERVER_ID}
-        told = repr((sorted(options.items()), self._context.lease_time_s)).encode()
-        return blake2b(told, digest_size=_DIGEST_SIZE).digest()
+        compared = repr((sorted(options.items()), self._context.lease_time_s)).encode()
+        return blake2b(compared, digest_size=_DIGEST_SIZE).digest()
 
-    def heard(self, peer: Peer, served: tuple[ServedLink, ...]) -> None:
+    def on_hello(self, peer: Peer, served: tuple[ServedLink, ...]) -> None:
         """Record a peer's client links, and exclude its addresses from allocation."""
         own = {link.address for link in self._policies.links.values()}
         addresses = frozenset(each.address for each in served) - own  # mesh nodes share one address
@@ -88,7 +88,7 @@ class LoadBalancer(Component):
             if not addresses:
                 return
             known = self._known[peer.address] = _LinkPeer(peer, addresses)
-            self._keep_from_clients(addresses)
+            self._exclude(addresses)
         for link in self._policies.links.values():
             if link.mac == self._context.node_id[:_MAC_SIZE] and any(_is_on(address, link) for address in addresses):
                 known.links.add(link.name)  # this client link is also the server link
@@ -96,85 +96,85 @@ class LoadBalancer(Component):
                 if link.name in known.links and _is_on(each.address, link):
                     self._compare(known, link, each)
 
-    def _keep_from_clients(self, addresses: frozenset[int]) -> None:
+    def _exclude(self, addresses: frozenset[int]) -> None:
         for address in addresses - self._reserved:
             if len(self._reserved) < MAX_ADDRESSES:
                 self._reserved.add(address)
                 self._address_space.exclude(address)
 
-    def _compare(self, companion: _LinkPeer, link: ClientLink, served: ServedLink) -> None:
+    def _compare(self, server: _LinkPeer, link: ClientLink, served: ServedLink) -> None:
         """Warn, once per change, if a peer gives clients on the same link different options."""
         ours = next((own.terms for own in self._context.served if own.address == link.address), b"")
         both = ours, served.terms
-        if companion.told != both and both[0] != both[1]:
+        if server.compared != both and both[0] != both[1]:
             self._context.log(logging.WARNING, "peer-options-differ", address=dotted(served.address), link=link.name)
-        companion.told = both
+        server.compared = both
 
     # --- deferring --------------------------------------------------------------------------------
 
-    def puts_off(self, x: Exchange, now: float) -> bool:
+    def defer(self, exchange: Exchange, now: float) -> bool:
         """Defer a DISCOVER if another server is preferred for the client. Returns whether it was deferred."""
-        if not self._known or x.request.giaddr:
+        if not self._known or exchange.request.giaddr:
             return False
-        key = x.link, x.key
-        waiting = self._put_off.get(key)
+        key = exchange.link, exchange.key
+        waiting = self._deferred.get(key)
         if waiting is not None:
-            waiting.x = x
+            waiting.exchange = exchange
             return True
-        first = self._first(x, now)
-        if first is None or len(self._put_off) >= MAX_PUT_OFF:
+        first = self._first(exchange, now)
+        if first is None or len(self._deferred) >= MAX_DEFERRED:
             return False
-        self._put_off[key] = _DeferredMessage(x, now + FIRST_WORD_S, first)
+        self._deferred[key] = _DeferredMessage(exchange, now + DEFER_S, first)
         return True
 
-    def _first(self, x: Exchange, now: float) -> _LinkPeer | None:
+    def _first(self, exchange: Exchange, now: float) -> _LinkPeer | None:
         """Return the preferred server for a client by rendezvous hashing; None for this node."""
-        best, highest = None, _rank(self._context.node_id, x)
-        for companion in self._known.values():
+        best, highest = None, _rank(self._context.node_id, exchange)
+        for server in self._known.values():
             if (
-                x.link in companion.links
-                and not (companion.peer.has_left or companion.peer.is_unreachable)
-                and self._is_there(companion)
+                exchange.link in server.links
+                and not (server.peer.has_left or server.peer.is_unreachable)
+                and self._is_alive(server)
             ):
-                rank = _rank(companion.peer.node_id, x)
+                rank = _rank(server.peer.node_id, exchange)
                 if rank > highest:
-                    best, highest = companion, rank
+                    best, highest = server, rank
         return best
 
     @staticmethod
-    def _is_there(companion: _LinkPeer) -> bool:
-        if companion.peer.heard_at > companion.heard_at:
-            companion.left_waiting, companion.heard_at = 0, companion.peer.heard_at
-        return companion.left_waiting < IN_VAIN
+    def _is_alive(server: _LinkPeer) -> bool:
+        if server.peer.heard_at > server.heard_at:
+            server.missed, server.heard_at = 0, server.peer.heard_at
+        return server.missed < MAX_MISSED
 
-    def chosen(self, x: Exchange, server_id: int) -> None:
+    def on_server_selected(self, exchange: Exchange, server_id: int) -> None:
         """Drop the deferred DISCOVER of a client that selected ``server_id``, and mark that server as alive."""
-        self._put_off.pop((x.link, x.key), None)
-        for companion in self._known.values():
-            if server_id in companion.addresses:
-                companion.links.add(x.link)
-                companion.left_waiting = 0
+        self._deferred.pop((exchange.link, exchange.key), None)
+        for server in self._known.values():
+            if server_id in server.addresses:
+                server.links.add(exchange.link)
+                server.missed = 0
 
     def take_due(self, now: float) -> list[Exchange]:
         """Remove and return the deferred DISCOVERs whose delay is over."""
         due: list[Exchange] = []
-        while self._put_off and (key := next(iter(self._put_off))) and self._put_off[key].until <= now:
-            waiting = self._put_off.pop(key)
-            waiting.first.left_waiting += 1
+        while self._deferred and (key := next(iter(self._deferred))) and self._deferred[key].until <= now:
+            waiting = self._deferred.pop(key)
+            waiting.first.missed += 1
             # The preferred server may have used Rapid Commit unnoticed; avoid a second lease.
-            waiting.x.request.options.pop(c.OPT_RAPID_COMMIT, None)
-            due.append(waiting.x)
+            waiting.exchange.request.options.pop(c.OPT_RAPID_COMMIT, None)
+            due.append(waiting.exchange)
         return due
 
     def deadline(self) -> float:
         """Return when the next deferred DISCOVER is due, infinity if there is none."""
-        return next((waiting.until for waiting in self._put_off.values()), math.inf)
+        return next((waiting.until for waiting in self._deferred.values()), math.inf)
 
 
 def _is_on(address: int, link: ClientLink) -> bool:
-    """Whether an address is in the network of a link."""
+    """Return whether an address is in the network of a link."""
     return address >> (32 - link.prefix_len) == link.address >> (32 - link.prefix_len)
 
 
-def _rank(node_id: bytes, x: Exchange) -> tuple[int, bytes]:
-    return zlib.crc32(node_id + x.chaddr), node_id
+def _rank(node_id: bytes, exchange: Exchange) -> tuple[int, bytes]:
+    return zlib.crc32(node_id + exchange.chaddr), node_id

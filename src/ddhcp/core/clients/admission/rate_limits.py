@@ -40,10 +40,14 @@ class RateLimits(Component):
         lease = self._leases.at(address)
         return lease is not None and lease.chaddr == chaddr
 
-    def may_ask(self, x: Exchange, now: float) -> bool:
+    def may_ask(self, exchange: Exchange, now: float) -> bool:
         """Whether a client is answered that looks for an address, or asks for one that it does not have here."""
-        return self._asking.allows(x.chaddr, now, goes_first=self.is_known(x.chaddr, x.terms.zone))
+        return self._asking.allows(
+            exchange.chaddr, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.zone)
+        )
 
-    def may_be_informed(self, x: Exchange, now: float) -> bool:
+    def may_be_informed(self, exchange: Exchange, now: float) -> bool:
         """Whether an INFORM is answered."""
-        return self._informed.allows(x.chaddr, now, goes_first=self.is_known(x.chaddr, x.terms.zone))
+        return self._informed.allows(
+            exchange.chaddr, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.zone)
+        )

@@ -27,7 +27,7 @@ class RelayFilter(Component):
         links = self._policies.links.values()
         if any(own.has(giaddr) for own in links):
             reason = "own-giaddr"
-        elif not self._policies.places.accepts_relay(giaddr):
+        elif not self._policies.subnets.accepts_relay(giaddr):
             reason = "relay-not-allowed"
         elif link.name not in self._context.config.policy.relay_interfaces and (
             is_astray or (not is_on_link(giaddr, link) and any(is_on_link(giaddr, other) for other in links))
@@ -49,10 +49,10 @@ class RelayFilter(Component):
         self._dropped.clear()
 
     def dropped(self, now: float) -> list[tuple[int, str, str]]:
-        """Address, interface and reason of each recently rejected relay, the latest last."""
+        """Return address, interface and reason of each recently rejected relay, the latest last."""
         return [(key[0], key[1], reason) for key, (reason, at) in self._dropped.items() if now - at < REPORTED_S]
 
 
 def is_on_link(address: int, link: ClientLink) -> bool:
-    """Whether an address is in one of a link's networks."""
+    """Return whether an address is in one of a link's networks."""
     return any(not (address ^ own) >> (32 - prefix_len) for own, prefix_len in link.addresses)

@@ -37,55 +37,64 @@ class LeaseCommitter(Component):
         self._conflicts = conflicts
         self._replies = replies
 
-    def hold(self, x: Exchange, address: int, now: float) -> None:
+    def hold(self, exchange: Exchange, address: int, now: float) -> None:
         """Hold an address that is about to be offered to a client."""
-        self._granting.offer(address, x.key, x.chaddr, x.request.name, now)
+        self._granting.offer(address, exchange.key, exchange.chaddr, exchange.request.name, now)
 
-    def withdraw_offer(self, x: Exchange) -> None:
+    def withdraw_offer(self, exchange: Exchange) -> None:
         """Free the address offered to a client that has chosen another server."""
-        lease = self._leases.in_zone(x.terms.zone, x.key, x.chaddr)
+        lease = self._leases.in_zone(exchange.policy.zone, exchange.key, exchange.chaddr)
         if lease is not None and lease.state is OFFERED:
             self._granting.withdraw_offer(lease)
 
-    def send_offer(self, x: Exchange, address: int, now: float) -> None:
+    def send_offer(self, exchange: Exchange, address: int, now: float) -> None:
         """Send the OFFER for a held address, or lease it at once with Rapid Commit (RFC 4039)."""
-        lease_s = x.terms.lease_time_s(x.request.lease_time_s)
-        is_rapid = self._context.config.policy.rapid_commit and x.request.rapid_commit
-        if is_rapid and self.commit(x, address, lease_s, now, is_rapid=True):
+        lease_s = exchange.policy.lease_time_s(exchange.request.lease_time_s)
+        is_rapid = self._context.config.policy.rapid_commit and exchange.request.rapid_commit
+        if is_rapid and self.commit(exchange, address, lease_s, now, is_rapid=True):
             return
-        longest_s = self._granting.longest_s(address, x.key, x.chaddr, now)
-        self._replies.offer(x, address, int(min(self._authority.limit_s(address, lease_s, now), longest_s)), now)
+        longest_s = self._granting.longest_s(address, exchange.key, exchange.chaddr, now)
+        self._replies.offer(exchange, address, int(min(self._authority.limit_s(address, lease_s, now), longest_s)), now)
 
-    def send_unheld_offer(self, x: Exchange, address: int, lease_s: int, now: float) -> None:
+    def send_unheld_offer(self, exchange: Exchange, address: int, lease_s: int, now: float) -> None:
         """Send an OFFER that binds nothing here: of a peer's address, or of none (0)."""
-        self._replies.offer(x, address, lease_s, now)
+        self._replies.offer(exchange, address, lease_s, now)
 
     def commit(
-        self, x: Exchange, address: int, lease_s: int, now: float, *, is_rapid: bool = False, is_repeat: bool = False
+        self,
+        exchange: Exchange,
+        address: int,
+        lease_s: int,
+        now: float,
+        *,
+        is_rapid: bool = False,
+        is_repeat: bool = False,
     ) -> bool:
         """Lease an address and acknowledge it. Returns False if the block's claim cannot cover the lease.
 
         ``is_repeat``: the lease already holds the host name and relay information of this message.
         """
-        granted_s = self._granting.bind(address, x.key, x.chaddr, lease_s, now, None if is_repeat else x.request)
+        granted_s = self._granting.bind(
+            address, exchange.key, exchange.chaddr, lease_s, now, None if is_repeat else exchange.request
+        )
         if granted_s <= 0:
             return False
         self._conflicts.forget(address)
         if self._granting.must_wait(address):
-            self._granting.wait(address, granted_s, partial(self.send_ack, x, address, is_rapid=is_rapid), now)
+            self._granting.wait(address, granted_s, partial(self.send_ack, exchange, address, is_rapid=is_rapid), now)
         else:
-            self.send_ack(x, address, granted_s, now, is_rapid=is_rapid)
+            self.send_ack(exchange, address, granted_s, now, is_rapid=is_rapid)
         return True
 
-    def send_ack(self, x: Exchange, address: int, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
+    def send_ack(self, exchange: Exchange, address: int, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
         """Acknowledge a lease that this node or a peer has granted."""
-        self._replies.ack(x, address, lease_s, now, is_rapid=is_rapid)
+        self._replies.ack(exchange, address, lease_s, now, is_rapid=is_rapid)
         if not is_rapid:
-            self._allocator.ensure_supply(x.terms.zone, now)
+            self._allocator.ensure_supply(exchange.policy.zone, now)
 
-    def lease_time_s(self, x: Exchange, address: int) -> int:
+    def lease_time_s(self, exchange: Exchange, address: int) -> int:
         """For how long a client is to have ``address``."""
-        lease_s, reserved = x.terms.lease_time_s(x.request.lease_time_s), x.terms.reserved
+        lease_s, reserved = exchange.policy.lease_time_s(exchange.request.lease_time_s), exchange.policy.reserved
         if reserved is None or reserved == address:
             return lease_s
         is_to_come = self._table.state(self._context.pool.index_of(reserved)) is BlockState.CLAIMING

@@ -5,10 +5,10 @@ from __future__ import annotations
 from functools import partial
 
 from ...state.component import Component, State
-from ...state.lease import DECLINED, ITS_CLIENTS
+from ...state.lease import ASSIGNED, DECLINED
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange, Exchanges
-from .address_search import LATER
+from .address_search import PROBE_PENDING
 from .allocator import Allocator
 from .commit import LeaseCommitter
 from .wait_queue import WaitQueue
@@ -33,72 +33,76 @@ class Offers(Component):
         self._conflicts = conflicts
         self._committer = committer
 
-    def offer_own(self, x: Exchange, now: float) -> None:
+    def offer_own(self, exchange: Exchange, now: float) -> None:
         """Allocate and offer an address of this node, or queue the client until there is one."""
-        address = self._allocator.choose(x, now, self._exchanges.continuation(x, self.offer_own))
+        address = self._allocator.choose(exchange, now, self._exchanges.continuation(exchange, self.offer_own))
         if address is None:
-            self.wait(x, now)
-        elif address != LATER:
-            self._wait_queue.remove(x)
-            self._offer(x, address, now)
+            self.wait(exchange, now)
+        elif address != PROBE_PENDING:
+            self._wait_queue.remove(exchange)
+            self._offer(exchange, address, now)
 
-    def offer_reserved(self, x: Exchange, address: int, now: float) -> bool:
+    def offer_reserved(self, exchange: Exchange, address: int, now: float) -> bool:
         """Offer a client its reserved address. Returns False if this node cannot grant it."""
-        is_grantable = self._allocator.is_grantable(x, address, now)
+        is_grantable = self._allocator.is_grantable(exchange, address, now)
         if is_grantable:
-            self._offer(x, address, now)
+            self._offer(exchange, address, now)
         return is_grantable
 
-    def offer_remote(self, x: Exchange, address: int, now: float) -> bool:
+    def offer_remote(self, exchange: Exchange, address: int, now: float) -> bool:
         """Offer an address that a peer has confirmed. Returns False if it is not valid for the client."""
-        if not self._allocator.is_for(address, x):
+        if not self._allocator.is_valid_for(address, exchange):
             return False
-        self._wait_queue.served_elsewhere(x, now)
-        self._committer.send_unheld_offer(x, address, x.terms.lease_time_s(x.request.lease_time_s), now)
+        self._wait_queue.served_elsewhere(exchange, now)
+        self._committer.send_unheld_offer(
+            exchange, address, exchange.policy.lease_time_s(exchange.request.lease_time_s), now
+        )
         return True
 
-    def offer_ipv6_only(self, x: Exchange, now: float) -> None:
+    def offer_ipv6_only(self, exchange: Exchange, now: float) -> None:
         """Send an OFFER without an address to a client that prefers IPv6-only operation (RFC 8925 3.3)."""
-        self._committer.send_unheld_offer(x, 0, x.terms.lease_s, now)
+        self._committer.send_unheld_offer(exchange, 0, exchange.policy.lease_s, now)
 
-    def _offer(self, x: Exchange, address: int, now: float) -> None:
+    def _offer(self, exchange: Exchange, address: int, now: float) -> None:
         lease = self._leases.at(address)
         if lease is not None and lease.state is DECLINED:  # the client itself answered the probe
-            self._committer.send_offer(x, address, now)
+            self._committer.send_offer(exchange, address, now)
             return
-        needs_probe = self._conflicts.needs_probe(x, address, lease, now)
-        self._committer.hold(x, address, now)
+        needs_probe = self._conflicts.needs_probe(exchange, address, lease, now)
+        self._committer.hold(exchange, address, now)
         if needs_probe:
-            self._conflicts.probe(x, address, now, self._exchanges.continuation(x, partial(self._on_probed, address)))
+            self._conflicts.probe(
+                exchange, address, now, self._exchanges.continuation(exchange, partial(self._on_probed, address))
+            )
         else:
-            self._committer.send_offer(x, address, now)
-        self._allocator.ensure_supply(x.terms.zone, now)
+            self._committer.send_offer(exchange, address, now)
+        self._allocator.ensure_supply(exchange.policy.zone, now)
 
-    def _on_probed(self, address: int, x: Exchange, now: float) -> None:
+    def _on_probed(self, address: int, exchange: Exchange, now: float) -> None:
         lease = self._leases.at(address)
-        is_held = lease is not None and lease.state in ITS_CLIENTS and x.owns(lease)
-        if not is_held or not self._allocator.can_lease(x, address, now):
+        is_held = lease is not None and lease.state in ASSIGNED and exchange.owns(lease)
+        if not is_held or not self._allocator.can_lease(exchange, address, now):
             return
-        if self._conflicts.confirm_offer(x, address, now):
-            self._committer.send_offer(x, address, now)
+        if self._conflicts.confirm_offer(exchange, address, now):
+            self._committer.send_offer(exchange, address, now)
         else:
-            self.offer_own(x, now)
+            self.offer_own(exchange, now)
 
-    def wait(self, x: Exchange, now: float) -> None:
+    def wait(self, exchange: Exchange, now: float) -> None:
         """Queue a client until an address is available for it."""
-        if self._wait_queue.add(x, now):
-            self._allocator.ensure_supply(x.terms.zone, now)
+        if self._wait_queue.add(exchange, now):
+            self._allocator.ensure_supply(exchange.policy.zone, now)
 
     def serve_waiting(self, now: float) -> None:
         """Offer newly freed addresses to queued clients, and probe the rest in advance."""
         self._wait_queue.serve(self._serve, now)
         self._conflicts.probe_all_ahead(now)
 
-    def _serve(self, x: Exchange, now: float) -> bool:
+    def _serve(self, exchange: Exchange, now: float) -> bool:
         """Make an offer to a queued client. Returns False if it has to keep waiting."""
-        if x.terms.reserved is not None:
-            return self.offer_reserved(x, x.terms.reserved, now)
-        address = self._allocator.choose(x, now, self._exchanges.continuation(x, self.offer_own))
-        if address is not None and address != LATER:
-            self._offer(x, address, now)
+        if exchange.policy.reserved is not None:
+            return self.offer_reserved(exchange, exchange.policy.reserved, now)
+        address = self._allocator.choose(exchange, now, self._exchanges.continuation(exchange, self.offer_own))
+        if address is not None and address != PROBE_PENDING:
+            self._offer(exchange, address, now)
         return address is not None

@@ -40,32 +40,32 @@ class ReservationMoves(Component):
         self._replies = replies
         self._rate = RateLimiter(1 / MOVED_EVERY_S, 2)
 
-    def begins(self, x: Exchange, address: int, reserved: int, then: Then, now: float) -> bool:
+    def start(self, exchange: Exchange, address: int, reserved: int, then: Then, now: float) -> bool:
         """Start moving a client from ``address`` to ``reserved``. Returns False if its REQUEST proceeds as usual.
 
         ``then`` is called if the REQUEST has to be handled again after a probe.
         """
         lease = self._leases.at(reserved)
-        if x.request.ciaddr and lease is not None and lease.state in HELD:
+        if exchange.request.ciaddr and lease is not None and lease.state in HELD:
             return False  # another interface of the same host uses it
-        if self._allocator.is_grantable(x, reserved, now):
-            is_unused = self._conflicts.check_reserved(x, reserved, now, then)
-            return is_unused is None or (is_unused and self.move(x, address, now))
-        if not self._seek(x, reserved, now):
+        if self._allocator.is_grantable(exchange, reserved, now):
+            is_unused = self._conflicts.check_reserved(exchange, reserved, now, then)
+            return is_unused is None or (is_unused and self.move(exchange, address, now))
+        if not self._seek(exchange, reserved, now):
             return False
-        self._decisions.note(x.chaddr, now, "REQUEST", "asking", "other-node", reserved)
+        self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", reserved)
         return True
 
-    def _seek(self, x: Exchange, address: int, now: float) -> bool:
+    def _seek(self, exchange: Exchange, address: int, now: float) -> bool:
         """Query the owner of a reserved address and return True, or else try to claim its block."""
-        if self._lookup.ask_for(x.request, x.link, x.key, address, now):
+        if self._lookup.ask_for(exchange.request, exchange.link, exchange.key, address, now):
             return True
         self._inquirer.want(self._context.pool.index_of(address), now)
         return False
 
-    def move(self, x: Exchange, address: int, now: float) -> bool:
+    def move(self, exchange: Exchange, address: int, now: float) -> bool:
         """Send a NAK so that the client restarts with a DISCOVER. Returns False if that is rate limited."""
-        is_moved = self._rate.allows(x.chaddr, now)
+        is_moved = self._rate.allows(exchange.chaddr, now)
         if is_moved:
-            self._replies.nak(x, "another-reserved", address, now)
+            self._replies.nak(exchange, "another-reserved", address, now)
         return is_moved

@@ -26,19 +26,19 @@ class ReservedOffers(Component):
         self._lookup = lookup
         self._offers = offers
 
-    def offer(self, x: Exchange, address: int, now: float) -> bool:
+    def offer(self, exchange: Exchange, address: int, now: float) -> bool:
         """Offer a reserved address, or start obtaining it. Returns False if the client needs a dynamic one."""
         index = self._context.pool.index_of(address)
         self._authority.open_reserved(address, now)
         if self._authority.is_settling(index, now) or not self._context.can_commit:
-            self._offers.wait(x, now)
+            self._offers.wait(exchange, now)
             return True
         if self._authority.node_for(address, now) == SELF:
-            if self._offers.offer_reserved(x, address, now):
+            if self._offers.offer_reserved(exchange, address, now):
                 return True
             reason = "in-use"
-        elif self._lookup.ask_for(x.request, x.link, x.key, address, now):
-            self._decisions.note(x.chaddr, now, "DISCOVER", "asking", "other-node", address)
+        elif self._lookup.ask_for(exchange.request, exchange.link, exchange.key, address, now):
+            self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "other-node", address)
             return True
         elif self._authority.is_serving(index, now):
             reason = "owner-silent"  # its allocator may not know the reservation
@@ -47,15 +47,19 @@ class ReservedOffers(Component):
         elif self._table.state(index) is BlockState.BLOCKED:
             reason = "blocked"
         else:
-            self._offers.wait(x, now)
+            self._offers.wait(exchange, now)
             self._inquirer.want(index, now)
             return True
-        self.log_unavailable(x, address, reason)
+        self.log_unavailable(exchange, address, reason)
         return False
 
-    def log_unavailable(self, x: Exchange, address: int, reason: str) -> None:
+    def log_unavailable(self, exchange: Exchange, address: int, reason: str) -> None:
         """Count and log that a client cannot have its reserved address."""
         self._context.count("dhcp.reservations_unavailable")
         self._context.log(
-            logging.WARNING, "reservation-unavailable", mac=mac_text(x.chaddr), address=dotted(address), reason=reason
+            logging.WARNING,
+            "reservation-unavailable",
+            mac=mac_text(exchange.chaddr),
+            address=dotted(address),
+            reason=reason,
         )

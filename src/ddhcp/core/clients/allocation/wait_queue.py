@@ -25,7 +25,7 @@ BORROW_EVERY_S: Final = 1.0  # other nodes are asked for free addresses,
 
 @dataclass(slots=True)
 class _Client:
-    x: Exchange
+    exchange: Exchange
     until: float
 
 
@@ -48,37 +48,37 @@ class WaitQueue(Component):
         self._queues: dict[tuple[int, bool], dict[bytes, _Client]] = {}  # by zone and whether they are new; by identity
         self._borrow_at = math.inf
 
-    def add(self, x: Exchange, now: float) -> bool:
+    def add(self, exchange: Exchange, now: float) -> bool:
         """Remember a client; false if there are too many."""
         self._context.count("dhcp.no_address")
-        zone = x.terms.zone
-        is_new = not self._rate_limits.is_known(x.chaddr, zone)
+        zone = exchange.policy.zone
+        is_new = not self._rate_limits.is_known(exchange.chaddr, zone)
         clients = self._queues.setdefault((zone, is_new), {})
-        if x.key in clients:
-            del clients[x.key]
+        if exchange.key in clients:
+            del clients[exchange.key]
         elif is_new and self._demand.total >= MAX_WAITING:
-            self._replies.ignore(x.request, x.link, "too-many-waiting", now)
+            self._replies.ignore(exchange.request, exchange.link, "too-many-waiting", now)
             return False
         else:
             self._demand.change(zone, 1)
             self._context.log(
-                logging.INFO, "client-waiting", mac=mac_text(x.chaddr), network=str(x.terms.network), link=x.link,
-                **relayed(x.request),
+                logging.INFO, "client-waiting", mac=mac_text(exchange.chaddr), network=str(exchange.policy.network),
+                link=exchange.link, **relayed(exchange.request),
             )  # fmt: skip
-        clients[x.key] = _Client(x, now + WAIT_LIFETIME_S)
-        self._decisions.note(x.chaddr, now, "DISCOVER", "waiting", "no-free-address")
+        clients[exchange.key] = _Client(exchange, now + WAIT_LIFETIME_S)
+        self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", "no-free-address")
         self._borrow_at = min(self._borrow_at, now)
         return True
 
-    def remove(self, x: Exchange) -> None:
+    def remove(self, exchange: Exchange) -> None:
         """A client has been answered, or is gone."""
         for is_new in (False, True):
-            if self._queues.get((x.terms.zone, is_new), {}).pop(x.key, None) is not None:
-                self._demand.change(x.terms.zone, -1)
+            if self._queues.get((exchange.policy.zone, is_new), {}).pop(exchange.key, None) is not None:
+                self._demand.change(exchange.policy.zone, -1)
 
-    def served_elsewhere(self, x: Exchange, now: float) -> None:
+    def served_elsewhere(self, exchange: Exchange, now: float) -> None:
         """Another node has an address for a client: the next one that waits may ask for one, too."""
-        self.remove(x)
+        self.remove(exchange)
         self._borrow_at = now
 
     def serve(self, offer: Callable[[Exchange, float], bool], now: float) -> None:
@@ -88,9 +88,9 @@ class WaitQueue(Component):
             return
         for (zone, _), clients in sorted(self._queues.items(), key=itemgetter(0)):
             for client in list(clients.values()):
-                x = self._exchanges.refreshed(client.x) if client.until > now else None
-                if x is None or offer(x, now):
-                    self.remove(client.x)
+                exchange = self._exchanges.refreshed(client.exchange) if client.until > now else None
+                if exchange is None or offer(exchange, now):
+                    self.remove(client.exchange)
                 elif not self._leases.free_in_zone(zone):
                     break
 
@@ -100,12 +100,14 @@ class WaitQueue(Component):
         self._borrow_at = now + BORROW_EVERY_S
         if not self._table.claiming:
             for (zone, _), clients in self._queues.items():
-                for client in islice((client for client in clients.values() if not self._is_provided_for(client.x)), 1):
-                    self._lending.borrow(client.x.request, client.x.link, client.x.key, zone, now)
+                for client in islice(
+                    (client for client in clients.values() if not self._is_provided_for(client.exchange)), 1
+                ):
+                    self._lending.borrow(client.exchange.request, client.exchange.link, client.exchange.key, zone, now)
 
-    def _is_provided_for(self, x: Exchange) -> bool:
+    def _is_provided_for(self, exchange: Exchange) -> bool:
         """Whether another node is claiming the block of the client's reserved address: it will offer that."""
-        reserved = x.terms.reserved
+        reserved = exchange.policy.reserved
         return reserved is not None and self._table.state(self._context.pool.index_of(reserved)) is BlockState.TENTATIVE
 
     def deadline(self) -> float:
@@ -125,6 +127,6 @@ class WaitQueue(Component):
             return
         for clients in self._queues.values():
             while clients and (first := next(iter(clients.values()))).until <= now:
-                self.remove(first.x)
+                self.remove(first.exchange)
         if self._borrow_at <= now:
             self._borrow(now)

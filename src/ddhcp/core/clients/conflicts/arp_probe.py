@@ -57,14 +57,14 @@ class ArpProbes(Component):
 
     def can_check(self, exchange: Exchange, address: int) -> bool:
         """Whether ``address`` can be probed before it is offered to a client."""
-        giaddr, terms = exchange.request.giaddr, exchange.terms
+        giaddr, policy = exchange.request.giaddr, exchange.policy
         if not giaddr:
-            return self.can_ask(terms.zone)
-        if not self._is_on or len(self._under_way) >= MAX_CHECKS or self.links.get(terms.zone):
+            return self.can_ask(policy.zone)
+        if not self._is_on or len(self._under_way) >= MAX_CHECKS or self.links.get(policy.zone):
             return False
         # An echo reply does not identify its sender, which could be the client itself.
         lease = self._leases.at(address)
-        return address != terms.reserved and (lease is None or lease.chaddr != exchange.chaddr)
+        return address != policy.reserved and (lease is None or lease.chaddr != exchange.chaddr)
 
     def user(self, address: int, now: float) -> bytes | None:
         """The hardware address (6 bytes) of who was found to use ``address`` lately, ``NOBODY``, or None if that is not

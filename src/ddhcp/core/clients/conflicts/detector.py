@@ -44,55 +44,56 @@ class ConflictDetector(Component):
 
     # --- before an offer ------------------------------------------------------------------------
 
-    def needs_probe(self, x: Exchange, address: int, before: Lease | None, now: float) -> bool:
+    def needs_probe(self, exchange: Exchange, address: int, before: Lease | None, now: float) -> bool:
         """Return whether an offer of ``address``, whose latest binding is ``before``, must wait for a probe."""
-        if self._is_to_be_checked(x, address, before) and self._probes.user(address, now) != NOBODY:
+        if self._is_probe_required(exchange, address, before) and self._probes.user(address, now) != NOBODY:
             return True
         return self._probes.is_awaited(address)
 
-    def _is_to_be_checked(self, x: Exchange, address: int, before: Lease | None) -> bool:
+    def _is_probe_required(self, exchange: Exchange, address: int, before: Lease | None) -> bool:
         """Return whether the probe policy covers this offer. A client's own address is probed only if tainted."""
-        if not self._probes.can_check(x, address):
+        if not self._probes.can_check(exchange, address):
             return False
         if before is not None and (
-            self._leases.belongs(before, x.key, x.chaddr) or self._leases.is_its_hosts(before, x.chaddr)
+            self._leases.belongs(before, exchange.key, exchange.chaddr)
+            or self._leases.is_reservation_holder(before, exchange.chaddr)
         ):
             return self._leases.is_tainted(address)
         return self._checks_new or before is not None or self._leases.is_tainted(address)
 
-    def probe(self, x: Exchange, address: int, now: float, then: Then) -> None:
+    def probe(self, exchange: Exchange, address: int, now: float, then: Then) -> None:
         """Probe an address for a client, and call ``then`` when the result is known."""
-        self._probes.ask(address, x.terms.zone, now, then, x.key)
+        self._probes.ask(address, exchange.policy.zone, now, then, exchange.key)
 
-    def confirm_offer(self, x: Exchange, address: int, now: float) -> bool:
+    def confirm_offer(self, exchange: Exchange, address: int, now: float) -> bool:
         """Return whether a probed address may be offered; quarantine it if another device answered."""
         user = self._probes.user(address, now)
-        if user and not (user == x.mac and self._leases.taken_by(x.chaddr, x.terms.zone) <= 1):
+        if user and not (user == exchange.mac and self._leases.taken_by(exchange.chaddr, exchange.policy.zone) <= 1):
             self._termination.take_out(address, user, now)
             return False
         self._termination.note_unused(address)
         return True
 
-    def check_reserved(self, x: Exchange, address: int, now: float, then: Then) -> bool | None:
+    def check_reserved(self, exchange: Exchange, address: int, now: float, then: Then) -> bool | None:
         """Return whether a client's reserved address is unused. None: it is being probed, and ``then`` follows."""
         user = self._probes.user(address, now)
-        if user is None and self.can_probe(x):
-            self.probe(x, address, now, then)
+        if user is None and self.can_probe(exchange):
+            self.probe(exchange, address, now, then)
             return None
-        if user and user != x.mac:
+        if user and user != exchange.mac:
             self._termination.take_out(address, user, now)
             return False
         return True
 
-    def is_suspect(self, x: Exchange, address: int, before: Lease | None) -> bool:
+    def is_suspect(self, exchange: Exchange, address: int, before: Lease | None) -> bool:
         """Return whether a free address must not be granted unprobed: its RELEASE or DECLINE may have been forged."""
-        if x.owns(before) or not self.can_probe(x):
+        if exchange.owns(before) or not self.can_probe(exchange):
             return False
-        return x.terms.reserved != address and (before is not None or self._leases.is_tainted(address))
+        return exchange.policy.reserved != address and (before is not None or self._leases.is_tainted(address))
 
-    def can_probe(self, x: Exchange) -> bool:
+    def can_probe(self, exchange: Exchange) -> bool:
         """Return whether ARP probes reach the link of a client."""
-        return not x.request.giaddr and self._probes.can_ask(x.terms.zone)
+        return not exchange.request.giaddr and self._probes.can_ask(exchange.policy.zone)
 
     def responder(self, address: int, now: float) -> bytes | None:
         """Return the MAC that answered a recent probe of ``address``, ``NOBODY``, or None without a recent probe."""
@@ -108,22 +109,22 @@ class ConflictDetector(Component):
 
     # --- duplicate client identifiers -----------------------------------------------------------
 
-    def probe_holder(self, x: Exchange, lease: Lease, now: float, then: Then) -> bool:
+    def probe_holder(self, exchange: Exchange, lease: Lease, now: float, then: Then) -> bool:
         """Probe a lease that may belong to another machine with the client's identity. Returns whether to wait."""
-        return self._duplicate_ids.find_out(x, lease, now, then)
+        return self._duplicate_ids.find_out(exchange, lease, now, then)
 
-    def is_duplicate(self, x: Exchange, lease: Lease, now: float, *, split: bool = False) -> bool:
+    def is_duplicate(self, exchange: Exchange, lease: Lease, now: float, *, split: bool = False) -> bool:
         """Return whether ``lease`` belongs to another machine. ``split``: if so, give the client its own identity."""
-        is_another = self._duplicate_ids.is_another(x, lease, now)
+        is_another = self._duplicate_ids.is_another(exchange, lease, now)
         if is_another and split:
-            self._duplicate_ids.tell_apart(x, lease)
+            self._duplicate_ids.tell_apart(exchange, lease)
         return is_another
 
     # --- probing ahead --------------------------------------------------------------------------
 
-    def take_probed(self, x: Exchange, now: float) -> int | None:
+    def take_probed(self, exchange: Exchange, now: float) -> int | None:
         """Return a free address that was probed in advance, if there is one for the client."""
-        return None if x.request.giaddr else self._probed.take(x.key, x.terms.zone, now)
+        return None if exchange.request.giaddr else self._probed.take(exchange.key, exchange.policy.zone, now)
 
     def probe_ahead(self, zone: int, now: float) -> None:
         """Probe free addresses of a zone in advance, if few are ready."""

@@ -8,7 +8,7 @@ import logging
 from ...formatting import mac_text
 from ...pool import dotted
 from ...state.component import Component, State
-from ...state.lease import HELD, Lease, is_twin, twin_identity
+from ...state.lease import HELD, Lease, duplicate_identity, has_duplicate_id
 from ..exchange import Exchange
 from .arp_probe import NOBODY, ArpProbes, Then
 
@@ -21,37 +21,43 @@ class DuplicateClientIds(Component):
         super().__init__(state)
         self._arp_probes = arp_probes
 
-    def _is_certain(self, x: Exchange, lease: Lease) -> bool:
+    def _is_certain(self, exchange: Exchange, lease: Lease) -> bool:
         """Whether there is nothing to doubt: the client is the lease's by identifier and hardware address."""
-        if lease.state not in HELD or (lease.chaddr == x.chaddr and (lease.identity == x.key or is_twin(lease))):
+        if lease.state not in HELD or (
+            lease.chaddr == exchange.chaddr and (lease.identity == exchange.key or has_duplicate_id(lease))
+        ):
             return True
-        return self._leases.is_its_hosts(lease, x.chaddr)
+        return self._leases.is_reservation_holder(lease, exchange.chaddr)
 
-    def is_another(self, x: Exchange, lease: Lease, now: float) -> bool:
+    def is_another(self, exchange: Exchange, lease: Lease, now: float) -> bool:
         """Whether ``lease`` is another machine's, as far as is known."""
-        if self._is_certain(x, lease):
+        if self._is_certain(exchange, lease):
             return False
         user = self._arp_probes.user(lease.address, now)
-        if lease.chaddr != x.chaddr and user == x.mac:
+        if lease.chaddr != exchange.chaddr and user == exchange.mac:
             return False
         return user is not None and user != NOBODY
 
-    def find_out(self, x: Exchange, lease: Lease, now: float, then: Then) -> bool:
+    def find_out(self, exchange: Exchange, lease: Lease, now: float, then: Then) -> bool:
         """Ask whose ``lease`` is, if that is in doubt and can be asked; ``then`` is called when it is known. False if
         there is nothing to wait for."""
-        if self._is_certain(x, lease) or x.request.giaddr or self._arp_probes.user(lease.address, now) is not None:
+        if (
+            self._is_certain(exchange, lease)
+            or exchange.request.giaddr
+            or self._arp_probes.user(lease.address, now) is not None
+        ):
             return False
-        if not self._arp_probes.can_ask(x.terms.zone):
+        if not self._arp_probes.can_ask(exchange.policy.zone):
             return False
-        self._arp_probes.ask(lease.address, x.terms.zone, now, then, x.key)
+        self._arp_probes.ask(lease.address, exchange.policy.zone, now, then, exchange.key)
         return True
 
-    def tell_apart(self, x: Exchange, lease: Lease) -> None:
+    def tell_apart(self, exchange: Exchange, lease: Lease) -> None:
         """``lease`` is another machine's: from now on the client is one of its own."""
-        if lease.identity != x.key:
+        if lease.identity != exchange.key:
             return
-        x.key = twin_identity(x.key, x.chaddr)
+        exchange.key = duplicate_identity(exchange.key, exchange.chaddr)
         self._context.log(
-            logging.WARNING, "client-id-shared", mac=mac_text(x.chaddr), other=mac_text(lease.chaddr),
+            logging.WARNING, "client-id-shared", mac=mac_text(exchange.chaddr), other=mac_text(lease.chaddr),
             address=dotted(lease.address), client_id=lease.identity[1:].hex(),
         )  # fmt: skip

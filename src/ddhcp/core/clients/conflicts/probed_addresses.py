@@ -14,7 +14,7 @@ from typing import Final
 from ...bindings.termination import Termination
 from ...state.component import Component, State
 from ...state.demand import MAX_BURST, BurstDetector
-from ...state.lease import DECLINED, ITS_CLIENTS
+from ...state.lease import ASSIGNED, DECLINED
 from ...state.timers import Timers
 from .arp_probe import FRESH_S, NOBODY, ArpProbes
 
@@ -108,7 +108,7 @@ class ProbedAddresses(Component):
     def _on_probed_late(self, address: int, now: float) -> None:
         """Handle the result for an address that was offered meanwhile, for which its client may have answered."""
         user, lease = self._arp_probes.user(address, now), self._leases.at(address)
-        is_its_own = lease is not None and lease.state in ITS_CLIENTS and lease.chaddr[: len(user or b"")] == user
+        is_its_own = lease is not None and lease.state in ASSIGNED and lease.chaddr[: len(user or b"")] == user
         if user and not is_its_own and (lease is None or lease.state is not DECLINED):
             self._termination.take_out(address, user, now)
 

@@ -32,90 +32,94 @@ class AckNakDecider(Component):
         self._committer = committer
         self._replies = replies
 
-    def is_selected(self, x: Exchange, now: float) -> bool:
+    def is_selected(self, exchange: Exchange, now: float) -> bool:
         """Return whether a client in the SELECTING state chose this server, and withdraw the offer if it did not."""
-        is_selected = self._admission.admit_selection(x, now)
+        is_selected = self._admission.admit_selection(exchange, now)
         if not is_selected:
-            self._committer.withdraw_offer(x)
+            self._committer.withdraw_offer(exchange)
         return is_selected
 
-    def implied_address(self, x: Exchange, now: float) -> int:
+    def implied_address(self, exchange: Exchange, now: float) -> int:
         """Return the client's current address for a REQUEST that names none. Without one, drop it and return 0."""
-        lease = self._leases.in_zone(x.terms.zone, x.key, x.chaddr)
+        lease = self._leases.in_zone(exchange.policy.zone, exchange.key, exchange.chaddr)
         if lease is not None and lease.state in ACTIVE:
             return lease.address
-        self._replies.ignore(x.request, x.link, "request-without-address", now)
+        self._replies.ignore(exchange.request, exchange.link, "request-without-address", now)
         return 0
 
-    def validate(self, x: Exchange, address: int, is_selecting: bool, now: float) -> bool:
+    def validate(self, exchange: Exchange, address: int, is_selecting: bool, now: float) -> bool:
         """Return whether the configuration allows the client this address; if not, send a NAK or stay silent."""
         plan = self._leases.plan
-        if plan.zone_at(address) != x.terms.zone:
-            self._refuse_elsewhere(x, address, is_selecting, "wrong-network", now)
+        if plan.zone_at(address) != exchange.policy.zone:
+            self._reject_foreign(exchange, address, is_selecting, "wrong-network", now)
             return False
         reservation = plan.reservation(address)
-        if reservation is not None and reservation is not x.terms.reservation:
-            self._replies.nak(x, "reserved-for-another", address, now)
+        if reservation is not None and reservation is not exchange.policy.reservation:
+            self._replies.nak(exchange, "reserved-for-another", address, now)
             return False
         if reservation is None and not plan.is_in_ranges(address):
-            self._refuse_elsewhere(x, address, is_selecting, "outside-ranges", now)
+            self._reject_foreign(exchange, address, is_selecting, "outside-ranges", now)
             return False
         return True
 
-    def _refuse_elsewhere(self, x: Exchange, address: int, is_selecting: bool, reason: str, now: float) -> None:
+    def _reject_foreign(self, exchange: Exchange, address: int, is_selecting: bool, reason: str, now: float) -> None:
         """Handle a request for an address outside the client's subnet or ranges.
 
         Without a record of the client, only an authoritative server sends a NAK (RFC 2131 4.3.2).
         """
-        is_foreign_network = address not in x.terms.network or address in self._context.pool
-        is_renewing_here = x.is_unicast and x.request.ciaddr != 0
+        is_foreign_network = address not in exchange.policy.network or address in self._context.pool
+        is_renewing_here = exchange.is_unicast and exchange.request.ciaddr != 0
         may_refuse = self._context.config.policy.authoritative and (is_foreign_network or is_renewing_here)
-        if is_selecting or may_refuse or x.owns(self._leases.at(address)):
-            self._replies.nak(x, reason, address, now)
+        if is_selecting or may_refuse or exchange.owns(self._leases.at(address)):
+            self._replies.nak(exchange, reason, address, now)
             return
         self._context.count("dhcp.unknown_address")
-        self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "not-ours", address)
+        self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-ours", address)
 
-    def awaits_probe(self, x: Exchange, holder: Lease, now: float, then: Then) -> bool:
+    def awaits_probe(self, exchange: Exchange, holder: Lease, now: float, then: Then) -> bool:
         """Return whether a probe must first show which of two machines with one identity has the lease."""
-        return holder.state in TAKEN and x.owns(holder) and self._conflicts.probe_holder(x, holder, now, then)
+        return (
+            holder.state in TAKEN
+            and exchange.owns(holder)
+            and self._conflicts.probe_holder(exchange, holder, now, then)
+        )
 
-    def decide(self, x: Exchange, address: int, holder: Lease | None, now: float, *, is_selecting: bool) -> None:
+    def decide(self, exchange: Exchange, address: int, holder: Lease | None, now: float, *, is_selecting: bool) -> None:
         """Grant or refuse an address that this node decides about. ``holder`` is its latest binding."""
         if holder is not None and holder.state in TAKEN:
-            if not self._may_keep(x, holder, now, is_selecting=is_selecting):
-                self._replies.nak(x, "in-use", address, now)
+            if not self._may_keep(exchange, holder, now, is_selecting=is_selecting):
+                self._replies.nak(exchange, "in-use", address, now)
                 return
-        elif not self._admission.check_rate(x, "request-rate", now, address):
+        elif not self._admission.check_rate(exchange, "request-rate", now, address):
             return
-        elif reason := self._allocator.refusal(x, address, holder, is_selecting):
-            self._replies.nak(x, reason, address, now)
+        elif reason := self._allocator.refusal(exchange, address, holder, is_selecting):
+            self._replies.nak(exchange, reason, address, now)
             return
-        elif not is_selecting and not self._context.config.policy.authoritative and not x.owns(holder):
+        elif not is_selecting and not self._context.config.policy.authoritative and not exchange.owns(holder):
             # RFC 2131 4.3.2: a server with no record of the client remains silent.
             self._context.count("dhcp.unknown_client")
-            self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "unknown-client", address)
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "unknown-client", address)
             return
-        cached = x.renewal
+        cached = exchange.renewal
         is_repeat = (
             cached is not None
             and cached.answer is not None
             and holder is not None
             and holder.hostname == cached.hostname
         )
-        lease_s = self._committer.lease_time_s(x, address)
-        if not self._committer.commit(x, address, lease_s, now, is_repeat=is_repeat):
-            self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "not-promised", address)
+        lease_s = self._committer.lease_time_s(exchange, address)
+        if not self._committer.commit(exchange, address, lease_s, now, is_repeat=is_repeat):
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-promised", address)
 
-    def _may_keep(self, x: Exchange, holder: Lease, now: float, *, is_selecting: bool) -> bool:
+    def _may_keep(self, exchange: Exchange, holder: Lease, now: float, *, is_selecting: bool) -> bool:
         """Return whether an address that is already bound belongs to the requesting client."""
-        if holder.state is DECLINED and not is_used_by(holder, x.chaddr):
+        if holder.state is DECLINED and not is_used_by(holder, exchange.chaddr):
             # A renewal after a DECLINE shows that the DECLINE was forged. A new request may follow an offer from a
             # replica that had not yet received the DECLINE.
-            may_have_it = bool(x.request.ciaddr) or bool(self._replica_sets.at(holder.address).peers)
-            return not is_selecting and may_have_it and x.owns(holder)
-        if self._leases.is_its_hosts(holder, x.chaddr):
+            may_have_it = bool(exchange.request.ciaddr) or bool(self._replica_sets.at(holder.address).peers)
+            return not is_selecting and may_have_it and exchange.owns(holder)
+        if self._leases.is_reservation_holder(holder, exchange.chaddr):
             return True
-        if holder.chaddr != x.chaddr and self._conflicts.is_duplicate(x, holder, now):
+        if holder.chaddr != exchange.chaddr and self._conflicts.is_duplicate(exchange, holder, now):
             return False
-        return x.owns(holder)
+        return exchange.owns(holder)

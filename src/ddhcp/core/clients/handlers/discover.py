@@ -5,7 +5,7 @@ from __future__ import annotations
 from ....dhcp import constants as c
 from ...roaming.lookup import Lookup
 from ...state.component import Component, State
-from ...state.lease import ITS_CLIENTS
+from ...state.lease import ASSIGNED
 from ..allocation.allocator import Allocator
 from ..allocation.offers import Offers
 from ..allocation.reserved_offers import ReservedOffers
@@ -34,51 +34,57 @@ class DiscoverHandler(Component):
         self._offers = offers
         self._reserved = reserved
 
-    def handle(self, x: Exchange, now: float) -> None:
+    def handle(self, exchange: Exchange, now: float) -> None:
         """Answer an admitted DISCOVER, first asking peers if the client may have a lease elsewhere."""
-        terms, hint = x.terms, x.request.requested_address
+        policy, hint = exchange.policy, exchange.request.requested_address
         reservation = self._leases.plan.reservation(hint) if hint is not None else None
-        if reservation is not None and reservation is not terms.reservation:
-            del x.request.options[c.OPT_REQUESTED_ADDRESS]  # reserved for another host
-        if terms.v6only and c.OPT_IPV6_ONLY in x.request.options.get(c.OPT_PARAMETER_LIST, b""):
-            self._offers.offer_ipv6_only(x, now)
+        if reservation is not None and reservation is not policy.reservation:
+            del exchange.request.options[c.OPT_REQUESTED_ADDRESS]  # reserved for another host
+        if policy.v6only and c.OPT_IPV6_ONLY in exchange.request.options.get(c.OPT_PARAMETER_LIST, b""):
+            self._offers.offer_ipv6_only(exchange, now)
             return
-        lease = self._leases.in_zone(terms.zone, x.key, x.chaddr)
+        lease = self._leases.in_zone(policy.zone, exchange.key, exchange.chaddr)
         if lease is not None and self._conflicts.probe_holder(
-            x, lease, now, self._exchanges.continuation(x, self.handle)
+            exchange, lease, now, self._exchanges.continuation(exchange, self.handle)
         ):
-            self._decisions.note(x.chaddr, now, "DISCOVER", "checking", "who-uses-it", lease.address)
+            self._decisions.note(exchange.chaddr, now, "DISCOVER", "checking", "who-uses-it", lease.address)
             return
-        lease = self._allocator.lease_of(x, now)
-        if terms.reserved is not None:
-            has_it = lease is not None and lease.state in ITS_CLIENTS and lease.address == terms.reserved
-            if not has_it and self._reserved.offer(x, terms.reserved, now):
+        lease = self._allocator.lease_of(exchange, now)
+        if policy.reserved is not None:
+            has_it = lease is not None and lease.state in ASSIGNED and lease.address == policy.reserved
+            if not has_it and self._reserved.offer(exchange, policy.reserved, now):
                 return
-        has_one_here = lease is not None and lease.state in ITS_CLIENTS
-        if not has_one_here and self._adopts_for(x, now):
-            self._decisions.note(x.chaddr, now, "DISCOVER", "asking", "owner-silent", x.request.requested_address or 0)
+        has_one_here = lease is not None and lease.state in ASSIGNED
+        if not has_one_here and self._awaits_adoption(exchange, now):
+            self._decisions.note(
+                exchange.chaddr, now, "DISCOVER", "asking", "owner-silent", exchange.request.requested_address or 0
+            )
             return
-        if not has_one_here and self._lookup.ask(x.request, x.link, x.key, x.terms.zone, now):
-            self._decisions.note(x.chaddr, now, "DISCOVER", "asking", "other-node", x.request.requested_address or 0)
+        if not has_one_here and self._lookup.ask(
+            exchange.request, exchange.link, exchange.key, exchange.policy.zone, now
+        ):
+            self._decisions.note(
+                exchange.chaddr, now, "DISCOVER", "asking", "other-node", exchange.request.requested_address or 0
+            )
             return
-        self._offers.offer_own(x, now)
+        self._offers.offer_own(exchange, now)
 
-    def _adopts_for(self, x: Exchange, now: float) -> bool:
+    def _awaits_adoption(self, exchange: Exchange, now: float) -> bool:
         """Return whether the client waits for the adoption of an orphaned block that holds its previous address."""
-        for address in self._lookup.known_addresses(x.request, x.key, x.terms.zone, now):
+        for address in self._lookup.known_addresses(exchange.request, exchange.key, exchange.policy.zone, now):
             index = self._context.pool.index_of(address)
-            if self._exchanges.await_adoption(index, x, now):
+            if self._exchanges.await_adoption(index, exchange, now):
                 return True
         return False
 
-    def looked_up(self, x: Exchange, address: int | None, now: float) -> None:
+    def on_lookup_result(self, exchange: Exchange, address: int | None, now: float) -> None:
         """Resume a DISCOVER after a peer lookup, which confirmed ``address`` or found none."""
         if self._context.stopping:
             return
-        if address is not None and self._offers.offer_remote(x, address, now):
+        if address is not None and self._offers.offer_remote(exchange, address, now):
             return
-        if x.terms.reserved is not None:
-            self._reserved.log_unavailable(x, x.terms.reserved, "owner-refused")
-        elif self._adopts_for(x, now):
+        if exchange.policy.reserved is not None:
+            self._reserved.log_unavailable(exchange, exchange.policy.reserved, "owner-refused")
+        elif self._awaits_adoption(exchange, now):
             return  # the lookup reported that the owner is unreachable
-        self._offers.offer_own(x, now)
+        self._offers.offer_own(exchange, now)

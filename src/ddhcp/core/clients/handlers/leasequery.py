@@ -59,11 +59,11 @@ class LeaseQueryHandler(Component):
         if query.client_id is not None:
             repeats = query.client_id[:1] == bytes((c.HTYPE_ETHERNET,)) and len(query.client_id) == 7
             key = hardware_identity(c.HTYPE_ETHERNET, query.client_id[1:]) if repeats else b"\0" + query.client_id
-            return self._leases.everywhere(key, _NO_CHADDR)
+            return self._leases.all_leases(key, _NO_CHADDR)
         if not any(query.hardware_address):
             return []
         key = hardware_identity(query.htype, query.hardware_address)
-        return self._leases.everywhere(key, query.hardware_address.ljust(_CHADDR_SIZE, b"\0"))
+        return self._leases.all_leases(key, query.hardware_address.ljust(_CHADDR_SIZE, b"\0"))
 
     def _active(self, query: Message, leases: list[Lease], now: float) -> Message:
         """Build a DHCPLEASEACTIVE for the latest lease, with all addresses in option 92 (RFC 4388 6.4.3)."""

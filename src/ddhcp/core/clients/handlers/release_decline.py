@@ -9,13 +9,13 @@ from ...bindings.termination import Termination
 from ...ownership.authority import Authority
 from ...roaming.surrender import Surrenders
 from ...state.component import Component, State
-from ...state.lease import HELD, is_named_by
+from ...state.lease import HELD, is_held_by
 from ..allocation.allocator import Allocator
 from ..exchange import Exchange
 from ..replies import ReplySender
 from ..subnets.client_policy import PolicyResolver
 
-MOST_WAITED_S: Final = 0.1  # if a RELEASE was queued for longer, a replica may have renewed the lease since
+MAX_RELEASE_DELAY_S: Final = 0.1  # if a RELEASE was queued for longer, a replica may have renewed the lease since
 
 
 class ReleaseDeclineHandler(Component):
@@ -39,43 +39,45 @@ class ReleaseDeclineHandler(Component):
         self._allocator = allocator
         self._replies = replies
 
-    def on_release(self, x: Exchange, waited_s: float, now: float) -> None:
+    def on_release(self, exchange: Exchange, waited_s: float, now: float) -> None:
         """Release a client's lease. ``waited_s``: how long the message was queued."""
-        request = x.request
+        request = exchange.request
         address = request.ciaddr
-        if address not in self._context.pool or self._policies.names_another(request, x.terms):
-            self._replies.ignore(request, x.link, "release-of-no-lease", now, address)
+        if address not in self._context.pool or self._policies.names_other_server(request, exchange.policy):
+            self._replies.ignore(request, exchange.link, "release-of-no-lease", now, address)
             return
         owner = self._authority.node_for(address, now)
         if owner:
-            self._decisions.note(x.chaddr, now, "RELEASE", "asking", "other-node", address)
-            self._surrenders.release(request, x.key, owner, now)
+            self._decisions.note(exchange.chaddr, now, "RELEASE", "asking", "other-node", address)
+            self._surrenders.release(request, exchange.key, owner, now)
             return
         lease = self._leases.at(address)
-        if lease is None or lease.state not in HELD or not is_named_by(lease, x.key, x.chaddr):
-            self._replies.ignore(request, x.link, "release-of-no-lease", now, address)
+        if lease is None or lease.state not in HELD or not is_held_by(lease, exchange.key, exchange.chaddr):
+            self._replies.ignore(request, exchange.link, "release-of-no-lease", now, address)
             return
-        self._decisions.note(x.chaddr, now, "RELEASE", "ended", "", address)
-        self._termination.release(address, now, is_hearsay=waited_s > MOST_WAITED_S)
+        self._decisions.note(exchange.chaddr, now, "RELEASE", "ended", "", address)
+        self._termination.release(address, now, is_relayed=waited_s > MAX_RELEASE_DELAY_S)
 
-    def on_decline(self, x: Exchange, now: float) -> None:
+    def on_decline(self, exchange: Exchange, now: float) -> None:
         """Quarantine an address that its client has found in use."""
-        self._decline(x, now)
-        self._allocator.ensure_supply(x.terms.zone, now)
+        self._decline(exchange, now)
+        self._allocator.ensure_supply(exchange.policy.zone, now)
 
-    def _decline(self, x: Exchange, now: float) -> None:
-        request = x.request
+    def _decline(self, exchange: Exchange, now: float) -> None:
+        request = exchange.request
         address = request.requested_address or 0
-        if address not in self._context.pool or self._policies.names_another(request, x.terms):
-            self._replies.ignore(request, x.link, "decline-of-no-lease", now, address)
+        if address not in self._context.pool or self._policies.names_other_server(request, exchange.policy):
+            self._replies.ignore(request, exchange.link, "decline-of-no-lease", now, address)
             return
         owner = self._authority.node_for(address, now)
         if owner:
-            self._decisions.note(x.chaddr, now, "DECLINE", "asking", "other-node", address)
-            self._surrenders.tell(Surrender(address, request.xid, x.chaddr, x.key, is_declined=True), owner, now)
+            self._decisions.note(exchange.chaddr, now, "DECLINE", "asking", "other-node", address)
+            self._surrenders.forward(
+                Surrender(address, request.xid, exchange.chaddr, exchange.key, is_declined=True), owner, now
+            )
             return
-        if not self._termination.may_decline(address, x.key, x.chaddr, now):
-            self._replies.ignore(request, x.link, "decline-of-no-lease", now, address)
+        if not self._termination.may_decline(address, exchange.key, exchange.chaddr, now):
+            self._replies.ignore(request, exchange.link, "decline-of-no-lease", now, address)
             return
-        self._decisions.note(x.chaddr, now, "DECLINE", "ended", "", address)
+        self._decisions.note(exchange.chaddr, now, "DECLINE", "ended", "", address)
         self._termination.decline(address, now)

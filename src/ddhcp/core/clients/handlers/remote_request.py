@@ -31,42 +31,47 @@ class RemoteRequests(Component):
         self._committer = committer
         self._replies = replies
 
-    def forward(self, x: Exchange, address: int, owner: bytes, now: float) -> None:
+    def forward(self, exchange: Exchange, address: int, owner: bytes, now: float) -> None:
         """Ask ``owner`` whether the client may have ``address``."""
-        if self._admission.check_rate(x, "request-rate", now, address):
-            self._decisions.note(x.chaddr, now, "REQUEST", "asking", "other-node", address)
-            self._forwarding.ask(x.request, x.link, address, self._committer.lease_time_s(x, address), owner, now)
+        if self._admission.check_rate(exchange, "request-rate", now, address):
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", address)
+            self._forwarding.ask(
+                exchange.request, exchange.link, address, self._committer.lease_time_s(exchange, address), owner, now
+            )
 
-    def find_owner(self, x: Exchange, address: int, is_selecting: bool, now: float) -> None:
+    def find_owner(self, exchange: Exchange, address: int, is_selecting: bool, now: float) -> None:
         """Handle a REQUEST for an address whose owner is unknown, by asking the block's likely replicas."""
-        index, lease_s = self._context.pool.index_of(address), x.terms.lease_time_s(x.request.lease_time_s)
+        index, lease_s = (
+            self._context.pool.index_of(address),
+            exchange.policy.lease_time_s(exchange.request.lease_time_s),
+        )
         if is_selecting and not self._ownership.is_learning and not self._leases.has_block(index):
-            self._replies.nak(x, "no-owner", address, now, b"address no longer available")
-        elif not is_selecting and self._forwarding.ask_around(x.request, x.link, address, lease_s, now):
-            self._decisions.note(x.chaddr, now, "REQUEST", "asking", "other-node", address)
+            self._replies.nak(exchange, "no-owner", address, now, b"address no longer available")
+        elif not is_selecting and self._forwarding.ask_replicas(exchange.request, exchange.link, address, lease_s, now):
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", address)
         else:
-            self._without_owner(x, address, now)
+            self._without_owner(exchange, address, now)
 
-    def _without_owner(self, x: Exchange, address: int, now: float) -> None:
+    def _without_owner(self, exchange: Exchange, address: int, now: float) -> None:
         """Send a NAK or stay silent when no node is known to own the requested address."""
         index = self._context.pool.index_of(address)
-        is_new_here = self._context.config.policy.authoritative and self._ownership.is_nobodys(index, now)
-        if is_new_here and not x.request.ciaddr:
+        is_new_here = self._context.config.policy.authoritative and self._ownership.is_unowned(index, now)
+        if is_new_here and not exchange.request.ciaddr:
             # The client has probably moved here from another network with the same prefix.
-            self._replies.nak(x, "no-owner", address, now)
+            self._replies.nak(exchange, "no-owner", address, now)
             return
         # Stay silent, since an owner may yet appear. Claiming the block lets the client keep an address that it got
         # from a previous DHCP server.
-        self._ownership.find_owner(index, now, is_needed=is_new_here and self._admission.check_rate(x, "", now))
+        self._ownership.find_owner(index, now, is_needed=is_new_here and self._admission.check_rate(exchange, "", now))
         self._context.count("dhcp.unknown_owner")
-        self._decisions.note(x.chaddr, now, "REQUEST", "ignored", "owner-unknown", address)
+        self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "owner-unknown", address)
 
-    def owner_answered(self, x: Exchange, news: RenewalAnswered, now: float) -> None:
+    def owner_answered(self, exchange: Exchange, event: RenewalAnswered, now: float) -> None:
         """Send the ACK or NAK that the owner of a forwarded address has decided on."""
-        if news.lease_s is None:
-            self._without_owner(x, news.address, now)
-        elif news.lease_s:
-            self._committer.withdraw_offer(x)  # the client chose a peer with the same server identifier
-            self._committer.send_ack(x, news.address, news.lease_s, now)
+        if event.lease_s is None:
+            self._without_owner(exchange, event.address, now)
+        elif event.lease_s:
+            self._committer.withdraw_offer(exchange)  # the client chose a peer with the same server identifier
+            self._committer.send_ack(exchange, event.address, event.lease_s, now)
         else:
-            self._replies.nak(x, "owner-refused", news.address, now)
+            self._replies.nak(exchange, "owner-refused", event.address, now)

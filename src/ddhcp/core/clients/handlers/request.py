@@ -34,62 +34,62 @@ class RequestHandler(Component):
         self._ack_nak = ack_nak
         self._remote = remote
 
-    def handle(self, x: Exchange, now: float) -> None:
+    def handle(self, exchange: Exchange, now: float) -> None:
         """Answer a REQUEST from a client in the SELECTING, INIT-REBOOT, RENEWING or REBINDING state."""
-        request = x.request
+        request = exchange.request
         is_selecting, wanted = request.server_identifier is not None, request.requested_address
         address = request.ciaddr if wanted is None else wanted
         if is_selecting:
-            if not self._ack_nak.is_selected(x, now):
+            if not self._ack_nak.is_selected(exchange, now):
                 return
             request.ciaddr = 0  # must be zero in this state, but some clients fill it in
         if not address:
-            address, is_selecting = self._ack_nak.implied_address(x, now), False
+            address, is_selecting = self._ack_nak.implied_address(exchange, now), False
         if address:
-            self._check(address, is_selecting, x, now)
+            self._check(address, is_selecting, exchange, now)
 
-    def _check(self, address: int, is_selecting: bool, x: Exchange, now: float) -> None:
-        if not self._ack_nak.validate(x, address, is_selecting, now):
+    def _check(self, address: int, is_selecting: bool, exchange: Exchange, now: float) -> None:
+        if not self._ack_nak.validate(exchange, address, is_selecting, now):
             return
-        reserved = x.terms.reserved
+        reserved = exchange.policy.reserved
         if not is_selecting and reserved is not None and reserved != address:
-            retry = self._retry(x, address, is_selecting)
-            if self._moves.begins(x, address, reserved, retry, now):
+            retry = self._retry(exchange, address, is_selecting)
+            if self._moves.start(exchange, address, reserved, retry, now):
                 return
-        self._route(x, address, is_selecting, now)
+        self._route(exchange, address, is_selecting, now)
 
-    def _retry(self, x: Exchange, address: int, is_selecting: bool) -> Then:
-        return self._exchanges.continuation(x, partial(self._check, address, is_selecting))
+    def _retry(self, exchange: Exchange, address: int, is_selecting: bool) -> Then:
+        return self._exchanges.continuation(exchange, partial(self._check, address, is_selecting))
 
-    def _route(self, x: Exchange, address: int, is_selecting: bool, now: float) -> None:
-        if address == x.terms.reserved:
+    def _route(self, exchange: Exchange, address: int, is_selecting: bool, now: float) -> None:
+        if address == exchange.policy.reserved:
             self._authority.open_reserved(address, now)
         owner = self._authority.node_for(address, now)
         if owner == SELF:
             holder = self._leases.at(address)
-            if holder is not None and holder.chaddr != x.chaddr:
-                retry = self._retry(x, address, is_selecting)
-                if self._ack_nak.awaits_probe(x, holder, now, retry):
+            if holder is not None and holder.chaddr != exchange.chaddr:
+                retry = self._retry(exchange, address, is_selecting)
+                if self._ack_nak.awaits_probe(exchange, holder, now, retry):
                     return
-            self._ack_nak.decide(x, address, holder, now, is_selecting=is_selecting)
+            self._ack_nak.decide(exchange, address, holder, now, is_selecting=is_selecting)
             return
         index = self._context.pool.index_of(address)
         if self._authority.is_settling(index, now):
-            self._exchanges.await_owner(index, x)
+            self._exchanges.await_owner(index, exchange)
         elif owner is not None:
-            self._remote.forward(x, address, owner, now)
-        elif not self._exchanges.await_adoption(index, x, now):
-            self._remote.find_owner(x, address, is_selecting, now)
+            self._remote.forward(exchange, address, owner, now)
+        elif not self._exchanges.await_adoption(index, exchange, now):
+            self._remote.find_owner(exchange, address, is_selecting, now)
 
-    def reserved_located(self, x: Exchange, news: ClientLocated, now: float) -> None:
+    def reserved_located(self, exchange: Exchange, event: ClientLocated, now: float) -> None:
         """Resume a REQUEST once a peer has reported whether the client's reserved address is available."""
-        address = x.request.requested_address or x.request.ciaddr
-        is_to_move = news.address is not None and not (news.is_held and x.request.ciaddr)
-        if not is_to_move or not self._moves.move(x, address, now):
-            self._route(x, address, False, now)
+        address = exchange.request.requested_address or exchange.request.ciaddr
+        is_to_move = event.address is not None and not (event.is_held and exchange.request.ciaddr)
+        if not is_to_move or not self._moves.move(exchange, address, now):
+            self._route(exchange, address, False, now)
 
-    def owner_answered(self, news: RenewalAnswered, now: float) -> None:
+    def owner_answered(self, event: RenewalAnswered, now: float) -> None:
         """Resume a forwarded REQUEST with the owner's decision."""
-        x = self._exchanges.resumed(news.request, news.link)
-        if x is not None:
-            self._remote.owner_answered(x, news, now)
+        exchange = self._exchanges.resumed(event.request, event.link)
+        if exchange is not None:
+            self._remote.owner_answered(exchange, event, now)

@@ -25,7 +25,7 @@ from ..classification.reservations import ReservationIndex
 from .network_options import HOST_MASK, addresses_in, network_options, own_address
 from .subnet_selection import SubnetSelector
 
-MAX_TERMS: Final = 4096  # cached policies, beside two for each zone
+MAX_CACHED: Final = 4096  # cached policies, beside two for each zone
 _MAC_SIZE: Final = 6
 # Strings that are NUL-terminated for clients that do so themselves.
 _STRINGS: Final = (c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, 17, 40, 64, c.OPT_TFTP_SERVER, c.OPT_BOOT_FILE)
@@ -70,7 +70,7 @@ class ClientPolicy:
     t2_s: int
 
     def lease_time_s(self, wanted: int | None) -> int:
-        """The lease time for a client that asks for ``wanted`` seconds."""
+        """Return the lease time for a client that asks for ``wanted`` seconds."""
         return self.lease_s if wanted is None else max(self.min_s, min(wanted, self.max_s))
 
 
@@ -81,7 +81,7 @@ class PolicyResolver(Component):
         super().__init__(state)
         self.links: dict[str, ClientLink] = {}
         self.node_options: dict[int, bytes] = dict(self._context.config.options)
-        self.places = SubnetSelector(state)
+        self.subnets = SubnetSelector(state)
         self._lacking: dict[tuple[str, str], str] = {}  # missing options already logged, by link and network
         self._plain: dict[str, ClientPolicy] = {}
         self._known: dict[tuple[str, int, int | None, int], ClientPolicy] = {}
@@ -103,7 +103,7 @@ class PolicyResolver(Component):
         """Apply a changed address plan. Call :meth:`refresh` afterwards."""
         policy, plan = self._policy, self._leases.plan
         self._plan = plan
-        self.places.configure()
+        self.subnets.configure()
         self._hosts = ReservationIndex(policy.reservations, plan.network_at) if policy.reservations else None
         self._has_one_network = policy.serves_prefix and len(plan.subnet_zones()) <= 1
         self._has_no_rules = not (policy.reservations or policy.classes) and plan.zone_count == 1
@@ -120,13 +120,13 @@ class PolicyResolver(Component):
     def refresh(self) -> None:
         """Rebuild the cached policies after a change of an option, a link or the lease time."""
         self._known.clear()
-        self.places.look(self.links.values())
-        self._is_plain = self._has_no_rules and all(self.places.on_links.values())
+        self.subnets.set_links(self.links.values())
+        self._is_plain = self._has_no_rules and all(self.subnets.on_links.values())
         self._plain = {name: self._make(link, 0, None, ()) for name, link in self.links.items()}
         for view in self.networks():
-            self._tell_what_lacks(view)
+            self._warn_missing_options(view)
 
-    def _tell_what_lacks(self, view: NetworkView) -> None:
+    def _warn_missing_options(self, view: NetworkView) -> None:
         """Warn once if a network's clients get no router or DNS server and this was not configured."""
         lacking, place = "", (view.interface, view.network)
         if self.links[view.interface].surroundings is not None:
@@ -140,17 +140,17 @@ class PolicyResolver(Component):
 
     # --- queries ----------------------------------------------------------------------------------
 
-    def names_another(self, request: Message, terms: ClientPolicy) -> bool:
+    def names_other_server(self, request: Message, policy: ClientPolicy) -> bool:
         """Return whether option 54 names another server, allowing for a relay's override (RFC 5107)."""
         server_id = request.server_identifier
-        if server_id is None or server_id == terms.server_id:
+        if server_id is None or server_id == policy.server_id:
             return False
         if request.giaddr and server_id == request.server_identifier_override:
             return False
         return not any(link.has(server_id) for link in self.links.values())
 
     def _relay_info(self, request: Message) -> Mapping[int, bytes]:
-        """The sub-options of option 82, from the relay or, for a message that bypasses it, from the lease.
+        """Return the sub-options of option 82, from the relay or, for a message that bypasses it, from the lease.
 
         Without a relay, the option in a message could come from the client itself (RFC 3046 2.1).
         """
@@ -159,11 +159,11 @@ class PolicyResolver(Component):
         lease = self._leases.at(request.ciaddr) if request.ciaddr else None
         return suboptions(lease.relay_info) if lease is not None and lease.chaddr == request.chaddr else _NO_RELAY_INFO
 
-    def of(self, request: Message, link: ClientLink) -> ClientPolicy | None:
-        """The policy for the sender of ``request``; None if no subnet serves it."""
+    def resolve(self, request: Message, link: ClientLink) -> ClientPolicy | None:
+        """Return the policy for the sender of ``request``; None if no subnet serves it."""
         if self._is_plain and not request.giaddr:
             return self._plain[link.name]
-        networks = self.places.networks(request, link)
+        networks = self.subnets.networks(request, link)
         if not networks:
             return None
         if self._is_plain:
@@ -178,17 +178,17 @@ class PolicyResolver(Component):
                 if reserved is not None:
                     break
         reservation = self._policy.reservations[host] if host is not None else None
-        memberships = self.places.classes.memberships(request, reservation, relay)
-        zone = self.places.zone(request, networks, memberships, reserved)
+        memberships = self.subnets.classes.memberships(request, reservation, relay)
+        zone = self.subnets.zone(request, networks, memberships, reserved)
         if zone is None:
             return None
         key = (link.name, zone, host, memberships)
-        terms = self._known.get(key)
-        if terms is None:
-            if len(self._known) >= MAX_TERMS + 2 * self._plan.zone_count:
+        policy = self._known.get(key)
+        if policy is None:
+            if len(self._known) >= MAX_CACHED + 2 * self._plan.zone_count:
                 self._known.clear()
-            terms = self._known[key] = self._make(link, zone, reservation, self.places.classes.named(memberships))
-        return terms
+            policy = self._known[key] = self._make(link, zone, reservation, self.subnets.classes.named(memberships))
+        return policy
 
     def _reserved(self, host: int | None, network: int) -> int | None:
         """Return the reserved address of a host, if it is in this subnet."""
@@ -196,21 +196,21 @@ class PolicyResolver(Component):
         return address if address is not None and self._plan.network_at(address) == network else None
 
     def is_denied(self, request: Message) -> bool:
-        """Whether this hardware address is on the deny list."""
+        """Return whether this hardware address is on the deny list."""
         return bool(self._policy.denied) and request.chaddr[:_MAC_SIZE] in self._policy.denied
 
     # --- resolution -------------------------------------------------------------------------------
 
     def options(self, link: ClientLink | None) -> dict[int, bytes]:
         """Return the configured and derived options for the first subnet of a link."""
-        networks = self.places.on_links[link.name] if link is not None else ()
+        networks = self.subnets.on_links[link.name] if link is not None else ()
         return self.subnet_options(link, networks[0] if networks else 0)
 
     def networks(self) -> list[NetworkView]:
         """Return the networks on the client links with their options."""
         found = []
         for link in self.links.values():
-            for zone in self.places.on_links[link.name]:
+            for zone in self.subnets.on_links[link.name]:
                 network = self._network(link, zone)
                 found.append(NetworkView(link.name, str(network), self._options(link, zone, network)))
         return found
@@ -225,7 +225,7 @@ class PolicyResolver(Component):
         return network
 
     def subnet_options(self, link: ClientLink | None, zone: int) -> dict[int, bytes]:
-        """The options of a zone's clients before classes and reservations apply."""
+        """Return the options of a zone's clients before classes and reservations apply."""
         return _given(self._options(link, zone, self._network(link, zone)))
 
     def _options(self, link: ClientLink | None, zone: int, network: Network) -> dict[int, GivenOption]:
@@ -233,7 +233,7 @@ class PolicyResolver(Component):
         return network_options(network, link, self._plan.subnet(zone), self.node_options, is_only_one=is_only_one)
 
     def _has_off_link_router(self) -> bool:
-        """Whether the global routers are meant for every subnet although they are outside it."""
+        """Return whether the global routers are meant for every subnet although they are outside it."""
         if self.node_options.get(c.OPT_SUBNET_MASK) == HOST_MASK:
             return True
         plan, routers = self._plan, addresses_in(self.node_options.get(c.OPT_ROUTER, b""))
@@ -259,11 +259,11 @@ class PolicyResolver(Component):
         if reservation is not None and reservation.hostname:
             options[c.OPT_HOSTNAME] = reservation.hostname
             forced.add(c.OPT_HOSTNAME)
-        v6only_wait_s = _narrowest(layers, "v6only_wait_s", None)
+        v6only_wait_s = _most_specific(layers, "v6only_wait_s", None)
         if v6only_wait_s is not None:
             options[c.OPT_IPV6_ONLY] = v6only_wait_s.to_bytes(4, "big")
         options = {code: value for code, value in options.items() if value}  # an empty value removes an option
-        lease_s = _narrowest(layers, "lease_time_s", None) or self._context.lease_time_s
+        lease_s = _most_specific(layers, "lease_time_s", None) or self._context.lease_time_s
         reserved = reservation.address if reservation is not None else None
         source = own_address(link, network)
         boot_file, server_name = _boot(layers, "boot_file"), _boot(layers, "server_name")
@@ -278,9 +278,9 @@ class PolicyResolver(Component):
             options=OptionSet(options, sorted(forced)),
             options_with_nul=OptionSet(_with_nul(options), sorted(forced)),
             lease_s=lease_s,
-            min_s=min(lease_s, _narrowest(layers, "min_lease_s", None) or DEFAULT_MIN_LEASE_S),
-            max_s=max(lease_s, _narrowest(layers, "max_lease_s", None) or 0),
-            next_server=_narrowest(layers, "next_server", source if boot_file and not is_server_named else 0) or 0,
+            min_s=min(lease_s, _most_specific(layers, "min_lease_s", None) or DEFAULT_MIN_LEASE_S),
+            max_s=max(lease_s, _most_specific(layers, "max_lease_s", None) or 0),
+            next_server=_most_specific(layers, "next_server", source if boot_file and not is_server_named else 0) or 0,
             boot_file=boot_file,
             server_name=server_name,
             broadcast=next((x.broadcast for x in reversed(layers) if x.broadcast is not None), Broadcast.AS_ASKED),
@@ -289,8 +289,8 @@ class PolicyResolver(Component):
             reservation=reservation,
             reserved=reserved if reserved is not None and self._plan.zone_at(reserved) == zone else None,
             denied=_denial(reservation, classes),
-            t1_s=_narrowest(layers, "renewal_time_s", None) or 0,
-            t2_s=_narrowest(layers, "rebinding_time_s", None) or 0,
+            t1_s=_most_specific(layers, "renewal_time_s", None) or 0,
+            t2_s=_most_specific(layers, "rebinding_time_s", None) or 0,
         )
 
 
@@ -299,7 +299,7 @@ def _given(options: Mapping[int, GivenOption]) -> dict[int, bytes]:
     return {code: option.value for code, option in options.items() if option.value}
 
 
-def _narrowest(layers: list[Profile], name: str, default: int | None) -> int | None:
+def _most_specific(layers: list[Profile], name: str, default: int | None) -> int | None:
     """Return a setting from the most specific profile that defines it."""
     for layer in reversed(layers):
         value: int | None = getattr(layer, name)

@@ -12,7 +12,7 @@ from ...events import ClientLink
 from ...policy import Network, Policy, network_of
 from ...pool import MIN_PREFIX_LEN, Pool, is_host_address
 from ...state.component import Component, State
-from ...state.lease import ITS_CLIENTS
+from ...state.lease import ASSIGNED
 from ..classification.client_classes import Classifier
 
 UNNUMBERED: Final = 31  # an address with a prefix of this length or longer is in no client network
@@ -50,7 +50,7 @@ class SubnetSelector(Component):
         self._relays = AddressSet([relay.span for relay in relays])
         self._demand.full.clear()
 
-    def look(self, links: Iterable[ClientLink]) -> None:
+    def set_links(self, links: Iterable[ClientLink]) -> None:
         """Determine the subnets on the current client links."""
         links = list(links)
         is_any_in_prefix = any(map(self._is_in_prefix, links))
@@ -70,14 +70,14 @@ class SubnetSelector(Component):
         return (0,) if may_be_anywhere or self._is_in_prefix(link) else ()
 
     def _is_in_prefix(self, link: ClientLink) -> bool:
-        """Whether clients of zone 0 may be on a link."""
+        """Return whether clients of zone 0 may be on a link."""
         return any(
             prefix_len >= UNNUMBERED or _overlap(network_of(address, prefix_len), self._plan.prefix)
             for address, prefix_len in link.addresses
         )
 
     def accepts_relay(self, giaddr: int) -> bool:
-        """Whether a relay agent is configured."""
+        """Return whether a relay agent is configured."""
         if giaddr not in self._relays:
             return False
         network = self._plan.network_of(self._plan.zone_at(giaddr) or 0)
@@ -90,16 +90,16 @@ class SubnetSelector(Component):
         return tuple(sorted(set(found)))
 
     def _is_relayed(self, network: int) -> bool:
-        """Whether all clients of a subnet are behind relays."""
+        """Return whether all clients of a subnet are behind relays."""
         subnet = self._plan.subnet(network)
         return bool(self._policy.relays or (subnet is not None and subnet.relays)) and network not in self._local
 
     def served(self) -> frozenset[int]:
-        """The subnets in which this node can have clients now."""
+        """Return the subnets in which this node can have clients now."""
         return frozenset([*self._local, *filter(self._is_relayed, self._zones)] if self.on_links else [])
 
     def zones_near(self, link: str, giaddr: int) -> list[int]:
-        """The zones of clients on a link, or behind the relay ``giaddr`` unless that is 0."""
+        """Return the zones of clients on a link, or behind the relay ``giaddr`` unless that is 0."""
         networks = self.on_links.get(link, ())
         if giaddr:
             networks = self._behind(giaddr) or (self._plan.network_at(giaddr) or 0,)
@@ -148,7 +148,7 @@ class SubnetSelector(Component):
         key = identity(request, ignore_client_id=self._policy.ignore_client_id)
         for zone in zones:
             lease = self._leases.in_zone(zone, key, request.chaddr)
-            if lease is not None and lease.state in ITS_CLIENTS:
+            if lease is not None and lease.state in ASSIGNED:
                 return zone
         if zone_asked in zones:
             zones.insert(0, zone_asked)
@@ -164,7 +164,7 @@ class SubnetSelector(Component):
 def networks_of(
     links: list[ClientLink], pool: Pool, policy: Policy, before: tuple[Network, ...]
 ) -> tuple[Network, ...]:
-    """The networks of client links that the address plan needs beside the configured subnets.
+    """Return the networks of client links that the address plan needs beside the configured subnets.
 
     Those of ``before`` stay until another network takes their place, because links come and go.
     """
@@ -196,7 +196,7 @@ def networks_of(
 
 
 def _own_network(link: ClientLink, configured: AddressSet) -> Network | None:
-    """The first usable network of a link, unless the link is in a configured subnet."""
+    """Return the first usable network of a link, unless the link is in a configured subnet."""
     if any(address in configured for address, _ in link.addresses):
         return None
     return next(filter(_is_servable, [network_of(address, length) for address, length in link.addresses]), None)
