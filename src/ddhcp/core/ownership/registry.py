@@ -104,10 +104,7 @@ class Registry(Component):
 
     def take_from(self, index: int, giver: bytes, now: float) -> None:
         """Register block ``index``, which the node at ``giver`` is handing over."""
-        # Another member, or this node before a restart, may have registered the block without announcing it.
-        holder, replicas = self._holders.get(index, giver), self._replica_sets.get(index)
-        is_member = holder == self._context.address or (replicas is not None and replicas.has_live(holder))
-        self._given[index] = holder if is_member else giver
+        self._given[index] = giver
         self.ask_soon(now)
 
     def deadline(self) -> float:
@@ -141,13 +138,25 @@ class Registry(Component):
         own = self._context.address
         known = [*self._table.claiming.values(), *self._table.ours.values()]
         wanted = [(block.index, own if self._is_known_own(block) else UNKNOWN_ADDRESS) for block in known]
-        return [each for each in (*self._given.items(), *wanted) if not self.stands(each[0], now)]
+        return [
+            (index, self._member_holding(index) or giver)
+            for index, giver in (*self._given.items(), *wanted)
+            if not self.stands(index, now)
+        ]
+
+    def _member_holding(self, index: int) -> bytes | None:
+        """Return the member that is registered for a block which this node must announce.
+
+        It may have lost a race for the announcement, or be this node before a restart.
+        """
+        holder, replicas = self._holders.get(index), self._replica_sets.get(index)
+        if holder is None or replicas is None or not replicas.epoch or replicas.syncing_since is not None:
+            return None
+        is_member = holder == self._context.address or replicas.has_live(holder)
+        return holder if is_member and self._replica_sets.is_leader(replicas) else None
 
     def _is_known_own(self, block: Block) -> bool:
         """Whether a block was this node's before, and its leases are known."""
-        replicas = self._replica_sets.get(block.index)
-        if replicas is not None and replicas.epoch and replicas.peers:
-            return True
         return block.owner_address == self._context.address and self._leases.is_own(block.index)
 
     # --- results --------------------------------------------------------------------------------
