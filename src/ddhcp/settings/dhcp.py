@@ -111,13 +111,14 @@ ECHO_CLIENT_ID = Setting(
 )  # fmt: skip
 AUTHORITATIVE = Setting(
     "dhcp.authoritative", SWITCH, _policy.authoritative,
-    "NAK requests for foreign addresses immediately; use only if the networks have no other DHCP server",
+    "NAK requests for addresses of other networks immediately; use only if the networks have no other DHCP server",
     reloadable=True,
 )  # fmt: skip
 RAPID_COMMIT = Setting(
     "dhcp.rapid-commit", SWITCH, _policy.rapid_commit,
-    "Allow the two-message exchange of RFC 4039. Servers that share a client link must also use it as their server "
-    "link", reloadable=True,
+    "Allow the two-message exchange of RFC 4039. Servers that share a client network must also use it for traffic "
+    "between servers",
+    reloadable=True,
 )  # fmt: skip
 DENY: Setting[_Names] = Setting(
     "dhcp.deny", ListOf(MAC, MAX_RESERVATIONS), (), "MAC addresses that are denied service",
@@ -134,7 +135,7 @@ RELAY_INTERFACES: Setting[tuple[str, ...]] = Setting(
     "uses another interface", example=["uplink0"], reloadable=True,
 )  # fmt: skip
 RANGES: Setting[tuple[Span, ...]] = Setting(
-    "dhcp.ranges", ListOf(RANGE, MAX_LIST), (), "The dynamic addresses in the networks of the client interfaces",
+    "dhcp.ranges", ListOf(RANGE, MAX_LIST), (), "Ranges to lease dynamically in the networks of the client interfaces",
     "all addresses", example=["10.0.0.100-10.0.0.199"], flags=("--range",), reloadable=True,
     flag_help="lease only these addresses of a client interface's network; repeatable",
 )  # fmt: skip
@@ -160,15 +161,15 @@ PROBE_TIMEOUT = Setting(
 )  # fmt: skip
 PROBATION = Setting(
     "conflicts.probation", Seconds(1, 86400), _conflicts.probation_s,
-    "How long a declined or conflicting address is withheld", reloadable=True,
+    "How long a declined or conflicting address is withheld from clients", reloadable=True,
 )  # fmt: skip
 DECLINES_PER_CLIENT = Setting(
     "conflicts.declines-per-client", Whole(1, 1000), _conflicts.declines_per_client,
-    "Maximum DECLINEs accepted per client within the probation period", reloadable=True,
+    "Maximum DECLINEs accepted per client within the time set by conflicts.probation", reloadable=True,
 )  # fmt: skip
 MAX_DECLINED_SHARE = Setting(
     "conflicts.max-declined-share", Number(0.001, 1.0), _conflicts.max_declined_share,
-    "Maximum fraction of this node's addresses on probation; further DECLINEs are ignored", reloadable=True,
+    "Maximum fraction of this node's addresses withheld after DECLINEs; further DECLINEs are ignored", reloadable=True,
 )  # fmt: skip
 _RATE, _COUNT = Number(0, 1e6), Whole(0, 1_000_000)
 LIMITS: dict[str, Setting[float]] = {
@@ -179,14 +180,14 @@ LIMITS: dict[str, Setting[float]] = {
             "identities_per_mac", _COUNT,
             "Maximum client identifiers with a lease per MAC address; the least recently used is evicted",
         ),
-        ("discover_per_s", _RATE, "DISCOVERs per second per MAC address"),
-        ("discover_burst", _COUNT, "Burst size of DISCOVERs per MAC address"),
-        ("total_discover_per_s", _RATE, "DISCOVERs per second from all clients"),
-        ("total_discover_burst", _COUNT, "Burst size of DISCOVERs from all clients"),
-        ("nak_per_s", _RATE, "NAKs per second per MAC address"),
-        ("nak_burst", _COUNT, "Burst size of NAKs per MAC address"),
-        ("total_nak_per_s", _RATE, "NAKs per second to all clients"),
-        ("total_nak_burst", _COUNT, "Burst size of NAKs to all clients"),
+        ("discover_per_s", _RATE, "Rate limit in DISCOVERs per second per MAC address"),
+        ("discover_burst", _COUNT, "Number of DISCOVERs per MAC address accepted in one burst"),
+        ("total_discover_per_s", _RATE, "Rate limit in DISCOVERs per second from all clients"),
+        ("total_discover_burst", _COUNT, "Number of DISCOVERs from all clients accepted in one burst"),
+        ("nak_per_s", _RATE, "Rate limit in NAKs per second per MAC address"),
+        ("nak_burst", _COUNT, "Number of NAKs per MAC address sent in one burst"),
+        ("total_nak_per_s", _RATE, "Rate limit in NAKs per second to all clients"),
+        ("total_nak_burst", _COUNT, "Number of NAKs to all clients sent in one burst"),
     )
 }  # fmt: skip
 
@@ -198,7 +199,13 @@ SETTINGS: tuple[Setting[object], ...] = (
 
 # --- hosts, classes, subnets --------------------------------------------------------------------------
 
-NAME: Setting[str | None] = Setting("name", Text("a name"), None, "Label in logs and command output", "derived")
+NAME: Setting[str | None] = Setting(
+    "name",
+    Text("a name"),
+    None,
+    "Label in logs and command output",
+    "a reservation's host name or identifier; a subnet's prefix",
+)
 DENIED = Setting("deny", SWITCH, False, "Deny service to matching clients")
 
 HOST_MAC: Setting[_Names] = Setting("mac", OneOrMore(MAC, MAX_NAMES), (), "Match the host's MAC address")
@@ -213,7 +220,7 @@ HOST_CALLED: Setting[tuple[str, ...]] = Setting(
     "Match the host name that the client sends, ignoring case; any client can forge it",
 )  # fmt: skip
 HOST_ADDRESS: Setting[IPv4Address | None] = Setting(
-    "address", ADDRESS, None, "Reserved IP address, anywhere in a subnet", "any"
+    "address", ADDRESS, None, "Reserved IP address, anywhere in a subnet", "none: the host gets a dynamic address"
 )
 HOST_HOSTNAME: Setting[str | None] = Setting(
     "hostname", Text("a host name"), None, "Host name assigned to the client", "none"
@@ -228,9 +235,14 @@ HOST_REMOTE_ID: Setting[_Names] = Setting(
     "Match the relay agent's remote ID; with circuit-id, both must match",
 )
 _CLASSES = OneOrMore(Text("the name of a class"), MAX_NAMES)
-HOST_CLASSES: Setting[tuple[str, ...]] = Setting("classes", _CLASSES, (), "Classes that the host always belongs to")
+HOST_CLASSES: Setting[tuple[str, ...]] = Setting(
+    "classes",
+    _CLASSES,
+    (),
+    "Client classes that the host always belongs to",
+)
 IN_SUBNETS: Setting[tuple[IPv4Network, ...]] = Setting(
-    "subnets", ListOf(NETWORK, MAX_SUBNETS), (), "Restrict this entry to these subnets", "all"
+    "subnets", ListOf(NETWORK, MAX_SUBNETS), (), "Restrict this reservation or class to these subnets", "all"
 )
 RESERVATION = Entries(
     "reservation",
@@ -271,14 +283,14 @@ ANY_OF: Setting[tuple[str, ...]] = Setting(
     "any-of", _CLASSES, (),
     f"Match members of any of these earlier classes; \"{policy.KNOWN}\" means hosts with a [[reservation]]",
 )  # fmt: skip
-ALL_OF: Setting[tuple[str, ...]] = Setting("all-of", _CLASSES, (), "Match members of all of these classes")
+ALL_OF: Setting[tuple[str, ...]] = Setting("all-of", _CLASSES, (), "Match members of all of these client classes")
 NONE_OF: Setting[tuple[str, ...]] = Setting("none-of", _CLASSES, (), "Match clients that are in none of these classes")
 CLASS_RANGES: Setting[tuple[Span, ...]] = Setting(
     "ranges", ListOf(RANGE, MAX_LIST), (),
-    "Ranges exclusive to this class; when they are full, members get ordinary addresses",
+    "Address ranges exclusive to this client class; when they are full, members get ordinary addresses",
     "none",
 )  # fmt: skip
-CLASS_NAME = Setting("name", Text("a name"), "", "Name of the class")
+CLASS_NAME = Setting("name", Text("a name"), "", "Name of the client class")
 CLASS = Entries(
     "class",
     "A client class. All given criteria must match; a list matches if any of its values does.",
@@ -294,7 +306,10 @@ SUBNET_RANGES: Setting[tuple[Span, ...]] = Setting(
     "ranges", ListOf(RANGE, MAX_LIST), (), "Dynamic address ranges of the subnet", "all addresses"
 )
 SUBNET_RESERVATIONS_ONLY = Setting(
-    "reservations-only", SWITCH, False, "Serve only reserved addresses and class ranges; ignore other clients"
+    "reservations-only",
+    SWITCH,
+    False,
+    "Serve only reserved addresses and the ranges of client classes; ignore other clients",
 )
 SUBNET_ROUTERS: Setting[tuple[IPv4Address, ...]] = Setting(
     "routers", ListOf(ADDRESS, MAX_ROUTERS), (), "Default routers of the subnet; these addresses are never leased"

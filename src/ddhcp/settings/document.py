@@ -135,7 +135,7 @@ def _reference_table(settings: Iterable[Setting[object]]) -> str:
 
 # Abbreviations of type descriptions for the tables; the page explains the syntax once.
 _SHORTER = (
-    (r"^[0-9]+ to [0-9]+ seconds.*", "time"),
+    (r"^[0-9]+ to [0-9]+ seconds.*", "time in seconds"),
     (r"^a list of numbers from ", "list: "),
     (r"^a list of |number from |IPv4 (?=address)|^bytes in ", ""),
     (r', as "[^"]*"( or "[^"]*")?', ""),

@@ -36,12 +36,12 @@ class _PeerDownTimer:
 
 LEAD_TIME = Setting(
     "failover.lead-time", Seconds(1, 86400), DEFAULT_LEAD_TIME_S,
-    "Longest lease granted before a replica has stored it (MCLT). Must be the same on all nodes",
+    "Longest lease granted before another server has stored it (MCLT). Must be the same on all nodes",
 )  # fmt: skip
 PEER_DOWN_AFTER: Setting[int | str] = Setting(
     "failover.peer-down-after", _PeerDownTimer(), "auto",
-    'When a silent peer is declared down. "auto": after two lease times plus 100 s. "never": only by '
-    "`ddhcpctl peer-down NODE`",
+    'When a silent peer is declared down, so that its free addresses can be taken over. "auto": after two lease times '
+    'plus 100 s. "never": only by `ddhcpctl peer-down NODE`',
     reloadable=True,
 )  # fmt: skip
 SETTINGS: tuple[Setting[object], ...] = (LEAD_TIME, PEER_DOWN_AFTER)

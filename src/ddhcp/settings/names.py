@@ -46,7 +46,7 @@ def _check_server(text: str) -> None:
 
 
 FILE: Setting[str | None] = Setting(
-    "names.file", PATH, None, "File to which the host names of all clients in the swarm are written", "none",
+    "names.file", PATH, None, "File to which the host names of all nodes' clients are written", "none",
     example="/run/ddhcp/names/hosts", flags=("--hosts-file",),
     flag_help="write the host names of all clients in the swarm to this file",
 )  # fmt: skip
@@ -57,16 +57,19 @@ DOMAIN: Setting[str | None] = Setting(
     flag_help="default domain for the hosts file, dynamic DNS and option 15",
 )  # fmt: skip
 FORMAT = Setting(
-    "names.format", Choice("hosts", "unbound"), "hosts", "File format: hosts(5), or local-data lines for unbound"
+    "names.format",
+    Choice("hosts", "unbound"),
+    "hosts",
+    "Format of the client host name file: hosts(5), or local-data lines for unbound",
 )
 DDNS_SERVERS: Setting[tuple[str, ...]] = Setting(
     "ddns.servers", OneOrMore(Text("a host, optionally with :PORT", "HOST", _check_server), MAX_SERVERS), (),
-    "Primary name servers. Each update goes to the first one that accepts it", "none: dynamic DNS is off",
-    example=["10.0.0.53"],
+    "Primary name servers for dynamic DNS. Each update goes to the first one that accepts it",
+    "none: dynamic DNS is off", example=["10.0.0.53"],
 )  # fmt: skip
 DDNS_KEY_FILE: Setting[str | None] = Setting(
-    "ddns.key-file", PATH, None, "TSIG key, as tsig-keygen or keymgr prints it", "none: updates are unsigned",
-    example="/etc/ddhcp/ddns.key",
+    "ddns.key-file", PATH, None, "File with the TSIG key that signs DNS updates, as tsig-keygen or keymgr prints it",
+    "none: updates are unsigned", example="/etc/ddhcp/ddns.key",
 )  # fmt: skip
 DDNS_TTL = Setting("ddns.ttl", Seconds(0, 7 * 86400), 300, "TTL of new DNS records")
 DDNS_REVERSE = Setting("ddns.reverse", SWITCH, True, "Update PTR records as well as A records")

@@ -75,19 +75,22 @@ SERVER_INTERFACE = Setting(
 )  # fmt: skip
 CLIENT_INTERFACES = Setting(
     "client-interfaces", ListOf(INTERFACE, MAX_CLIENT_INTERFACES), ("client0",),
-    "Interfaces on which to serve DHCP; each needs an IPv4 address. With an empty list the node only joins the swarm",
+    "Interfaces on which to serve DHCP; each needs an IPv4 address. With an empty list the node talks to its peers "
+    "but serves no clients",
     example=["br-client"], flags=("-c", "--client-interface"), reloadable=True,
     flag_help="serve DHCP on IFACE, which needs an IPv4 address; repeatable",
 )  # fmt: skip
 NETWORK_SETTING: Setting[IPv4Network | None] = Setting(
     "network", NETWORK, None,
-    "A prefix to serve beside the subnets, /8 to /30; the only one shared with classic nodes",
+    "IPv4 prefix to serve in addition to the configured subnets, /8 to /30; the only one shared with nodes that run "
+    "the C daemon ddhcpd",
     "the networks of the client interfaces", example="10.0.0.0/16", flags=("-N", "--network"), reloadable=True,
     flag_help="prefix to serve, /8 to /30",
 )  # fmt: skip
 BLOCK_BITS = Setting(
     "block-bits", Whole(0, MAX_BLOCK_BITS, "BITS"), core.DEFAULT_BLOCK_BITS,
-    "Block size as a power of two (5 means 32 addresses). Must be the same on all nodes",
+    "Size of the address blocks that nodes claim from the pool, as a power of two (5 means 32 addresses). Must be the "
+    "same on all nodes",
     flags=("-b", "--block-bits"), flag_help="a block has 2^BITS addresses, 0 to 7",
 )  # fmt: skip
 
@@ -102,19 +105,19 @@ NODE_NAME: Setting[str | None] = Setting(
 
 TENTATIVE_TIMEOUT = Setting(
     "claiming.tentative-timeout", Seconds(core.MIN_TENTATIVE_TIMEOUT_S, core.MAX_BLOCK_TIMEOUT_S - 1),
-    core.DEFAULT_TENTATIVE_TIMEOUT_S, "How long to wait for objections before claiming a block",
+    core.DEFAULT_TENTATIVE_TIMEOUT_S, "How long to wait for peers' objections before claiming an address block",
     flags=("-t", "--tentative-timeout"), reloadable=True,
-    flag_help="time to wait for objections before claiming a block, 2 or more",
+    flag_help="time to wait for peers' objections before claiming an address block, 2 or more",
 )  # fmt: skip
 BLOCK_TIMEOUT = Setting(
     "claiming.block-timeout", Seconds(1, core.MAX_BLOCK_TIMEOUT_S), core.DEFAULT_BLOCK_TIMEOUT_S,
-    "Lifetime of a claim on an empty block; blocks with leases are claimed for longer",
+    "Lifetime of this node's claim on an address block without leases; blocks with leases are claimed for longer",
     flags=("-B", "--block-timeout"), reloadable=True,
     flag_help="lifetime of a claim on an empty block",
 )  # fmt: skip
 NEEDLESS_TIMEOUT = Setting(
     "claiming.needless-timeout", Seconds(0, _YEAR_S), core.DEFAULT_NEEDLESS_TIMEOUT_S,
-    "Release a surplus block after it has been unused for this long",
+    "Return a surplus address block to the shared pool after it has been unused for this long",
     flags=("-n", "--needless-timeout"), reloadable=True, flag_help="release a surplus block after this idle time",
 )  # fmt: skip
 SPARE_LEASES = Setting(
@@ -124,19 +127,19 @@ SPARE_LEASES = Setting(
 )  # fmt: skip
 PREFER_AVAILABILITY = Setting(
     "claiming.prefer-availability", SWITCH, False,
-    "Claim any free block even while a peer is unreachable. Fewer clients wait, but a partition can cause duplicate "
-    "addresses",
+    "Claim any free address block even while a peer is unreachable. Fewer clients wait, but a partition can cause "
+    "duplicate addresses",
     reloadable=True,
 )  # fmt: skip
 MAX_NEW_BLOCKS = Setting(
     "claiming.max-new-blocks", Whole(1, 65536), core.DEFAULT_MAX_NEW_BLOCKS_PER_MIN,
-    "Maximum number of blocks that this node claims per minute in one subnet",
+    "Maximum number of address blocks that this node claims per minute in one subnet",
     reloadable=True,
 )  # fmt: skip
 LEARNING_PHASE = Setting(
     "claiming.learning-phase", SWITCH, True,
-    "Collect existing claims at startup before claiming: a few seconds, or up to the block timeout with classic "
-    "nodes",
+    "At startup, learn which address blocks peers own before claiming any: a few seconds, or up to block-timeout with "
+    "peers that run the C daemon ddhcpd",
     flags=("-L", "--no-learning"), flag_value=False, flag_help="skip the learning phase at startup",
 )  # fmt: skip
 
@@ -144,14 +147,14 @@ LEARNING_PHASE = Setting(
 
 KEY_FILE: Setting[str | None] = Setting(
     "swarm.key-file", PATH, None,
-    "Shared key for authenticating peers, or a directory of keys: all are accepted, and the last by name signs",
-    "none: peers are not authenticated",
-    example="/etc/ddhcp/keys", flags=("--key-file",),
+    "File with the swarm key, the shared secret that authenticates peers, or a directory of such files: all are "
+    "accepted, and the last by name signs",
+    "none: peers are not authenticated", example="/etc/ddhcp/keys", flags=("--key-file",),
     flag_help="shared key for authenticating peers, or a directory of keys (default: none)",
 )  # fmt: skip
 KEY_MODE = Setting(
     "swarm.key-mode", Choice("strict", "mixed"), "strict",
-    "\"strict\" accepts only authenticated peers; \"mixed\" also accepts others, for rolling out a key",
+    '"strict" accepts only authenticated peers; "mixed" also accepts others, for rolling out a peer authentication key',
     flags=("--key-mode",), reloadable=True,
     flag_help="accept only authenticated peers (strict), or others too (mixed)",
 )  # fmt: skip
@@ -162,24 +165,27 @@ REPLICAS = Setting(
 )  # fmt: skip
 REPLICAS_BEFORE_ACK = Setting(
     "swarm.replicas-before-ack", Whole(0, core.MAX_REPLICAS), 0,
-    "Replicas that must store a new lease before its ACK, which waits 0.6 s at most. Leases longer than the lead "
-    "time always wait for one",
+    "Number of other servers that must store a new lease before its ACK, which waits 0.6 s at most. Leases longer "
+    "than failover.lead-time (MCLT) always wait for one",
     reloadable=True,
 )  # fmt: skip
 
 SHARE_CLIENTS = Setting(
     "swarm.share-clients", SWITCH, True,
-    "Answer peers' queries for this node's client list. Without a key, any host on the server link can query it",
+    "Answer peers' queries for this node's client list. Without peer authentication (swarm.key-file), any host on the "
+    "network between servers can query it",
     reloadable=True,
 )  # fmt: skip
 
 SHARED_CONFIG = Setting(
     "swarm.shared-config", SWITCH, True,
-    "Use the swarm's shared configuration. Without a key only reservations are shared, and any host on the server "
-    "link can change them", reloadable=True,
+    "Use the DHCP configuration that is replicated among all nodes. Without peer authentication (swarm.key-file) only "
+    "reservations are shared, and any host on the network between servers can change them",
+    reloadable=True,
 )  # fmt: skip
 SHARED_RESERVATIONS = Setting(
-    "swarm.shared-reservations", SWITCH, True, "Earlier name of `shared-config`; setting either to false opts out",
+    "swarm.shared-reservations", SWITCH, True,
+    "Earlier name of `shared-config`; setting either to false opts out of the configuration replicated among nodes",
     reloadable=True,
 )  # fmt: skip
 
@@ -187,7 +193,8 @@ SHARED_RESERVATIONS = Setting(
 
 REGISTRY_ENDPOINTS: Setting[tuple[str, ...]] = Setting(
     "registry.endpoints", ListOf(Text("a URL", "URL", check_endpoint), MAX_ENDPOINTS), (),
-    "etcd endpoints, for servers that share no multicast link. Requires `swarm.key-file`",
+    "etcd endpoints through which servers without a common multicast link claim address blocks. Requires "
+    "`swarm.key-file`",
     "none: blocks are claimed over the server interface",
     example=["https://10.1.0.1:2379", "https://10.2.0.1:2379", "https://10.3.0.1:2379"], flags=("--registry",),
     flag_help="etcd endpoint for claiming blocks, instead of -i; repeatable",
@@ -198,7 +205,8 @@ REGISTRY_ADDRESS: Setting[str | None] = Setting(
     example="10.1.0.1",
 )  # fmt: skip
 REGISTRY_SWARM: Setting[str] = Setting(
-    "registry.swarm", Text("a name", "NAME"), "default", "Name of this swarm, if several swarms use one etcd cluster",
+    "registry.swarm", Text("a name", "NAME"), "default",
+    "Name of this swarm (group of servers), if several swarms use one etcd cluster",
 )  # fmt: skip
 REGISTRY_CA: Setting[str | None] = Setting(
     "registry.ca-file", PATH, None, "CA bundle for verifying etcd", "the system trust store",
@@ -225,14 +233,16 @@ REGISTRY_PASSWORD_FILE: Setting[str | None] = Setting(
 
 HOOK: Setting[str | None] = Setting(
     "hook.command", Text("a command line; no shell is involved", "COMMAND"), None,
-    "Command to run on lease, release and inform (with IP and MAC address as arguments) and on endlearning", "none",
-    example="/etc/ddhcp/hook", flags=("-H", "--hook"), reloadable=True,
+    "Command to run on lease, release and inform (with IP and MAC address as arguments) and on endlearning (the node "
+    "has learned its peers' address blocks at startup)",
+    "none", example="/etc/ddhcp/hook", flags=("-H", "--hook"), reloadable=True,
     flag_help="run COMMAND lease|release|inform IP MAC, or endlearning",
 )  # fmt: skip
 HOOK_EVENTS = Setting(
     "hook.events", ListOf(Choice(*EVENT_NAMES), len(EVENT_NAMES)), (),
-    "Additional events that run the hook command", "none",
-    example=["claim", "unclaim", "conflict", "peer-up", "peer-down"], flags=("--hook-event",), reloadable=True,
+    "Additional events that run the hook command: an address block is claimed, released or lost to a peer; a peer "
+    "appears or falls silent",
+    "none", example=["claim", "unclaim", "conflict", "peer-up", "peer-down"], flags=("--hook-event",), reloadable=True,
     flag_help="additional event that runs the hook; repeatable",
 )  # fmt: skip
 STORE_PATH: Setting[str | None] = Setting(
@@ -326,10 +336,10 @@ LOG_LEVEL = Setting(
 # The TOML tables in documentation order, with their descriptions.
 TABLES = {
     "": "",
-    "claiming": "How this node claims blocks of the pool.",
+    "claiming": "How this node claims address blocks of the pool.",
     "swarm": "Peer authentication, lease replication and shared data.",
     "failover": "What happens while a peer is unreachable.",
-    "registry": "Claiming blocks in etcd, for servers that share no multicast link.",
+    "registry": "Claiming address blocks in etcd, for servers that share no multicast link.",
     "dhcp": "Global DHCP policy.",
     "conflicts": "Address conflict detection.",
     "limits": "Limits on clients; 0 disables a limit.",

@@ -16,12 +16,12 @@ ADDRESS = "the IPv4 address"
 MAC = "the client's MAC address (chaddr)"
 LINK = "the client interface"
 NETWORK = "the client network"
-PROBATION = "probation period"
-BLOCK = "the block index"
+PROBATION = "how long the address is withheld"
+BLOCK = "index of the address block in the pool"
 LEASES = "number of leases"
 PEER = "the peer's IP address"
 NAME = "the peer's name, if known"
-WHERE = "source location"
+WHERE = "location in the source code"
 _RELAYED = {
     "link": LINK,
     "relay": "the relay agent (giaddr), if any",
@@ -54,20 +54,24 @@ EVENTS: tuple[LogEvent, ...] = (
     _event(
         "lease-granted", _I, "A lease was granted or renewed (DHCPACK).", **_CLIENT, seconds="lease time"
     ),
-    _event("lease-refused", _I, "A request was rejected (DHCPNAK).", **_CLIENT, reason=""),
     _event(
-        "client-moved", _I, "A client with a lease in this node's blocks roamed to another node, or returned.",
-        address=ADDRESS, mac=MAC, to="the new node's address, or here", name=NAME,
+        "lease-refused", _I, "A request was rejected (DHCPNAK).", **_CLIENT,
+        reason="such as `in-use` or `reserved-for-another`",
     ),
     _event(
-        "foreign-dhcp-server", _W, "A DHCP server outside the swarm answered clients.",
+        "client-moved", _I, "A client with a lease in this node's address blocks roamed to another node, or returned.",
+        address=ADDRESS, mac=MAC, to="the new node's address, or `here` for this node", name=NAME,
+    ),
+    _event(
+        "foreign-dhcp-server", _W, "A DHCP server that is not a peer of this node answered clients.",
         "Disable it, or both servers may assign the same address.",
         address="the server's IP address", link=LINK,
     ),
     _event("lease-released", _I, "A client released its lease (DHCPRELEASE).", address=ADDRESS, mac=MAC),
     _event("lease-expired", _I, "A lease expired.", address=ADDRESS, mac=MAC),
     _event(
-        "client-ignored", _I, "A client's message was not answered.", **_CLIENT, message="DHCP message type", reason="",
+        "client-ignored", _I, "A client's message was not answered.", **_CLIENT, message="DHCP message type",
+        reason="such as `too-many-waiting` or `release-of-no-lease`",
     ),
     _event(
         "client-waiting", _I, "A client was queued until an address is free.",
@@ -75,8 +79,8 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "datagram-dropped", _D, "A packet on the DHCP port is not a valid client message.",
-        reason="as in the counters dhcp.drop.*", source="source IP address", link=LINK,
-        mac="the bytes at the position of chaddr", bytes="",
+        reason="such as `too-short` or `bad-cookie`, as in the counters dhcp.drop.*", source="source IP address",
+        link=LINK, mac="the bytes at the position of chaddr", bytes="packet size",
     ),
     _event(
         "address-declined", _W, "A client found its address in use (DHCPDECLINE).",
@@ -101,7 +105,7 @@ EVENTS: tuple[LogEvent, ...] = (
         client_id="option 61, in hexadecimal",
     ),
     _event(
-        "too-many-declines", _W, "A DHCPDECLINE was ignored because the decline limit was reached.",
+        "too-many-declines", _W, "A DHCPDECLINE was ignored because a limit on declines in [conflicts] was reached.",
         address=ADDRESS, mac=MAC,
     ),
     _event(
@@ -110,8 +114,9 @@ EVENTS: tuple[LogEvent, ...] = (
         mac=MAC, address=ADDRESS, reason="",
     ),
     _event(
-        "lease-time-limited", _W, "Leases are shortened, because classic or older nodes share their range.",
-        configured="the configured lease time, in seconds", seconds="the effective maximum",
+        "lease-time-limited", _W,
+        "Leases are shortened, because peers that run the C daemon ddhcpd or an older ddhcp share their address range.",
+        configured="the configured lease time, in seconds", seconds="the effective maximum lease time",
     ),
     _event(
         "clients-lack-options", _W,
@@ -122,95 +127,112 @@ EVENTS: tuple[LogEvent, ...] = (
     _event(
         "addresses-contested", _W,
         "Merging leases with a peer revealed two clients with one address. One gets a NAK at its next renewal.",
-        block=BLOCK, addresses="",
+        block=BLOCK, addresses="count",
     ),
     _event(
-        "other-swarm", _W, "Nodes with an incompatible block size or prefix were seen, and are ignored.",
-        "To join them, use the same -b and, with classic or older nodes, the same -N (classic default: 10.0.0.0/24).",
-        theirs="their pool and block size", ours="",
+        "other-swarm", _W, "Nodes with an incompatible address block size or prefix were seen, and are ignored.",
+        "To join them, use the same block-bits (-b) and, with the C daemon ddhcpd or an older ddhcp, the same network "
+        "(-N; ddhcpd's default: 10.0.0.0/24).",
+        theirs="their pool and block size", ours="this node's",
     ),
     # --- blocks
     _event(
-        "learning", _I, "The learning phase began: the node collects existing claims before it claims a block.",
+        "learning", _I,
+        "The learning phase began: the node finds out which address blocks its peers own before it claims any.",
         seconds="maximum duration",
     ),
     _event(
-        "learning-ended", _I, "The learning phase ended, and the node may claim blocks.",
-        known_blocks="blocks known to belong to peers"
+        "learning-ended", _I, "The node has learned which address blocks its peers own, and may now claim its own.",
+        known_blocks="number of blocks known to belong to peers"
     ),
-    _event("blocks-claimed", _I, "This node claimed blocks.", blocks=""),
-    _event("blocks-given-up", _I, "This node released unused blocks.", blocks=""),
     _event(
-        "block-lost", (_I, _W), "This node lost a block to a conflicting claim.",
+        "blocks-claimed", _I, "This node claimed address blocks from the shared pool, to lease from them.",
+        blocks="their indices",
+    ),
+    _event(
+        "blocks-given-up", _I, "This node returned unused address blocks to the shared pool.", blocks="their indices",
+    ),
+    _event(
+        "block-lost", (_I, _W), "This node lost an address block to a peer that also claimed it.",
         "Expected after a partition heals. If it recurs, look for a one-way link or two swarms with the same pool.",
         block=BLOCK,
     ),
     _event(
         "registry-away", _W,
-        "etcd is unavailable. The node can use its blocks until their claims expire.",
+        "etcd is unavailable. The node can use its address blocks until its claims on them expire in etcd.",
         "Check that etcd is reachable and has a quorum.", because="", seconds="remaining claim lifetime",
     ),
     _event(
-        "registry-degraded", _W, "etcd keeps this node's claims alive, but a write failed or an endpoint is unusable.",
+        "registry-degraded", _W,
+        "etcd keeps this node's claims on address blocks alive, but a write failed or an endpoint is unusable.",
         "Check `etcdctl alarm list` and `etcdctl member list`.", because="",
     ),
     _event(
         "dhcp-port-shared", _W, "Another DHCP server has UDP port 67 open on all interfaces.",
-        "Make sure that it does not serve this one (dnsmasq: `no-dhcp-interface`).", interface="",
+        "Make sure that it does not serve this client interface (dnsmasq: `no-dhcp-interface`).", interface="",
     ),
     _event("registry-back", _W, "etcd is available again.", seconds="duration of the outage"),
     _event(
-        "leases-moved", (_I, _W), "A block with active leases was lost to another node's claim.", block=BLOCK,
-        leases=LEASES
+        "leases-moved", (_I, _W), "An address block with active leases was lost to a peer that also claimed it.",
+        block=BLOCK, leases=LEASES,
     ),
     _event(
         "promise-lapsed", _W,
-        "A claim expired before it could be refreshed. The block is suspended until it is claimed again.",
+        "This node's claim on an address block expired before it could be refreshed. The block is suspended until it "
+        "is claimed again.",
         "Check the server interface.", block=BLOCK,
     ),
     _event(
         "clock-stood-still", _W,
-        "The host was suspended or its clock was stepped, so its claims are treated as expiring earlier.",
+        "The host was suspended or its clock was stepped, so its claims on address blocks are treated as expiring "
+        "earlier.",
         seconds="size of the time jump",
     ),
     _event(
-        "block-orphaned", _I, "A peer's claim expired. Its block is not reused while leases in it may be valid.",
-        block=BLOCK, seconds="hold time",
+        "block-orphaned", _I,
+        "A peer's claim on an address block expired. The block is not reused while leases in it may be valid.",
+        block=BLOCK, seconds="how long the block is not reused",
     ),
     _event(
-        "block-adopted", _W, "This node adopted an unreachable owner's block so that its clients can renew.",
-        block=BLOCK, leases=LEASES, held_seconds="",
+        "block-adopted", _W, "This node took over an unreachable peer's address block so that its clients can renew.",
+        block=BLOCK, leases=LEASES, held_seconds="how long no new address is leased from it",
     ),
     _event(
         "block-taken-over", _I,
-        "This node, a replica, now announces a block in place of an owner that stopped or that it precedes.",
-        block=BLOCK, leases=LEASES, promised_seconds="claim lifetime",
+        "This node became the owner of an address block whose leases it replicates, because the previous owner "
+        "stopped or has lower precedence.",
+        block=BLOCK, leases=LEASES, promised_seconds="lifetime of the claim on the block",
     ),
     _event(
-        "block-handed-over", _I, "This node is stopping, and a replica has stored all leases of the block.",
-        block=BLOCK, leases=LEASES,
+        "block-handed-over", _I,
+        "This node is stopping, and a peer has stored all leases of one of its address blocks.", block=BLOCK,
+        leases=LEASES,
     ),
     _event(
-        "pool-full", _W, "Clients are waiting for an address, and no block is free.",
+        "pool-full", _W, "Clients are waiting for an address, and no address block of the pool is free.",
         "Use a larger pool, shorter leases or smaller blocks.", pool="", waiting="number of clients", advice="",
     ),
     _event(
         "peer-unreachable", _W, "A failover partner or replica no longer acknowledges messages.",
-        "Check the node and the server link. If it is off for good, run ddhcpctl peer-down.",
+        "Check the node and the network between servers. If it is off for good, run ddhcpctl peer-down.",
         address=PEER, node_id="", name=NAME,
     ),
-    _event("peer-reachable", _I, "An unreachable peer acknowledges again.", address=PEER, node_id="", name=NAME),
     _event(
-        "peer-declared-down", _W, "A peer counts as down; its free addresses are taken over after the lead time.",
-        address=PEER, node_id="", name=NAME, by="operator, timer or registry",
+        "peer-reachable", _I, "An unreachable peer acknowledges replication messages again.", address=PEER, node_id="",
+        name=NAME,
+    ),
+    _event(
+        "peer-declared-down", _W,
+        "A peer counts as down; its free addresses are taken over after `failover.lead-time` (MCLT).", address=PEER,
+        node_id="", name=NAME, by="operator, timer or registry (etcd)",
     ),
     _event(
         "addresses-taken-over", _I, "This node now allocates the free addresses of a peer that is down.",
         block=BLOCK, addresses="count",
     ),
     _event(
-        "store-outdated", _W, "The store was lost or rolled back. The node recovers its leases from its peers.",
-        "It allocates its former free addresses again after the lead time.",
+        "store-outdated", _W, "The lease store was lost or rolled back. The node recovers its leases from its peers.",
+        "It allocates its former free addresses again after `failover.lead-time` (MCLT).",
     ),
     _event(
         "peer-up", _I, "A peer was discovered, or returned after a timeout.",
@@ -218,13 +240,15 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "peer-down", _I,
-        "A peer sent nothing for three block timeouts or refresh intervals. Its claims stay valid until they expire.",
-        "Check the peer and the server link. Unlike `peer-declared-down`, this starts no takeover.",
+        "A peer sent nothing for three times `block-timeout` or its announcement interval. Its claims on address "
+        "blocks stay valid until they expire.",
+        "Check the peer and the network between servers. Unlike `peer-declared-down`, this starts no takeover.",
         address=PEER, node_id="", name=NAME,
     ),
     _event(
-        "peer-incompatible", _W, "A peer requires a newer protocol version, and is treated as a classic node.",
-        "Upgrade this node.", software="",
+        "peer-incompatible", _W,
+        "A peer requires a newer protocol version, and is treated like the C daemon ddhcpd, without lease replication.",
+        "Upgrade this node.", software="the peer's version",
     ),
     _event(
         "peer-plan-differs", _W,
@@ -236,11 +260,15 @@ EVENTS: tuple[LogEvent, ...] = (
         "Compare ddhcpctl options on both.", address="its IPv4 address", link=LINK,
     ),
     # --- links
-    _event("server-link-up", _I, "The server interface is up.", interface=""),
-    _event("server-link-down", _W, "The server interface is down or unusable.", interface="", because=""),
+    _event("server-link-up", _I, "The interface for traffic between servers is up.", interface=""),
     _event(
-        "server-interface-missing", _W, "The server interface does not exist yet. The daemon waits for it.",
-        interface="", advice="",
+        "server-link-down", _W, "The interface for traffic between servers is down or unusable.", interface="",
+        because="",
+    ),
+    _event(
+        "server-interface-missing", _W,
+        "The interface for traffic between servers does not exist yet. The daemon waits for it.", interface="",
+        advice="",
     ),
     _event("client-link-up", _I, "A client interface is up and being served.", interface=""),
     _event("client-link-down", _W, "A client interface is down or unusable.", interface="", because=""),
@@ -250,18 +278,22 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "pool-elsewhere", _W,
-        "A client interface's network does not overlap the pool.",
+        "A client interface's network does not overlap the address pool.",
         "Add a [[subnet]] for it, or check network (-N) and the interface's address.", interface="", network=NETWORK,
         pool="",
     ),
     _event(
         "network-too-small", _W,
-        "A client interface's network is smaller than a block, so its clients get addresses from the whole pool.",
-        "Add a [[subnet]] for it.", interface="", network=NETWORK, block_size="",
+        "A client interface's network is smaller than one address block, so its clients get addresses from the whole "
+        "pool.",
+        "Add a [[subnet]] for it.", interface="", network=NETWORK, block_size="addresses per block",
     ),
     _event("send-failed", _W, "A datagram could not be sent.", error=""),
     # --- the store
-    _event("resumed", _I, "Blocks and leases were restored from the store at startup.", blocks="count", leases=LEASES),
+    _event(
+        "resumed", _I, "Address blocks and leases were restored from the lease store at startup.", blocks="count",
+        leases=LEASES,
+    ),
     _event(
         "store-failed", _E,
         "A write to the lease store failed and will be retried. ACKs that depend on it are withheld.",
@@ -269,7 +301,7 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "store-process-ended", _E,
-        "The store writer process died, so the daemon exits with status 1.",
+        "The process that writes the lease store died, so the daemon exits with status 1.",
         "Check for an out-of-memory kill. Let a service manager restart the daemon.", because="",
     ),
     _event("store-recovered", _W, "The lease store is writable again.", seconds="duration of the outage"),
@@ -285,20 +317,20 @@ EVENTS: tuple[LogEvent, ...] = (
         "Check what modifies the state directory.", leases=LEASES,
     ),
     # --- running
-    _event("started", _I, "The daemon started.", version="", pool="", block_size=""),
+    _event("started", _I, "The daemon started.", version="", pool="", block_size="addresses per block"),
     _event(
-        "stopping", _I, "The daemon is flushing its leases to replicas and shutting down.",
+        "stopping", _I, "The daemon is sending pending lease updates to its peers and shutting down.",
         signal="cause of the shutdown",
     ),
     _event("stopped", _I, "The daemon stopped."),
     _event(
-        "config-changed", _I, "A change of the shared configuration took effect.",
+        "config-changed", _I, "A change of the configuration shared by all nodes took effect.",
         version="version of the latest change", by="node on which it was made", entries="number of shared entries",
     ),
     _event(
         "config-conflict", _W, "Two nodes edited an entry of the shared configuration concurrently.",
-        "ddhcpctl config status shows both values.", entry="the entry", winner="node whose edit is in force",
-        loser="node whose edit was replaced",
+        "ddhcpctl config status shows both values.", entry="the setting, subnet, class or reservation",
+        winner="node whose edit is in force", loser="node whose edit was replaced",
     ),
     _event(
         "config-corrupt", _E, "The stored shared configuration is unreadable. The node fetches it from its peers.",
@@ -309,7 +341,7 @@ EVENTS: tuple[LogEvent, ...] = (
         applied="changed keys that took effect", needs_restart="changed keys that need a restart",
     ),
     _event(
-        "reload-failed", _E, "A reload failed. The previous configuration stays active.",
+        "reload-failed", _E, "A configuration reload failed. The previous configuration stays active.",
         "ddhcp --check-config lists all errors.", because="the first error",
         problems="number of errors",
     ),
@@ -320,7 +352,7 @@ EVENTS: tuple[LogEvent, ...] = (
         of="the event", lines="number of suppressed lines",
     ),
     _event("hook-failed", _E, "The hook command could not be run.", command="", error=""),
-    _event("hook-killed", _W, "A hook timed out and was killed.", pid="", seconds="the limit"),
+    _event("hook-killed", _W, "A hook command timed out and was killed.", pid="", seconds="the time limit"),
     _event(
         "hook-dropped", _W,
         "A hook call was dropped because the queue is full. Logged again each time the total doubles.",
@@ -328,17 +360,19 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "hooks-unfinished", _W, "The daemon stopped with hook calls outstanding.",
-        waiting="calls that were never run", running="hooks still running",
+        waiting="number of calls that were never run", running="number of hooks still running",
     ),
     _event(
-        "names-failed", _E, "The hosts file cannot be written. Writing is retried.",
+        "names-failed", _E, "The hosts file of client names (`names.file`) cannot be written. Writing is retried.",
         "Create its directory, and give the daemon's user write access.", path="", error="",
     ),
     _event(
         "ddns-failed", _W, "A dynamic DNS update failed. It is retried until it succeeds.",
-        "Follow the advice in the error field.", error="", backlog="names that wait for an update",
+        "Follow the advice in the error field.", error="", backlog="number of names that wait for an update",
     ),
-    _event("ddns-recovered", _I, "Dynamic DNS updates succeed again.", backlog="names that wait for an update"),
+    _event(
+        "ddns-recovered", _I, "Dynamic DNS updates succeed again.", backlog="number of names that wait for an update",
+    ),
     _event(
         "ddns-conflict", _W, "A DNS name belongs to a static record or to another client, and was left unchanged.",
         "Rename the client, or delete the record if it is obsolete.", name="", address="", mac="",
@@ -349,8 +383,8 @@ EVENTS: tuple[LogEvent, ...] = (
         changes="whether write requests are enabled",
     ),
     _event(
-        "http-closed", _W, "HTTP listens on a non-loopback address without a token, so all requests are denied.",
-        advice=""
+        "http-closed", _W,
+        "HTTP listens on a non-loopback address without an access token, so all requests are denied.", advice="",
     ),
     _event("http-error", _E, "An error occurred in the HTTP server.", error="", where=WHERE),
     _event(
