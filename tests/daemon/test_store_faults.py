@@ -393,6 +393,7 @@ def test_a_full_disk_fails_the_commit_and_nothing_else(small_disk: Path) -> None
     assert sorted(remembered(small_disk / "s.sqlite")[1]) == [1, 3000]
 
 
+@pytest.mark.slow  # remounting needs real root
 def test_a_read_only_disk_is_refused_at_start_in_one_line(small_disk: Path) -> None:
     subprocess.run(["mount", "-o", "remount,ro", small_disk], check=True)
     with pytest.raises(StartError, match="ead-only"):

@@ -138,6 +138,7 @@ def test_a_full_disk(site: Site) -> None:
 
 
 @pytest.mark.usefixtures("reader")
+@pytest.mark.slow  # remounting needs real root
 def test_a_disk_that_becomes_read_only(site: Site) -> None:
     filler = fill(site.disk)
     while_it_fails(site)

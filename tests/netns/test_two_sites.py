@@ -12,10 +12,12 @@ import pytest
 
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import ask
+from ddhcp.testbed import layout
 from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.sites import Sites
 from ddhcp.testbed.waiting import wait_until
+from support.machine import run
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
@@ -87,3 +89,36 @@ def test_a_node_that_stops_hands_its_blocks_to_another_site(sites: Sites) -> Non
     mesh.clients.roam(client, 1)
     mesh.clients.renew(client)
     assert mesh.wait_for_event(client, GRANTED, PATIENCE_S, since=seen).address == before
+
+
+def test_a_site_with_its_own_subnet_serves_after_a_restart_and_while_cut_off(
+    make_mesh: Callable[[int], Mesh], tmp_path: Path
+) -> None:
+    sites = Sites(make_mesh(2), tmp_path, "10.9", [0])
+    mesh, days_s = sites.mesh, 3 * 86400
+    sites.start_member(0)
+    file = tmp_path / "sites.toml"
+    file.write_text(f'network = "10.0.0.0/16"\n[dhcp]\nlease-time = {days_s}\n')
+
+    def start(realm: int) -> None:
+        store = str(tmp_path / f"store{realm}")
+        sites.start_node(realm, "-F", str(file), "--store", store)
+        mesh.wait_for_blocks(PATIENCE_S)
+
+    for realm in SITES:
+        address = ("ip", "-n", layout.node_namespace(realm), "address")
+        run(*address, "flush", "dev", layout.CLIENT_INTERFACE)
+        run(*address, "add", f"10.0.{realm}.1/26", "dev", layout.CLIENT_INTERFACE)
+        start(realm)
+    first = mesh.wait_for_event(mesh.join(1, UDHCPC), GRANTED, PATIENCE_S)
+    blocks = set(mesh.nodes[1].blocks())
+    mesh.nodes[1].stop()
+    start(1)
+    wait_until(lambda: blocks & set(mesh.nodes[1].blocks()), PATIENCE_S, "its former block")
+    second = mesh.wait_for_event(mesh.join(1, UDHCPC), GRANTED, PATIENCE_S)
+    run("ip", "address", "flush", "dev", layout.server_port(1))
+    third = mesh.wait_for_lease(mesh.join(1, UDHCPC), PATIENCE_S)
+    addresses = {first.address, second.address, third}
+    assert len(addresses) == 3
+    assert all(str(address).startswith("10.0.1.") for address in addresses), addresses
+    assert second.lease_s == days_s
