@@ -46,7 +46,7 @@ class ConflictDetector(Component):
 
     def needs_probe(self, exchange: Exchange, address: int, before: Lease | None, now: float) -> bool:
         """Return whether an offer of ``address``, whose latest binding is ``before``, must wait for a probe."""
-        if self._is_probe_required(exchange, address, before) and self._probes.user(address, now) != NOBODY:
+        if self._probes.user(address, now) != NOBODY and self._is_probe_required(exchange, address, before):
             return True
         return self._probes.is_awaited(address)
 

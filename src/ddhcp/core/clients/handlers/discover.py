@@ -49,7 +49,8 @@ class DiscoverHandler(Component):
         ):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "checking", "who-uses-it", lease.address)
             return
-        lease = self._allocator.lease_of(exchange, now)
+        if lease is not None:
+            lease = self._allocator.lease_of(exchange, now)
         if policy.reserved is not None:
             has_it = lease is not None and lease.state in ASSIGNED and lease.address == policy.reserved
             if not has_it and self._reserved.offer(exchange, policy.reserved, now):
