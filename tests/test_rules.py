@@ -1,4 +1,4 @@
-"""Every rule in tests/rules.md is shown by a test, and every rule that code or tests name is there."""
+"""Every rule in tests/rules.md is shown by a test, and the source does not cite their numbers."""
 
 from __future__ import annotations
 
@@ -55,13 +55,12 @@ def test_each_section_that_demands_it_is_cited_by_a_test(rule: str) -> None:
     assert [each for each in DEMANDED[rule] if not re.search(rf"{re.escape(each)}(?!\d|\.\d)", text)] == []
 
 
-def test_every_rule_that_the_code_names_is_there() -> None:
+def test_the_source_cites_no_rule_numbers() -> None:
     named = set()
     for path in (HERE.parent / "src").rglob("*.py"):
         for numbers in re.findall(r"\brules? ((?:[A-Z]\d+(?:, | and )?)+)", path.read_text()):
             named |= set(re.findall(r"[A-Z]\d+", numbers))
-    assert named
-    assert named - {rule for rule, *_ in ROWS} == set()
+    assert named == set(), "cite the RFC section instead"
 
 
 def test_each_case_of_keas_has_a_counterpart_or_a_reason() -> None:

@@ -103,9 +103,8 @@ class StoredLease:
     (16 bytes, b"" for this node). ``term_s``: the client's full lease time. ``is_pending``: no replica has stored the
     binding yet. ``has_agreed``: this node has agreed to end the binding, and does not renew it.
 
-    Not every renewal is written: a row says for how long the binding may be prolonged without another write. Such
-    renewals are of at most ``granted_s`` seconds each and end at ``held_until`` at the latest. So after a crash at an
-    unknown moment the client may believe in its lease until :meth:`latest_end`, and no longer.
+    Not every renewal is persisted. A row covers renewals of at most ``granted_s`` seconds that end by ``held_until``,
+    so after a crash the lease may run until :meth:`latest_end`.
     """
 
     address: int

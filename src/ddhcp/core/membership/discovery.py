@@ -183,7 +183,6 @@ class PeerDiscovery(Component):
             peer.restarted_at = now if peer.is_ddhcp else -math.inf
             peer.joined_at = now if now > self._context.link_up_at + ANSWERED_WITHIN_S else -math.inf
         peer.is_ddhcp, peer.awaited_until = True, -math.inf
-        peer.version = min(VERSION, message.highest)
         peer.capabilities = message.capabilities
         peer.incarnation = message.incarnation
         self._compare(message.plan, peer)

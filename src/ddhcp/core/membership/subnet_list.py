@@ -92,7 +92,7 @@ def _nested(one: dict[Network, SubnetEntry], other: dict[Network, SubnetEntry]) 
     subnet_at = finder(subnets)
     for network, entry in one.items():
         at = subnet_at(network.prefix)
-        # The network of a link in a common prefix is that node's own affair.
+        # Link networks inside a common prefix may differ between nodes.
         outer = subnets[at] if at is not None else prefix if entry.is_configured or entry.is_prefix else None
         if network not in other and outer is not None and network.prefix in outer and network.last in outer:
             yield network, outer

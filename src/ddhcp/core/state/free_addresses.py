@@ -15,7 +15,7 @@ _crc32: Final = zlib.crc32  # compiled code would look it up at every call
 
 
 class FreeAddresses:
-    """The part of the lease table that knows its blocks, and which of their addresses anybody may get.
+    """Base class of the lease table that holds its blocks and indexes their free dynamic addresses.
 
     Blocked addresses (network, broadcast, server, router) and reserved ones are never free. A tainted one may be in
     use without a lease, and is probed before it is offered. ``changed_zones``: those whose free addresses have changed.
@@ -133,7 +133,7 @@ class FreeAddresses:
         self._tainted.update(self._blocks[index].free)
 
     def untaint(self, address: int) -> None:
-        """Record that nobody answered a probe."""
+        """Record that a probe found an address unused."""
         self._tainted.discard(address)
 
     # --- queries ----------------------------------------------------------------------------------

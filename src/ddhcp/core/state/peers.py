@@ -39,7 +39,7 @@ class Peer:
     ``order``: its byte order in lease messages, None if unknown.
     ``is_ddhcp``: it has sent a HELLO, so it runs ddhcp.
     ``hello_count``, ``hello_at``: the number of HELLO requests to it, and the time of the last.
-    ``version``, ``capabilities``, ``incarnation``, ``software``, ``name``: from its HELLO.
+    ``capabilities``, ``incarnation``, ``software``, ``name``: from its HELLO.
     ``restarted_at``: when its incarnation last changed.
     ``joined_at``: when it joined or restarted; minus infinity if that was before this node started.
     ``has_left``: it has announced its shutdown.
@@ -78,7 +78,6 @@ class Peer:
     refresh_s: float = 0.0
     refreshes: int = 0
     refreshes_lost: int = 0
-    version: int = 0
     capabilities: int = 0
     incarnation: bytes = b""
     restarted_at: float = -math.inf
@@ -435,7 +434,3 @@ class Peers:
     def get(self, address: bytes) -> Peer | None:
         """Return the peer at ``address``, if it is known."""
         return self._peers.get(address)
-
-    def ours(self, heard_since: float) -> list[Peer]:
-        """Return the ddhcp peers that have sent a message since ``heard_since``."""
-        return [peer for peer in self._peers.values() if peer.is_ddhcp and peer.heard_at >= heard_since]
