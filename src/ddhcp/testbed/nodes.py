@@ -61,6 +61,13 @@ class Node:
         """The daemon's answer to a request without arguments. Raises :class:`ddhcp.ctl.connection.CtlError`."""
         return b"".join(ask(self.socket, Request(command))).decode()
 
+    def is_responding(self) -> bool:
+        """Return whether the daemon answers on its control socket."""
+        try:
+            return bool(self.ask(Command.STATISTICS))
+        except CtlError:
+            return False
+
     def _own_rows(self) -> list[dict[str, int]]:
         rows = parse_blocks(self.ask(Command.SHOW_BLOCKS))["blocks"]
         assert isinstance(rows, list)

@@ -17,6 +17,7 @@ from ddhcp.core.state.context import CLAIM_SLACK_S
 from ..faults import WallClock
 from ..mesh import Mesh
 from ..nodes import Node
+from ..waiting import wait_until
 from . import LEASE_S, REALMS
 from .fault_injection import FaultInjector
 from .verdict import Verdict
@@ -135,10 +136,12 @@ class Nodes:
         self._contested = contested
 
     def _stop(self, realm: int) -> None:
-        status = self._mesh.nodes[realm].stop()
+        node = self._mesh.nodes[realm]  # if it was started a moment ago, it does not handle SIGTERM yet
+        wait_until(lambda: node.is_responding() or not node.running, START_PATIENCE_S, f"a response from node {realm}")
+        status = node.stop()
         if status != 0:
             self._verdict.fail(f"node {realm} ended with status {status} when asked to stop")
-        self._read_log(realm, self._mesh.nodes[realm])
+        self._read_log(realm, node)
 
     def finish(self) -> list[str]:
         """End any active fault, stop the nodes and return their memory summaries."""
