@@ -17,7 +17,7 @@ from ..state.peers import Peer
 FEW_FREE: Final = 4  # addresses are scarce when fewer than one in so many is free
 REPORT_GAP_S: Final = 1.0  # between a node's reports, for each peer: the swarm sends about one a second at most
 FULL_REPORT_GAPS: Final = 10  # unchanged counts are repeated, in case of loss, after so many gaps
-FULL_REPORT_S: Final = 600.0  # but no sooner than this
+FULL_REPORT_S: Final = 3600.0  # but no sooner than this
 RECOUNT_S: Final = 2.0  # the sums over all peers are cached this long
 MAX_REPORTED: Final = 1 << 18  # counts held for all peers together
 
