@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import heapq
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Final
 
 from .lease import TAKEN, Lease
 
-LATER_PERIOD_S: Final = 16  # width of the time buckets for restored bindings
+LATER_PERIOD_S: Final = 16  # width of the time buckets
 
 _heappush: Final = heapq.heappush  # avoids an attribute lookup in compiled code
 
@@ -20,44 +20,39 @@ class ExpiryQueue:
     def __init__(self, at: Callable[[int], Lease | None]) -> None:
         self._at = at
         self._ends: list[tuple[float, int]] = []
-        # Restored bindings by time bucket, and the earliest expiry of each bucket. They enter the heap when due, which
-        # speeds up startup.
+        # Bindings wait in time buckets, at a fraction of the memory of a heap entry, until the first of one is due.
         self._later: dict[int, list[Lease]] = {}
+        self._earliest: dict[int, float] = {}
         self._later_from: list[tuple[float, int]] = []
 
     def add(self, lease: Lease) -> None:
         """Schedule the expiry of a new or changed binding."""
         # A renewal keeps the earlier entry, which is requeued when it surfaces.
-        if lease.scheduled_at == 0.0 or lease.expires_at < lease.scheduled_at:
-            lease.scheduled_at = lease.expires_at
-            _heappush(self._ends, (lease.expires_at, lease.address))
+        if lease.scheduled_at and lease.scheduled_at <= lease.expires_at:
+            return
+        at = lease.scheduled_at = lease.expires_at
+        period = int(at) // LATER_PERIOD_S
+        self._later.setdefault(period, []).append(lease)
+        if at < self._earliest.get(period, math.inf):
+            self._earliest[period] = at
+            _heappush(self._later_from, (at, period))
 
-    def restore(self, leases: Iterable[Lease]) -> None:
-        """Schedule the expiry of bindings loaded from the store. Call :meth:`end_restoring` afterwards."""
-        latest = -1
-        of_period: list[Lease] = []
-        for lease in leases:
-            lease.scheduled_at = lease.expires_at
-            period = int(lease.expires_at) // LATER_PERIOD_S
-            if period != latest or not of_period:
-                latest, of_period = period, self._later.setdefault(period, [])
-            of_period.append(lease)
-
-    def end_restoring(self) -> None:
-        """Queue the time buckets of the restored bindings."""
-        for period, leases in self._later.items():
-            earliest = math.inf
-            for lease in leases:
-                if lease.scheduled_at < earliest:
-                    earliest = lease.scheduled_at
-            _heappush(self._later_from, (earliest, period))
+    def _open_bucket(self, period: int) -> None:
+        """Move the bindings of a bucket into the heap, or on to a later bucket if they have been renewed."""
+        self._earliest.pop(period, None)
+        for lease in self._later.pop(period, []):
+            if not lease.scheduled_at or int(lease.scheduled_at) // LATER_PERIOD_S != period:
+                continue
+            if int(lease.expires_at) // LATER_PERIOD_S > period and self._at(lease.address) is lease:
+                lease.scheduled_at = 0.0
+                self.add(lease)
+            else:
+                _heappush(self._ends, (lease.scheduled_at, lease.address))
 
     def pop(self, now: float) -> Lease | None:
         """Remove and return the next expired binding, or None."""
         while self._later_from and self._later_from[0][0] <= now:
-            for each in self._later.pop(heapq.heappop(self._later_from)[1]):
-                if each.scheduled_at:
-                    _heappush(self._ends, (each.scheduled_at, each.address))
+            self._open_bucket(heapq.heappop(self._later_from)[1])
         while self._ends and self._ends[0][0] <= now:
             at, address = heapq.heappop(self._ends)
             lease = self._at(address)

@@ -393,7 +393,7 @@ class LeaseTable(FreeAddresses):
                 self._prefer_latest(subnet, lease)
             if lease.state is DECLINED:
                 subnet.quarantine(lease.address, lease.expires_at)
-        self._expiries.restore(leases)
+            self._expiries.add(lease)
         self._size += len(leases)
 
     def _prefer_latest(self, subnet: SubnetLeases, lease: Lease) -> None:
@@ -408,7 +408,6 @@ class LeaseTable(FreeAddresses):
         for block in self._blocks.values():
             self._unfile_block(block)
             self._file_block(block)
-        self._expiries.end_restoring()
 
     def remember(self, former: Lease) -> None:
         """Enter the last client of a free address."""
