@@ -92,7 +92,7 @@ class SendDhcp:
         self.binding = binding
 
 
-@dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
+@dataclass(slots=True, init=False, unsafe_hash=True)  # not frozen: created on the packet path
 class ProbeAddress:
     """Send an ARP probe (RFC 5227) for ``address`` on client interface ``link``; if that is "", an ICMP echo request.
 
@@ -102,6 +102,11 @@ class ProbeAddress:
     link: str
     address: int
     timeout_s: float
+
+    def __init__(self, link: str, address: int, timeout_s: float) -> None:
+        self.link = link
+        self.address = address
+        self.timeout_s = timeout_s
 
 
 @dataclass(slots=True, frozen=True)

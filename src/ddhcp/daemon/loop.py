@@ -311,6 +311,7 @@ class Loop:
                 self._guard.run(key.data, boot_time())
         if is_behind:
             self._guard.run(self._links.process_backlog, boot_time())
+        self._guard.run(self._wake, boot_time())  # replication is due at once, and shares this commit
         self._effect_runner.flush()
         self._links.flush()
         if self._hooks is not None:

@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from typing import NoReturn, Protocol
 
 from .. import libc, syscalls
-from ..core.effects import Key, StoreEffect, key_of
+from ..core.effects import StoreEffect, key_of
 from ..threads import shorten_switch_interval
 from .changes import pack, unpack
 from .database import Handover, SqliteStore
@@ -205,20 +205,25 @@ def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writ
     if not (handover := _receive(sock)):
         return
     store = take_over(marshal.loads(handover))
-    unwritten: dict[Key, StoreEffect] = {}
+    unwritten: list[StoreEffect] = []
     while True:
         is_retry = bool(unwritten) and not select.select([sock], [], [], RETRY_S)[0]
         if not is_retry:
             if not (size := _receive(sock)):
                 break
-            unwritten |= {key_of(row): row for row in unpack(os.pread(memory, _SIZE.unpack(size)[0], 0))}
+            unwritten = _merged(unwritten, unpack(os.pread(memory, _SIZE.unpack(size)[0], 0)))
         error, is_first, seconds = _commit(store, unwritten)
         if error is None:
-            unwritten = {}
+            unwritten = []
         with contextlib.suppress(BrokenPipeError):  # the next receive detects the disconnect
             sock.send(marshal.dumps((is_retry, error, is_first, seconds)))
     _commit(store, unwritten)
     store.disconnect()
+
+
+def _merged(failed: list[StoreEffect], batch: list[StoreEffect]) -> list[StoreEffect]:
+    """Return a batch together with the failed rows that it does not supersede."""
+    return list({key_of(row): row for row in failed + batch}.values()) if failed else batch
 
 
 def _receive(sock: socket.socket) -> bytes:
@@ -229,13 +234,13 @@ def _receive(sock: socket.socket) -> bytes:
         return b""
 
 
-def _commit(store: Writable, rows: dict[Key, StoreEffect]) -> tuple[str | None, bool, float]:
+def _commit(store: Writable, rows: list[StoreEffect]) -> tuple[str | None, bool, float]:
     """Commit the rows; return the error, whether the store was recreated, and the duration in seconds."""
     if not rows:
         return None, False, 0.0
     began = time.perf_counter()
     try:
-        is_first = store.commit(rows.values())
+        is_first = store.commit(rows)
     except Exception as error:  # any error fails the batch, and the writer must survive it
         return (str(error) or type(error).__name__)[:_MAX_ERROR_CHARACTERS], False, 0.0
     return None, is_first, time.perf_counter() - began
