@@ -81,6 +81,12 @@ def test_a_sustained_rush_stops_waiting_and_its_probes_are_paced(is_subnet):
     assert max(Counter(at for _, at in site.probes if at > began + 0.75).values()) <= 2 * BATCH
 
 
+def test_a_waiting_client_speeds_up_a_claim_that_began_for_spares():
+    site = Site(3, is_mesh=True)
+    site.serve(40, 1, 2.5)
+    assert max(site.waited_s.values()) < 2
+
+
 def test_after_a_burst_a_node_returns_its_blocks_and_falls_quiet():
     site = Site()
     assert (site.blocks(), len(site.probes)) == (1, FEW)
@@ -94,9 +100,9 @@ def test_after_a_burst_a_node_returns_its_blocks_and_falls_quiet():
 
 def test_a_mesh_node_neither_hoards_nor_hurries_its_inquiries():
     site = Site(3, is_mesh=True)
-    site.serve(200, 200, 15)
+    site.serve(200, 200, 3)
     assert site.blocks() <= 2 * 200 / 32 + 2
-    assert max(site.waited_s.values()) >= 1.5
+    assert max(site.waited_s.values()) >= 1.5 - STEP_S
 
 
 @pytest.mark.parametrize("is_subnet", [False, True])

@@ -91,8 +91,12 @@ class Inquirer(Component):
             elif waiting and not (self._table.claiming or self._leases.free_count or self._is_pool_full):
                 self._is_pool_full = True
                 self._log_full(waiting)
-        if now >= self._hurried_at + LAN_BURST_GAP_S and supply.is_lan_burst(now):
-            self._hurry(now)
+        if wanted or now >= self._hurried_at + LAN_BURST_GAP_S:
+            # Between partners, shares and consent prevent double claims; the inquiries only back them up.
+            if supply.is_lan_burst(now) and self._context.assumes_partition:
+                self._hurry(LAN_BURST_GAP_S, now)
+            elif waiting:
+                self._hurry(SOON_GAP_S, now)
         if supply.retry_at < self._retries.at(zone) and (waiting or zone not in self._demand.full):
             self._retries.set(zone, supply.retry_at)
 
@@ -132,16 +136,14 @@ class Inquirer(Component):
     def _has_listened(self, now: float) -> bool:
         return now - self._context.link_up_at >= LISTENED_S
 
-    def _hurry(self, now: float) -> None:
-        """Speed up the claims of free blocks. Between partners it is shares and consent that prevent double claims."""
+    def _hurry(self, gap_s: float, now: float) -> None:
+        """Shorten the interval between the remaining inquiries for free blocks."""
         self._hurried_at = now
-        if not self._context.assumes_partition or not self._has_listened(now):
-            return
         for block in self._table.claiming.values():
-            if block.was_free and block.inquiry_gap_s > LAN_BURST_GAP_S:
-                block.inquiry_gap_s = LAN_BURST_GAP_S
+            if block.was_free and block.inquiry_gap_s > gap_s and self._has_listened(block.claimed_since):
+                block.inquiry_gap_s = gap_s
                 if block.claim_count:
-                    block.next_inquiry_at = min(block.next_inquiry_at, now + LAN_BURST_GAP_S)
+                    block.next_inquiry_at = min(block.next_inquiry_at, now + gap_s)
                     self._next_at = min(self._next_at, block.next_inquiry_at)
 
     def begin(self, blocks: Iterable[Block], now: float, gap_s: float = math.inf, *, were_free: bool = False) -> None:

@@ -1,4 +1,4 @@
-"""Clients for which there is no address yet: they are remembered, so that each is offered one as soon as there is."""
+"""Queue the clients for which no address is free, so that they get an offer without retransmitting."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import logging
 import math
 from collections.abc import Callable
 from dataclasses import dataclass
-from itertools import islice
 from operator import itemgetter
 from typing import Final
 
@@ -19,8 +18,9 @@ from ..exchange import Exchange, Exchanges
 from ..replies import ReplySender, relayed
 
 WAIT_LIFETIME_S: Final = 30.0  # a live client repeats its DISCOVER sooner
-MAX_WAITING: Final = 16384  # new clients remembered: an avalanche at one node; the others are as many as addresses
-BORROW_EVERY_S: Final = 1.0  # other nodes are asked for free addresses,
+MAX_WAITING: Final = 16384  # new clients; known ones are bounded by the lease table
+BORROW_EVERY_S: Final = 1.0  # between requests to peers; doubles while no client retransmits or is served
+MAX_BORROW_EVERY_S: Final = 8.0
 
 
 @dataclass(slots=True)
@@ -30,7 +30,7 @@ class _Client:
 
 
 class WaitQueue(Component):
-    """Who waits, by subnet, in the order in which they came, but that clients that were there before go first."""
+    """FIFO queues by zone, in which known clients precede new ones."""
 
     def __init__(
         self,
@@ -47,9 +47,10 @@ class WaitQueue(Component):
         self._replies = replies
         self._queues: dict[tuple[int, bool], dict[bytes, _Client]] = {}  # by zone and whether they are new; by identity
         self._borrow_at = math.inf
+        self._borrow_every_s = BORROW_EVERY_S
 
     def add(self, exchange: Exchange, now: float) -> bool:
-        """Remember a client; false if there are too many."""
+        """Queue a client. Returns False if the queue is full."""
         self._context.count("dhcp.no_address")
         zone = exchange.policy.zone
         is_new = not self._rate_limits.is_known(exchange.chaddr, zone)
@@ -67,23 +68,24 @@ class WaitQueue(Component):
             )  # fmt: skip
         clients[exchange.key] = _Client(exchange, now + WAIT_LIFETIME_S)
         self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", "no-free-address")
-        self._borrow_at = min(self._borrow_at, now)
+        self._borrow_at, self._borrow_every_s = now, BORROW_EVERY_S
         return True
 
     def remove(self, exchange: Exchange) -> None:
-        """A client has been answered, or is gone."""
+        """Remove a client that was answered or has left."""
+        if not self._demand.total:
+            return
         for is_new in (False, True):
             if self._queues.get((exchange.policy.zone, is_new), {}).pop(exchange.key, None) is not None:
                 self._demand.change(exchange.policy.zone, -1)
 
     def served_elsewhere(self, exchange: Exchange, now: float) -> None:
-        """Another node has an address for a client: the next one that waits may ask for one, too."""
+        """Remove a client that got an address from a peer, and borrow for the next one at once."""
         self.remove(exchange)
-        self._borrow_at = now
+        self._borrow_at, self._borrow_every_s = now, BORROW_EVERY_S
 
     def serve(self, offer: Callable[[Exchange, float], bool], now: float) -> None:
-        """Addresses became free: have those who wait offered one, in the order they came. ``offer`` says whether there
-        was one for a client."""
+        """Call ``offer`` for the waiting clients in order. It returns whether it found an address."""
         if not self._demand.total:
             return
         for (zone, _), clients in sorted(self._queues.items(), key=itemgetter(0)):
@@ -95,23 +97,23 @@ class WaitQueue(Component):
                     break
 
     def _borrow(self, now: float) -> None:
-        """Clients wait and no block is to be had: ask other nodes for a free address. One client of each subnet asks,
-        and when it has got one the next."""
-        self._borrow_at = now + BORROW_EVERY_S
-        if not self._table.claiming:
-            for (zone, _), clients in self._queues.items():
-                for client in islice(
-                    (client for client in clients.values() if not self._is_provided_for(client.exchange)), 1
-                ):
-                    self._lending.borrow(client.exchange.request, client.exchange.link, client.exchange.key, zone, now)
+        """Ask peers for an address for the first client of each queue, unless blocks are being claimed."""
+        self._borrow_at = now + self._borrow_every_s
+        if self._table.claiming:
+            return
+        self._borrow_every_s = min(MAX_BORROW_EVERY_S, 2 * self._borrow_every_s)
+        for (zone, _), clients in self._queues.items():
+            first = next((each.exchange for each in clients.values() if not self._is_provided_for(each.exchange)), None)
+            if first is not None:
+                self._lending.borrow(first.request, first.link, first.key, zone, now)
 
     def _is_provided_for(self, exchange: Exchange) -> bool:
-        """Whether another node is claiming the block of the client's reserved address: it will offer that."""
+        """Return whether a peer is claiming the block of the client's reserved address, and will offer it."""
         reserved = exchange.policy.reserved
         return reserved is not None and self._table.state(self._context.pool.index_of(reserved)) is BlockState.TENTATIVE
 
     def deadline(self) -> float:
-        """When :meth:`run` wants to be called next; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         if not self._demand.total:
             return math.inf
         at = self._borrow_at
@@ -122,7 +124,7 @@ class WaitQueue(Component):
         return at
 
     def run(self, now: float) -> None:
-        """Forget clients that did not ask again; ask other nodes for addresses."""
+        """Drop the clients that have not retransmitted, and borrow addresses for the others."""
         if not self._demand.total:
             return
         for clients in self._queues.values():

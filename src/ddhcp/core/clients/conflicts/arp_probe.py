@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from typing import Final
 
 from ...effects import ProbeAddress
@@ -18,17 +17,19 @@ from ..exchange import Exchange
 from .proxy_arp import ProxyArpDetector
 
 MAX_CHECKS: Final = 8192  # under way at once; past that an address is offered unchecked rather than late
-FRESH_S: Final = 10.0  # so long after an address was asked for, the answer still counts
+FRESH_S: Final = 10.0  # how long a result is valid
 NOBODY: Final = b""
 ROUTED: Final = ""  # in place of a link name: probe by ICMP echo
 
-Then = Callable[[float], None]  # called with the instant at which the answer is there
+Then = Callable[[float], None]  # called with the instant at which the probe ends
 
 
-@dataclass(slots=True)
 class _Probe:
-    until: float
-    then: dict[bytes, Then]  # by who wants to know
+    __slots__ = ("then", "until")
+
+    def __init__(self, until: float) -> None:
+        self.until = until
+        self.then: dict[bytes, Then] = {}  # by client identity, b"" if none waits
 
 
 class ArpProbes(Component):
@@ -43,7 +44,7 @@ class ArpProbes(Component):
         self.configure()
 
     def configure(self) -> None:
-        """Take a changed policy."""
+        """Apply a changed policy."""
         conflicts = self._context.config.policy.conflicts
         self._is_on = conflicts.probe is not Probe.NEVER and self._context.has(Remedy.PROBING)
         self._timeout_s = conflicts.probe_timeout_s
@@ -67,22 +68,20 @@ class ArpProbes(Component):
         return address != policy.reserved and (lease is None or lease.chaddr != exchange.chaddr)
 
     def user(self, address: int, now: float) -> bytes | None:
-        """The hardware address (6 bytes) of who was found to use ``address`` lately, ``NOBODY``, or None if that is not
-        known."""
+        """Return the MAC address that answered a recent probe, ``NOBODY`` if none did, or None without a probe."""
         found = self._found.get(address)
         return found[1] if found is not None and now - found[0] <= FRESH_S else None
 
     def is_awaited(self, address: int) -> bool:
-        """Whether some client waits for the answer about ``address``."""
+        """Return whether a client waits for the probe of ``address``."""
         check = self._under_way.get(address)
         return check is not None and any(check.then)
 
     def ask(self, address: int, zone: int, now: float, then: Then, client: bytes = b"") -> None:
-        """Ask who uses ``address``, and call ``then`` when that is known; of several calls for one client the last one
-        counts. ``client``: its identity, b"" if none waits."""
+        """Probe ``address``, then call ``then``. Of several calls for one ``client`` the last counts."""
         check = self._under_way.get(address)
         if check is None:
-            check = self._under_way[address] = _Probe(now + self._timeout_s, {})
+            check = self._under_way[address] = _Probe(now + self._timeout_s)
             self._found.pop(address, None)
             self._context.count("dhcp.probes")
             for link in self.links.get(zone) or (ROUTED,):
@@ -90,15 +89,15 @@ class ArpProbes(Component):
         check.then[client] = then
 
     def note(self, address: int, user: bytes, now: float) -> None:
-        """What was found out about ``address``, if it was in another way."""
+        """Cache a result."""
         remember(self._found, address, (now, user), MAX_CHECKS)
 
     def forget(self, address: int) -> None:
-        """``address`` is about to be used: what was found out does not hold any more."""
+        """Discard the cached result of an address that is about to be used."""
         self._found.pop(address, None)
 
     def probed(self, event: AddressProbed, now: float) -> None:
-        """Take the result of a probe."""
+        """Handle the result of a probe."""
         if event.in_use and event.link != ROUTED and self._proxy_arp.is_answer_void(event, now):
             return
         if event.address in self._under_way:
@@ -111,7 +110,7 @@ class ArpProbes(Component):
             then(now)
 
     def deadline(self) -> float:
-        """When :meth:`run` wants to be called next; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         # All wait equally long, so the first is the first to end.
         at = next(iter(self._under_way.values())).until if self._under_way else math.inf
         return min(at, self._proxy_arp.deadline())

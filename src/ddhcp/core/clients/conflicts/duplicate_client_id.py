@@ -1,5 +1,7 @@
-"""Telling machines apart that look like one client: copies of one disk send one client identifier, and containers share
-the hardware address of their host, which may send no identifier at all."""
+"""Distinguish machines that look like one client.
+
+Cloned disks send the same client identifier, and containers may share the MAC address of their host.
+"""
 
 from __future__ import annotations
 
@@ -14,15 +16,14 @@ from .arp_probe import NOBODY, ArpProbes, Then
 
 
 class DuplicateClientIds(Component):
-    """A lease that was found for a client may be that of another machine. If so, that one answers for the address while
-    the client, which is looking for one, does not use it."""
+    """Probes the address of a doubtful lease. A client in DISCOVER does not use it, so a reply means another host."""
 
     def __init__(self, state: State, arp_probes: ArpProbes) -> None:
         super().__init__(state)
         self._arp_probes = arp_probes
 
     def _is_certain(self, exchange: Exchange, lease: Lease) -> bool:
-        """Whether there is nothing to doubt: the client is the lease's by identifier and hardware address."""
+        """Return whether the lease matches the client in both identifier and hardware address."""
         if lease.state not in HELD or (
             lease.chaddr == exchange.chaddr and (lease.identity == exchange.key or has_duplicate_id(lease))
         ):
@@ -30,7 +31,7 @@ class DuplicateClientIds(Component):
         return self._leases.is_reservation_holder(lease, exchange.chaddr)
 
     def is_another(self, exchange: Exchange, lease: Lease, now: float) -> bool:
-        """Whether ``lease`` is another machine's, as far as is known."""
+        """Return whether a probe has shown that ``lease`` belongs to another machine."""
         if self._is_certain(exchange, lease):
             return False
         user = self._arp_probes.user(lease.address, now)
@@ -39,8 +40,7 @@ class DuplicateClientIds(Component):
         return user is not None and user != NOBODY
 
     def find_out(self, exchange: Exchange, lease: Lease, now: float, then: Then) -> bool:
-        """Ask whose ``lease`` is, if that is in doubt and can be asked; ``then`` is called when it is known. False if
-        there is nothing to wait for."""
+        """Probe a doubtful lease, then call ``then``. Returns False if there is nothing to wait for."""
         if (
             self._is_certain(exchange, lease)
             or exchange.request.giaddr
@@ -53,7 +53,7 @@ class DuplicateClientIds(Component):
         return True
 
     def tell_apart(self, exchange: Exchange, lease: Lease) -> None:
-        """``lease`` is another machine's: from now on the client is one of its own."""
+        """Give the client an identity of its own, because ``lease`` belongs to another machine."""
         if lease.identity != exchange.key:
             return
         exchange.key = duplicate_identity(exchange.key, exchange.chaddr)

@@ -1,5 +1,4 @@
-"""Devices that answer ARP for every address (proxy ARP): some modems and routers do. What they say of an address tells
-nothing about it, and must not take the whole pool out of service."""
+"""Detect proxy ARP, so that a router that answers every probe does not take the whole pool out of service."""
 
 from __future__ import annotations
 
@@ -18,17 +17,19 @@ from ...state.limits import remember
 from ..subnets.client_policy import PolicyResolver
 
 SUSPICIOUS: Final = 3  # addresses that one device answered for; a client has one
-SAMPLES: Final = 3  # addresses from all over the network that a suspicious device is asked for
+SAMPLES: Final = 3  # scattered addresses with which a suspicious device is tested
 SAMPLE_WAIT_S: Final = 1.0  # for its answers
-MAX_DEVICES: Final = 1024  # remembered; each with as many
-MAX_ADDRESSES: Final = 1024
+MAX_DEVICES: Final = 1024
+MAX_ADDRESSES: Final = 1024  # per device
 _STRIDE: Final = 0x9E3779B1  # odd, so that its multiples pass through every address of a network
 
 
 @dataclass(slots=True)
 class _Device:
-    """``answered``: addresses that it answered for. ``suspicious_at``: how many make it suspicious. ``samples``: those
-    that it has still to answer for, to be recognised by ``until``."""
+    """A device that has ``answered`` probes.
+
+    It is tested after ``suspicious_at`` addresses, and is a proxy if it answers for all ``samples`` before ``until``.
+    """
 
     answered: dict[int, None] = field(default_factory=dict)
     suspicious_at: int = SUSPICIOUS
@@ -37,7 +38,7 @@ class _Device:
 
 
 class ProxyArpDetector(Component):
-    """Recognises them, and puts the addresses that they answered for back into service."""
+    """Recognises ARP proxies, and returns the addresses that they answered for to service."""
 
     def __init__(self, state: State, termination: Termination, policies: PolicyResolver) -> None:
         super().__init__(state)
@@ -48,7 +49,7 @@ class ProxyArpDetector(Component):
         self._tested: dict[bytes, _Device] = {}
 
     def is_answer_void(self, event: AddressProbed, now: float) -> bool:
-        """Somebody answered for an address: whether that says nothing about the address."""
+        """Record a reply, and return whether to ignore it because it comes from a proxy or belongs to a test."""
         mac = event.mac
         if mac in self._known:
             return True
@@ -70,7 +71,7 @@ class ProxyArpDetector(Component):
         return mac in self._known
 
     def _test(self, mac: bytes, device: _Device, link: ClientLink, now: float) -> None:
-        """Ask for addresses that it has no reason to have."""
+        """Probe addresses that the device is unlikely to have."""
         device.samples = self._samples(device, link)
         device.until = now + SAMPLE_WAIT_S
         if not device.samples:  # there is no other address in this network
@@ -103,11 +104,11 @@ class ProxyArpDetector(Component):
             self._termination.put_back(address, mac, now)
 
     def deadline(self) -> float:
-        """When :meth:`run` wants to be called next; infinity if never."""
+        """Return when :meth:`run` is due, infinity if never."""
         return min((device.until for device in self._tested.values()), default=math.inf) if self._tested else math.inf
 
     def run(self, now: float) -> None:
-        """Who has not answered for all samples by now has several addresses, and no more."""
+        """End the expired tests: those devices merely have several addresses."""
         for mac, device in list(self._tested.items()):
             if device.until <= now:
                 del self._tested[mac]
