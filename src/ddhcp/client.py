@@ -74,11 +74,11 @@ class LeaseClient(Generic[Source]):
         raise NotImplementedError
 
     def wake_at(self, instant: float) -> None:
-        """Schedule :meth:`wake`, replacing the previous timer; infinity cancels it."""
+        """Schedule the DHCP client's :meth:`wake`, replacing the previous timer; infinity cancels it."""
         raise NotImplementedError
 
     def waited_s(self, now: float) -> int:
-        """Return the value of the 16-bit ``secs`` field."""
+        """Return the value of the 16-bit DHCP ``secs`` field."""
         return 0
 
     def wishes(self) -> dict[int, bytes]:
@@ -100,7 +100,7 @@ class LeaseClient(Generic[Source]):
     # --- user actions -------------------------------------------------------------------------------
 
     def begin(self, state: ClientState, now: float) -> None:
-        """Enter ``state`` and send its first message."""
+        """Put the DHCP client in ``state`` and send its first message."""
         self.state = state
         self.attempts = 0
         self.xid = self.rng.getrandbits(32)
@@ -111,7 +111,7 @@ class LeaseClient(Generic[Source]):
         self.begin(ClientState.SELECTING, now)
 
     def go_off(self) -> None:
-        """Stop sending, but keep the lease until it expires."""
+        """Stop the client from sending, but keep the lease until it expires."""
         self.state = ClientState.OFF
         self.wake_at(math.inf)
 
@@ -129,7 +129,7 @@ class LeaseClient(Generic[Source]):
         self._start_over(now + DECLINE_WAIT_S)
 
     def drop(self) -> None:
-        """Give up the address, remembering it as the preferred one."""
+        """Give up the client's address, remembering it as the preferred one."""
         if self.address:
             self.old_address, self.address = self.address, 0
             self.lease_ends_at = -math.inf
@@ -147,7 +147,7 @@ class LeaseClient(Generic[Source]):
     # --- requests -----------------------------------------------------------------------------------
 
     def ask(self, now: float) -> None:
-        """Send or retransmit the current state's message."""
+        """Send or retransmit the DHCP message of the client's current state."""
         self.attempts += 1
         self._asked_at = now
         self.wake_at(now + self.retry_delay_s(now))
@@ -251,7 +251,7 @@ class LeaseClient(Generic[Source]):
     # --- time ---------------------------------------------------------------------------------------
 
     def wake(self, now: float) -> None:
-        """Handle the timer set by :meth:`wake_at`."""
+        """Handle the DHCP client's timer set by :meth:`wake_at`."""
         state = self.state
         if state is ClientState.OFF:
             return

@@ -23,12 +23,12 @@ class Histogram:
         self.sum_s = 0.0
 
     def observe(self, seconds: float) -> None:
-        """Record one duration."""
+        """Record one duration in the histogram."""
         self.counts[0 if seconds <= self._shortest else bisect_left(self.bounds, seconds)] += 1
         self.sum_s += seconds
 
     def cumulative(self) -> list[tuple[float, int]]:
-        """Return (upper bound, cumulative count) per bucket; the last bound is infinity."""
+        """Return (upper bound, cumulative count) per histogram bucket; the last bound is infinity."""
         total, rows = 0, []
         for bound, number in zip((*self.bounds, float("inf")), self.counts, strict=True):
             total += number

@@ -44,7 +44,7 @@ def build_parser() -> argparse.ArgumentParser:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command and return its exit status."""
+    """Run ``ddhcp-install`` and return its exit status."""
     given = build_parser().parse_args(arguments)
     try:
         programs = Path(sys.executable).parent

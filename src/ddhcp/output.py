@@ -36,7 +36,7 @@ class Progress:
         self._width = 0
 
     def tell(self, text: str) -> None:
-        """Show ``text`` if the update interval has passed."""
+        """Show the progress ``text`` if the update interval has passed."""
         now = time.monotonic()
         if self._is_quiet or now - self._told_at < (PROGRESS_S if self._is_terminal else LOGGED_PROGRESS_S):
             return

@@ -1,4 +1,4 @@
-"""Parse classic control responses into data for ``--json``.
+"""Parse classic (ddhcpd) control responses into data for ``--json``.
 
 Classic builds differ in whitespace, trailing columns and extra lines, so unrecognised lines are skipped. A response is
 rejected only if no line is recognised.
@@ -37,7 +37,7 @@ _STATISTIC = re.compile(rf"([A-Za-z][\w.\-]*):?\s+{_NUMBER}\s*$", re.ASCII)
 
 
 def parse_blocks(text: str) -> dict[str, object]:
-    """Parse the ``-b`` response into node parameters and ``"blocks"``.
+    """Parse the ``ddhcpctl -b`` response into node parameters and ``"blocks"``.
 
     Unknown lease counts are null. Raises :class:`ValueError` if it is not a block table.
     """
@@ -64,7 +64,10 @@ def parse_blocks(text: str) -> dict[str, object]:
 
 
 def parse_options(text: str) -> dict[str, object]:
-    """Parse the ``-d`` response into lease time, disabled flag and ``"options"``. Raises :class:`ValueError`."""
+    """Parse the ``ddhcpctl -d`` response into lease time, disabled flag and ``"options"``.
+
+    Raises :class:`ValueError`.
+    """
     found: dict[str, object] = {}
     rows: list[dict[str, object]] = []
     for line in text.splitlines():
@@ -83,7 +86,10 @@ def parse_options(text: str) -> dict[str, object]:
 
 
 def parse_statistics(text: str) -> dict[str, object]:
-    """Parse the ``-s`` or ``-S`` response into ordered counters. Raises :class:`ValueError` if there are none."""
+    """Parse the ``ddhcpctl -s`` or ``-S`` response into ordered counters.
+
+    Raises :class:`ValueError` if there are none.
+    """
     found: dict[str, object] = {}
     for line in text.splitlines():
         if match := _STATISTIC.match(line):

@@ -68,7 +68,7 @@ def matcher(text: str) -> Callable[[Row], bool]:
 
 
 class Ranking:
-    """Keeps the top ``count`` rows by one column, in bounded memory."""
+    """Keeps the top ``count`` client rows by one column, in bounded memory."""
 
     def __init__(self, column: str, count: int | None, *, is_descending: bool = False) -> None:
         self._key, self._count = COLUMNS[column], count
@@ -79,7 +79,7 @@ class Ranking:
         self.total = 0
 
     def add(self, rows: Iterable[Row]) -> None:
-        """Merge more rows into the ranking."""
+        """Merge more client rows into the sorted list of top rows."""
         for row in rows:
             self.total += 1
             (self._others if self._key(row) is None else self._valued).append(row)
@@ -93,19 +93,19 @@ class Ranking:
         return choose(count, self._valued, key=lambda row: (self._key(row), self._address(row)))
 
     def rows(self) -> list[Row]:
-        """Return the top rows in order."""
+        """Return the top client rows in order."""
         rows = [*self._first(len(self._valued)), *self._others]
         return rows if self._count is None else rows[: self._count]
 
 
 def about(explained: Row) -> Callable[[Row], bool]:
-    """Build a filter for the clients that an ``explain`` result concerns."""
+    """Build a filter for the clients that a ``ddhcpctl explain`` result concerns."""
     address, mac = explained.get("address"), explained.get("mac")
     return lambda row: row["mac"] == mac if mac is not None else row["address"] == address
 
 
 def only_address(explained: Row) -> str | None:
-    """Return the single address that an ``explain`` result concerns, or None if there may be others."""
+    """Return the single address that a ``ddhcpctl explain`` result concerns, or None if there may be others."""
     if explained.get("mac") is None:
         address: str | None = explained.get("address")
         return address
@@ -129,7 +129,7 @@ def address_of(name: str, called: Sequence[Row]) -> str | None:
 
 
 def with_location(explained: Row, clients: Iterable[Row]) -> Row:
-    """Add the client's location in the swarm to an ``explain`` result."""
+    """Add the client's location in the swarm to a ``ddhcpctl explain`` result."""
     found = [row for row in clients if row["node"] is not None or row.get("lessor")]
     told = []
     for row in found:

@@ -1,4 +1,4 @@
-"""Parse DHCP options given by name, by code or in classic syntax."""
+"""Parse DHCP options given by name, by code or in classic (ddhcpd) syntax."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def encode_given(code: int, given: object) -> bytes:
 
 
 def parse_option(text: str) -> tuple[int, bytes]:
-    """Parse ``NAME=VALUE`` or the classic ``CODE:LEN:B1.B2…`` into code and value. Raises ValueError."""
+    """Parse ``NAME=VALUE`` or the classic (ddhcpd) ``CODE:LEN:B1.B2…`` into code and value. Raises ValueError."""
     name, equals, value = text.partition("=")
     if equals and ":" not in name:
         code = option_code(name)

@@ -27,7 +27,7 @@ ERROR_PREFIX = b"error: "  # starts the response to a rejected request
 
 
 class Command(enum.IntEnum):
-    """The first byte of a request."""
+    """The first byte of a control socket request."""
 
     SHOW_BLOCKS = 1
     SHOW_OPTIONS = 2
@@ -54,7 +54,7 @@ class Request:
     arguments: dict[str, object] = field(default_factory=dict)
 
     def encode(self) -> bytes:
-        """Encode the request; :func:`parse_request` is the inverse."""
+        """Encode the control socket request; :func:`parse_request` is the inverse."""
         head = bytes([self.command])
         match self.command:
             case Command.SET_OPTION:
@@ -72,7 +72,7 @@ class Request:
 def parse_request(data: bytes) -> Request:
     """Parse a complete control request. Raises :class:`ValueError` with a one-line reason.
 
-    Bytes after a complete classic request are ignored: a classic tool may send its whole buffer.
+    Bytes after a complete classic (ddhcpd) request are ignored: a classic tool may send its whole buffer.
     """
     if not data:
         raise ValueError("empty request")
@@ -96,9 +96,9 @@ def parse_request(data: bytes) -> Request:
 
 
 def request_is_complete(data: bytes | bytearray) -> bool:
-    """Return whether ``data`` needs no more bytes to be parsed or rejected.
+    """Return whether the control request in ``data`` needs no more bytes to be parsed or rejected.
 
-    Classic tools do not half-close, so their requests end by length. A JSON request ends with the half-close.
+    Classic (ddhcpd) tools do not half-close, so their requests end by length. A JSON request ends with the half-close.
     """
     if not data:
         return False

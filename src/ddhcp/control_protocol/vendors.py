@@ -1,4 +1,4 @@
-"""Who made a network card, by the list of the IEEE in ``vendors.txt`` (written by tools/vendors.py)."""
+"""Look up the vendor of a MAC address in the IEEE list ``vendors.txt`` (written by tools/vendors.py)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The pure core of a node: a state machine from events to effects."""
+"""The pure core of a node: a state machine from events to effects (I/O actions)."""
 
 from ..pickling import register_frozen
 from . import config, effects, events, policy, pool, records, views

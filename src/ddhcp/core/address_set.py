@@ -9,7 +9,7 @@ Span = tuple[int, int]  # first and last address, both included
 
 
 def merge_spans(spans: Iterable[Span]) -> tuple[Span, ...]:
-    """Sort the spans and join those that overlap or touch."""
+    """Sort (first, last) address spans and join those that overlap or touch."""
     merged: list[Span] = []
     for first, last in sorted(spans):
         if merged and first <= merged[-1][1] + 1:
@@ -37,12 +37,12 @@ class AddressSet:
         return at >= 0 and first <= self.spans[at][1]
 
     def within(self, first: int, last: int) -> list[Span]:
-        """Return the parts of ``first`` to ``last`` that are in the set."""
+        """Return the parts of the address range ``first`` to ``last`` that are in the set."""
         near = self.spans[max(0, bisect_right(self._firsts, first) - 1) : bisect_right(self._firsts, last)]
         return [(max(first, low), min(last, high)) for low, high in near if high >= first]
 
     def gaps(self, first: int, last: int) -> list[Span]:
-        """Return the parts of ``first`` to ``last`` that are not in the set."""
+        """Return the parts of the address range ``first`` to ``last`` that are not in the set."""
         found: list[Span] = []
         for low, high in self.within(first, last):
             if first < low:

@@ -18,7 +18,7 @@ STALE_AFTER_S: Final = 2.0
 
 @dataclass(slots=True, frozen=True)
 class Start:
-    """Start the node with the contents of its store, with times converted to the monotonic clock."""
+    """Start the node with the contents of its lease store, with times converted to the monotonic clock."""
 
     blocks: tuple[StoredBlock, ...] = ()
     leases: tuple[StoredLease, ...] = ()
@@ -30,12 +30,12 @@ class Start:
 
 @dataclass(slots=True, frozen=True)
 class Stop:
-    """Shut down cleanly. :class:`~ddhcp.core.effects.Stopped` follows, possibly after further events."""
+    """Shut the node down cleanly. :class:`~ddhcp.core.effects.Stopped` follows, possibly after further events."""
 
 
 @dataclass(slots=True, frozen=True)
 class Wake:
-    """The time returned by :meth:`~ddhcp.core.Node.deadline` has been reached."""
+    """The node's timer has fired: the time returned by :meth:`~ddhcp.core.Node.deadline` has been reached."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -48,12 +48,12 @@ class ServerLinkUp:
 
 @dataclass(slots=True, frozen=True)
 class ServerLinkDown:
-    """The server link is gone, down, or has no usable link-local address."""
+    """The inter-server link is gone, down, or has no usable link-local address."""
 
 
 @dataclass(slots=True, init=False)
 class SwarmReceived:
-    """A datagram has arrived on the server link.
+    """A datagram has arrived on the inter-server link.
 
     ``source``: the sender's 16-byte address. ``multicast``: it was sent to a group (port 1234) rather than to this node
     (port 1235). ``waited_s``: how long it was queued.
@@ -103,7 +103,7 @@ class ClientLink:
 
     @property
     def addresses(self) -> tuple[tuple[int, int], ...]:
-        """All addresses with the prefix lengths of their networks."""
+        """All IPv4 addresses of the interface with the prefix lengths of their networks."""
         return ((self.address, self.prefix_len), *self.more)
 
     def has(self, address: int) -> bool:
@@ -183,7 +183,7 @@ class EndLease:
 
 @dataclass(slots=True, frozen=True)
 class HoldAddress:
-    """The operator excludes ``address`` from allocation, or lifts that hold. A running lease is not ended."""
+    """The operator excludes ``address`` from allocation, or undoes that. A running lease is not ended."""
 
     address: int
     held: bool = True
@@ -214,7 +214,7 @@ class Reconfigure:
 
 @dataclass(slots=True, frozen=True)
 class ClockStoodStill:
-    """The monotonic clock was stopped for ``seconds``, as in a paused VM, so claims may have expired.
+    """The monotonic clock was stopped for ``seconds``, as in a paused VM, so address block claims may have expired.
 
     The driver infers this from a jump of the wall clock, and must report it before any other event.
     """
@@ -224,7 +224,7 @@ class ClockStoodStill:
 
 @dataclass(slots=True, frozen=True)
 class RegistryAnswered:
-    """The result of registry request ``number`` (:class:`~ddhcp.core.effects.AskRegistry`).
+    """The result of etcd registry request ``number`` (:class:`~ddhcp.core.effects.AskRegistry`).
 
     ``problem``: why it failed, or "". ``ttl_s``: the confirmed lifetime of this node's entries, counted from the
     request. ``standing``: the blocks registered as its own. ``refused``: wanted blocks that another node owns, each
@@ -243,7 +243,7 @@ class RegistryAnswered:
 
 @dataclass(slots=True, frozen=True)
 class SendFailed:
-    """Sending on the server link has failed, after ``left`` durable multicasts were sent (0 if unknown)."""
+    """Sending on the inter-server link has failed, after ``left`` address block ownership multicasts (0 if unknown)."""
 
     left: int = 0
 
@@ -257,7 +257,7 @@ class DeclarePeerDown:
 
 @dataclass(slots=True, frozen=True)
 class StoreHealth:
-    """Commits have begun to fail, or succeed again."""
+    """Writes to the lease store have begun to fail, or succeed again."""
 
     is_writable: bool
 

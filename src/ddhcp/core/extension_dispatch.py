@@ -31,7 +31,7 @@ from .wiring import Components
 
 
 class ExtensionDispatcher:
-    """Decodes extension messages and routes them by type."""
+    """Decodes ddhcp-only peer messages and routes them by type."""
 
     def __init__(self, components: Components, unauthenticated: UnauthenticatedPeers) -> None:
         self._components = components
@@ -53,7 +53,10 @@ class ExtensionDispatcher:
         components.context.authenticator.on_trusted = self._on_trusted
 
     def on_message(self, extension: Extension, peer: Peer, now: float, *, is_multicast: bool, is_stale: bool) -> None:
-        """Decode and dispatch an extension. Stale messages are dropped, except for HELLO and HEARSAY."""
+        """Decode and dispatch a ddhcp-only peer message.
+
+        Stale messages are dropped, except for peer discovery (HELLO) and relayed block claims (HEARSAY).
+        """
         try:
             message: object = read_extension(extension)
         except DecodeError as error:
@@ -79,7 +82,7 @@ class ExtensionDispatcher:
             self._components.discovery.identify_by_unicast(peer, now)
 
     def _on_hello(self, message: Hello, peer: Peer, now: float, *, is_multicast: bool) -> None:
-        """Pass a HELLO to all components that track peers or consent to claims."""
+        """Pass a peer discovery message (HELLO) to all components that track peers or consent to claims."""
         components, blocks = self._components, message.blocks
         described = _description(peer)
         consents = components.consents.on_hello(message, blocks, peer, now) if blocks else ()
@@ -109,7 +112,7 @@ class ExtensionDispatcher:
             components.supervisor.on_candidate(peer, now)
 
     def _on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
-        """Handle a HEARSAY. The sender's own claims count as an announcement."""
+        """Handle a peer's message of relayed block claims (HEARSAY); its own claims count as an announcement."""
         own = self._components.foreign_claims.senders_claims(message, peer)
         if own:
             self._components.foreign_claims.on_unicast_claims(peer, own, now)
@@ -128,11 +131,11 @@ class ExtensionDispatcher:
         self._context.count("swarm.drop.unsealed-challenge")
 
     def _on_trusted(self, address: bytes, now: float) -> None:
-        """Request a HELLO from a newly authenticated peer, whose earlier messages may have been dropped."""
+        """Ask a newly authenticated peer to identify itself (HELLO), as its earlier messages may have been dropped."""
         self._components.discovery.probe(address)
 
     def _on_redirect(self, message: Redirect, peer: Peer, now: float) -> None:
-        """Pass a REDIRECT to the component with the matching pending request."""
+        """Pass a peer referral (REDIRECT) to the component with the matching pending request."""
         components = self._components
         for asker in (
             components.forwarding.on_redirect,
@@ -145,5 +148,5 @@ class ExtensionDispatcher:
 
 
 def _description(peer: Peer) -> tuple[object, ...]:
-    """Return what decides whether a peer is a candidate for replica sets."""
+    """Return the attributes that decide whether a peer is a candidate for replica sets."""
     return peer.capabilities, peer.plans[1], [each.spans for each in (peer.pool, peer.served) if each is not None]

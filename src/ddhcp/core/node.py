@@ -1,4 +1,4 @@
-"""A node as a deterministic state machine from events to effects, without I/O or a clock."""
+"""A node as a deterministic state machine from events to requested actions (effects), without I/O or a clock."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ class Node:
         }
 
     def handle(self, event: e.Event, now: float) -> list[Effect]:
-        """Process one event and return the effects to perform, in order."""
+        """Process one event and return the effects (I/O actions) to perform, in order."""
         if self._has_stopped:
             return []  # the final announcement would not cover a lease granted now
         self._is_deadline_known = False
@@ -117,7 +117,10 @@ class Node:
         return self._components.admission.is_known(event)
 
     def deadline(self, now: float = -math.inf) -> float | None:
-        """Return when the next Wake is due, or None. Passing ``now`` rechecks a deadline that has been reached."""
+        """Return when the node's next timer event is due, or None.
+
+        Passing ``now`` rechecks a deadline that has been reached.
+        """
         if not self._is_deadline_known or self._deadline <= now:
             self._components.table.requeue_refreshed(now)
             self._deadline = self._next_deadline()
@@ -358,7 +361,7 @@ class Node:
         return self._components.policies.networks()
 
     def view(self) -> NodeView:
-        """Return the node's id and swarm parameters."""
+        """Return the node's id and its pool and address block claim settings."""
         config, pool = self._context.config, self._context.pool
         return NodeView(
             node_id=self._context.node_id,
@@ -373,11 +376,11 @@ class Node:
         )
 
     def own_blocks(self, now: float) -> set[int]:
-        """Return the indices of this node's blocks with unexpired claims."""
+        """Return the indices of this node's address blocks with unexpired claims."""
         return {index for index, block in self._components.table.ours.items() if block.expires_at > now}
 
     def block_views(self, now: float) -> list[BlockView]:
-        """Return the blocks that are claimed or being claimed, ordered by index."""
+        """Return the address blocks that are claimed or being claimed, ordered by index."""
         return [
             self.inspect.view_of(block, now)
             for _, block in sorted(self._components.table.known.items())
@@ -387,7 +390,7 @@ class Node:
         ]
 
     def held(self) -> list[int]:
-        """Return the addresses that the operator has put on hold, oldest first."""
+        """Return the addresses that the operator has excluded from allocation, oldest first."""
         return list(self._components.address_space.held)
 
     @property
@@ -401,15 +404,15 @@ class Node:
 
     @property
     def decisions(self) -> Decisions:
-        """The recent decisions about each client. Callers must not modify them."""
+        """The recent request outcomes of each client. Callers must not modify them."""
         return self._components.decisions
 
     def leases(self) -> list[StoredLease]:
-        """Return every binding of this node's blocks, whatever its state."""
+        """Return every binding of this node's address blocks, whatever its state."""
         return [lease.stored() for index in sorted(self._leases.own_indices) for lease in self._leases.in_block(index)]
 
     def snapshot(self, now: float) -> list[StoreEffect]:
-        """Return the effects that write this node's whole state into an empty store."""
+        """Return the database writes that put this node's whole state into an empty store."""
         components = self._components
         effects: list[StoreEffect] = [components.data_loss.row()] if self._context.address != UNKNOWN_ADDRESS else []
         for replicas in components.replica_sets.all():
@@ -421,7 +424,7 @@ class Node:
         return [*effects, *map(SaveClaim, self.claims()), *map(SavePeer, self.peers_of_ours())]
 
     def claims(self) -> list[StoredClaim]:
-        """Return the persisted claims of other nodes."""
+        """Return the persisted address block claims of other nodes."""
         return self._components.persisted_claims.rows()
 
     def peers_of_ours(self) -> list[StoredPeer]:

@@ -1,4 +1,4 @@
-"""Order a node's effects, for both the daemon and the simulator.
+"""Order a node's effects (I/O actions), for both the daemon and the simulator.
 
 A lease is persisted before its ACK is sent. Replies that depend on an unsent claim are withheld. A grant is logged, and
 its hook run, when the reply is sent.
@@ -50,7 +50,7 @@ _STORE_EFFECTS: Final = (
 
 
 class Outbox:
-    """Executes one node's effects. Drivers subclass it and implement the I/O methods.
+    """Executes one node's effects (I/O actions). Drivers subclass it and implement the I/O methods.
 
     Rows and the effects that depend on them accumulate until :meth:`take_batch`. The driver commits batches in order
     and reports each outcome. ``is_durable``: whether anything is persisted.
@@ -82,18 +82,18 @@ class Outbox:
         raise NotImplementedError
 
     def call(self, effect: RunHook) -> None:
-        """Run a hook."""
+        """Run the operator's hook command."""
         raise NotImplementedError
 
     def heard(self, effect: HeardMemo, now: float) -> None:
         """Deliver a management message from a peer. Ignored by default."""
 
     def withheld(self) -> None:
-        """Count a reply that was dropped because its claim was not sent."""
+        """Count a DHCP reply that was dropped because the claim on its address block was not sent."""
         raise NotImplementedError
 
     def is_all_written(self) -> bool:
-        """Return whether every batch that was taken is on disk."""
+        """Return whether every batch of lease store rows taken for commit is on disk."""
         raise NotImplementedError
 
     def stopped(self) -> None:
@@ -103,7 +103,7 @@ class Outbox:
     # --- effects --------------------------------------------------------------------------------
 
     def perform(self, effects: list[Effect], now: float) -> None:
-        """Execute effects in order, deferring those that depend on a commit."""
+        """Execute effects (I/O actions) in order, deferring those that depend on a lease store commit."""
         waits = stays = False  # whether the latest DHCP reply was deferred, or withheld
         unsent_claims = self._unsent_claims
         for effect in effects:
@@ -146,12 +146,12 @@ class Outbox:
                 self.stopped()
 
     def claims_unsent(self) -> None:
-        """Withhold the pending replies, because a multicast that they may depend on failed."""
+        """Withhold the pending DHCP replies, because a block claim multicast that they may depend on failed."""
         self._unsent_claims += 1
         self._withhold_until = self._queued + len(self._waiting)
 
     def _send_or_wait(self, effect: SendDhcp | SendUnicast | SendMulticast, now: float) -> bool:
-        """Send a datagram or defer it until the commit; return whether it was deferred."""
+        """Send a datagram or defer it until the lease store commit; return whether it was deferred."""
         waits = effect.durable and self._must_wait(effect)
         if waits:
             self._waiting.append(effect)
@@ -162,14 +162,14 @@ class Outbox:
         return waits
 
     def _must_wait(self, effect: SendDhcp | SendUnicast | SendMulticast) -> bool:
-        """Return whether a durable effect depends on an uncommitted row or a deferred announcement."""
+        """Return whether a message must wait for an uncommitted store row or a deferred address block announcement."""
         binding = None if isinstance(effect, SendMulticast) else effect.binding
         if binding is not None:
             return binding in self._unsaved or binding in self._after_claim
         return bool(self._rows) or bool(self._waiting) or not self.is_all_written()
 
     def store(self, effect: StoreEffect) -> None:
-        """Add a row to the next batch."""
+        """Add a row to the next batch of writes to the lease store."""
         if not self._is_durable:
             return
         self._rows.append(effect)
@@ -180,7 +180,7 @@ class Outbox:
     # --- batches --------------------------------------------------------------------------------
 
     def take_batch(self) -> tuple[list[StoreEffect], list[Effect]] | None:
-        """Return the accumulated rows and deferred effects, or None if there are none.
+        """Return the accumulated store rows and the actions that wait for their commit, or None if there are none.
 
         Pass the effects to :meth:`written` or :meth:`failed`, in batch order. Failed rows must be retried with a later
         batch.
@@ -193,14 +193,14 @@ class Outbox:
         return rows, waiting
 
     def saved(self, rows: Iterable[StoreEffect]) -> None:
-        """Mark rows as committed."""
+        """Mark lease store rows as committed."""
         for row in rows:
             address = _binding_of(row)
             if address is not None and self._unsaved.get(address) is row:
                 del self._unsaved[address]
 
     def written(self, waiting: list[Effect], now: float) -> None:
-        """Release the deferred effects of a committed batch. Call :meth:`saved` first."""
+        """Perform the actions, such as ACKs, that waited for a lease store commit. Call :meth:`saved` first."""
         for effect in waiting:
             self._released += 1
             if self._released <= self._withhold_until and _counts_on_claims(effect):
@@ -216,7 +216,7 @@ class Outbox:
                 self.send(effect, now)
 
     def failed(self, waiting: list[Effect]) -> tuple[int, SendFailed | None]:
-        """Drop the deferred effects of a failed batch.
+        """Drop the actions, such as ACKs, that waited for a lease store commit which failed.
 
         Returns the number of datagrams and, if announcements were among them, the event to feed the node after
         :meth:`claims_unsent`.
@@ -229,7 +229,7 @@ class Outbox:
         return len(datagrams), event
 
     def _note_left(self, count: int) -> None:
-        """Count durable multicasts that were sent or dropped."""
+        """Count address block ownership multicasts that were sent or dropped."""
         self._claims_left += count
         if self._after_claim:
             left = self._claims_left
@@ -237,7 +237,7 @@ class Outbox:
 
 
 def _counts_on_claims(effect: Effect) -> bool:
-    """Return whether an effect acknowledges or reports a lease."""
+    """Return whether an effect (I/O action) acknowledges or reports a lease."""
     return isinstance(effect, (SendDhcp, *_NOTIFICATIONS)) or (
         isinstance(effect, SendUnicast) and effect.binding is not None
     )

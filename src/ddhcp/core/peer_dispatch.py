@@ -1,4 +1,4 @@
-"""Authenticate, decode and dispatch the datagrams from the server link."""
+"""Authenticate, decode and dispatch the datagrams from the inter-server link."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _BY_MULTICAST: Final = (UpdateClaim, Inquire)
 
 
 def _aged(claims: tuple[Claim, ...], waited_s: int) -> tuple[Claim, ...]:
-    """Shorten claims by the time that they were queued, dropping those that have expired."""
+    """Shorten address block claims by the time that they were queued, dropping those that have expired."""
     if not waited_s:
         return claims
     left = (Claim(claim.index, max(0, claim.timeout_s - waited_s)) for claim in claims)
@@ -25,7 +25,7 @@ def _aged(claims: tuple[Claim, ...], waited_s: int) -> tuple[Claim, ...]:
 
 
 class PeerDispatcher(Component):
-    """Dispatches the messages of the classic protocol, and passes extensions to ``ExtensionDispatcher``."""
+    """Dispatches the messages of the classic (ddhcpd) protocol, and passes extensions to ``ExtensionDispatcher``."""
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
@@ -35,7 +35,7 @@ class PeerDispatcher(Component):
         self._other_pools = PoolMigration(components, self._unauthenticated)
 
     def receive(self, event: SwarmReceived, now: float) -> None:
-        """Process one datagram from the server link."""
+        """Process one datagram from the inter-server link."""
         context = self._context
         if event.multicast:
             context.tally.heard += 1
@@ -52,7 +52,7 @@ class PeerDispatcher(Component):
             self._on_message(data, event.source, is_multicast, event.waited_s, now)
 
     def _on_message(self, data: bytes, source: bytes, is_multicast: bool, waited_s: float, now: float) -> None:
-        """Decode and dispatch a message that has passed the authentication check."""
+        """Decode and dispatch a peer message that has passed the authentication check."""
         context = self._context
         home: Pool | None = None
         try:

@@ -205,19 +205,19 @@ class Reservation:
 
     @property
     def ports(self) -> list[bytes]:
-        """The :func:`port_key` of each combination of circuit and remote id."""
+        """The lookup key (:func:`port_key`) of each pair of option 82 circuit and remote id in this reservation."""
         if not self.circuit_ids and not self.remote_ids:
             return []
         return [port_key(x, y) for x in self.circuit_ids or (b"",) for y in self.remote_ids or (b"",)]
 
     def fingerprint(self) -> bytes:
-        """Return the address and identifiers in a canonical form, for comparison between nodes."""
+        """Return the reservation's address and identifiers in a canonical form, for comparison between nodes."""
         names = sorted(name.lower() for name in self.hostnames)
         ids = (sorted(self.hardware_addresses), sorted(self.client_ids), sorted(self.duids), names, self.deny)
         return repr((self.address, ids)).encode() + b"".join(sorted(self.ports))
 
     def recognises(self, identity: bytes, chaddr: bytes) -> bool:
-        """Return whether this host is the client with that key (see :func:`ddhcp.dhcp.identity`) and chaddr (16 bytes).
+        """Whether this host is the client with that identity (:func:`ddhcp.dhcp.identity`) and chaddr (16 bytes).
 
         A host known by name or relay port cannot be identified here; the node that saw its request has done that.
         """
@@ -252,7 +252,7 @@ KNOWN = "known"  # the class of all hosts that have a reservation
 
 @dataclass(frozen=True, slots=True)
 class Sent:
-    """An option that equals one of ``values``, starts with one of ``beginnings`` or contains one of ``parts``."""
+    """A class criterion: an option equals one of ``values``, or has a prefix in ``beginnings`` or part in ``parts``."""
 
     code: int
     values: tuple[bytes, ...] = ()
@@ -293,7 +293,7 @@ class ClientClass:
 
     @property
     def has_criteria(self) -> bool:
-        """Whether a client can be a member without a reservation that says so."""
+        """Whether a client can be in this class without a reservation that says so."""
         sent = (self.vendor_prefixes, self.user_classes, self.mac_prefixes, self.circuit_ids, self.remote_ids)
         return any((*sent, self.sent, self.any_of, self.all_of, self.none_of))
 
@@ -486,7 +486,7 @@ class Policy:
             raise ConfigError(reason)
 
     def misfits(self, pool: Pool, links: Sequence[Network] | None = None) -> Iterator[tuple[str, int, str]]:
-        """Yield field, position and reason for each entry that cannot be served.
+        """Yield field, position and reason for each reservation, subnet or range that cannot be served.
 
         ``links``: the networks of the client links. If they are not known, any address may be in one.
         """

@@ -20,7 +20,7 @@ _OCTETS: Final = tuple(map(str, range(256)))  # precomputed, since every lease l
 
 
 class PoolError(ValueError):
-    """The prefix or block size cannot form a pool; the text says why."""
+    """The prefix or address block size cannot form a pool; the text says why."""
 
 
 def dotted(address: int) -> str:
@@ -37,7 +37,7 @@ def is_host_address(address: int) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Pool:
-    """A home prefix, any further addresses, and the size of the blocks that both are divided into.
+    """A home (primary) prefix, any further addresses, and the size of the blocks that both are divided into.
 
     ``prefix`` (an integer) and ``prefix_len``: the home prefix, which message headers carry and classic nodes share.
     ``block_size``: in addresses, a power of two. ``more``: (first, last) spans of further addresses, widened to whole
@@ -87,7 +87,7 @@ class Pool:
         return at >= 0 and address <= self.more[at][1]
 
     def including(self, spans: Iterable[Span]) -> Pool:
-        """Return this pool with more addresses."""
+        """Return a copy of this address pool with more addresses."""
         return Pool(self.prefix, self.prefix_len, self.block_size, (*self.more, *spans))
 
     def index_of(self, address: int) -> int:
@@ -99,15 +99,15 @@ class Pool:
         return (self.prefix + (index << self._block_shift)) & 0xFFFFFFFF
 
     def has_block(self, index: int) -> bool:
-        """Return whether block ``index`` is in the pool."""
+        """Return whether address block ``index`` is in the pool."""
         return self.is_home(index) or (0 <= index < self.index_limit and self.first_address(index) in self)
 
     def is_home(self, index: int) -> bool:
-        """Return whether block ``index`` is in the home prefix."""
+        """Return whether address block ``index`` is in the home (primary) prefix."""
         return 0 <= index << self._block_shift < self._home_size
 
     def blocks_in(self, spans: Iterable[Span]) -> list[range]:
-        """Return the indices of the blocks that the spans touch, ascending."""
+        """Return the indices of the blocks that the address ranges touch, ascending."""
         found: list[Span] = []
         for first, last in spans:
             low, high = self.index_of(first), self.index_of(last)
@@ -116,12 +116,12 @@ class Pool:
 
     @property
     def spans(self) -> tuple[Span, ...]:
-        """All addresses, the home prefix first."""
+        """All address ranges of the pool, the home (primary) prefix first."""
         return ((self.prefix, self.broadcast), *self.more)
 
     @property
     def home_blocks(self) -> int:
-        """The number of blocks in the home prefix."""
+        """The number of address blocks in the home (primary) prefix."""
         return self._home_size >> self._block_shift
 
     @property
@@ -131,12 +131,12 @@ class Pool:
 
     @property
     def netmask(self) -> int:
-        """The subnet mask of the home prefix."""
+        """The subnet mask of the home (primary) prefix."""
         return 0xFFFFFFFF ^ (self._home_size - 1)
 
     @property
     def broadcast(self) -> int:
-        """The last address of the home prefix."""
+        """The last address of the home (primary) prefix."""
         return self.prefix + self._home_size - 1
 
     def __str__(self) -> str:

@@ -1,4 +1,4 @@
-"""Translate the messages of nodes that have another home prefix but the same block size.
+"""Translate the messages of nodes that have another home (primary) prefix but the same address block size.
 
 Block indices are relative to the prefix in the message header. A node with ``CAN_SUBNETS`` is a full peer once its
 indices are rebased. Of classic and older nodes only claims and inquiries are accepted, which keeps both sides out of
@@ -36,7 +36,7 @@ _NO_BLOCK: Final = 0xFFFFFFFF
 
 
 class PoolMigration(Component):
-    """Reads datagrams whose header differs from this node's."""
+    """Reads peer datagrams whose pool prefix differs from this node's."""
 
     def __init__(self, components: Components, unauthenticated: UnauthenticatedPeers) -> None:
         super().__init__(components)
@@ -47,7 +47,7 @@ class PoolMigration(Component):
         self._strangers: OrderedDict[bytes, Peer] = OrderedDict()
 
     def receive(self, data: bytes, source: bytes, is_multicast: bool, now: float) -> tuple[bytes, Message, Pool] | None:
-        """Return node id, message and home prefix if a full peer sent the datagram; else handle it here.
+        """Return node id, message and home prefix if a fully compatible peer sent the datagram; else handle it here.
 
         Claims and inquiries are returned rebased. Extensions need :func:`rebase_extension` after decoding.
         """
@@ -104,7 +104,7 @@ def _rebase_classic(message: Message, theirs: Pool, ours: Pool) -> Message:
 
 
 def rebase_extension(message: object, theirs: Pool, ours: Pool) -> object:
-    """Return an extension message with its block indices relative to ``ours``."""
+    """Return a ddhcp-only peer message with its address block indices relative to this node's pool, ``ours``."""
     if isinstance(message, Hello):
         return replace(message, blocks=tuple(_rebase(index, theirs, ours) for index in message.blocks))
     if isinstance(message, Hearsay):

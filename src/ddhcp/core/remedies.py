@@ -6,7 +6,7 @@ import enum
 
 
 class Remedy(enum.Enum):
-    """A safety mechanism beyond the classic protocol. The value is its name in ``ddhcp-sim --without``."""
+    """A safety mechanism beyond the classic (ddhcpd) protocol. The value is its name in ``ddhcp-sim --without``."""
 
     PROMISE = "promise"  # a claim outlasts the leases in its block
     STICKY_CLAIMS = "sticky-claims"  # an INQUIRE never weakens a known claim

@@ -43,7 +43,7 @@ class SubnetView:
 
 
 class SubnetInspection(Component):
-    """Read-only queries, at most linear in the size of the configuration."""
+    """Read-only queries about subnets and relays, at most linear in the size of the configuration."""
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)

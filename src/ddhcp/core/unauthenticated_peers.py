@@ -1,4 +1,4 @@
-"""Restrict unauthenticated peers in mixed mode.
+"""Restrict unauthenticated peers while ``key-mode`` is "mixed".
 
 They may own blocks and forward renewals, but cannot change the blocks or bindings of authenticated nodes.
 """
@@ -32,7 +32,7 @@ M = TypeVar("M")
 
 
 class UnauthenticatedPeers(Component):
-    """Filters the messages of peers that do not have the swarm key."""
+    """Filters the messages of peers that do not have the peer authentication key."""
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
@@ -86,13 +86,16 @@ class UnauthenticatedPeers(Component):
         return None if is_refused else message
 
     def _is_protected(self, index: int) -> bool:
-        """Return whether a node with the key owns block ``index``."""
+        """Return whether a node with the peer authentication key owns address block ``index``."""
         owner = self._authority.owner_address(index)
         is_foreign = owner is not None and self._authenticator.is_trusted(owner)
         return is_foreign or self._table.state(index) is BlockState.OURS
 
     def _may_claim(self, index: int, is_its_own: bool) -> bool:
-        """Return whether to process an unauthenticated claim. One of a local block passes, to draw an objection."""
+        """Return whether to process an unauthenticated address block claim.
+
+        One of a local block passes, to draw an objection.
+        """
         if not self._is_protected(index) or (is_its_own and self._table.state(index) is BlockState.OURS):
             return True
         self._context.count("swarm.drop.outweighed-claim")

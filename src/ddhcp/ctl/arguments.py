@@ -1,4 +1,4 @@
-"""Command-line syntax and help of the subcommands."""
+"""Command-line syntax and help of the ddhcpctl subcommands."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class Parser(argparse.ArgumentParser):
 
 
 def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
-    """Add all subcommands. ``common`` holds the options that each accepts."""
+    """Add all ddhcpctl subcommands. ``common`` holds the options that each accepts."""
     made = parser.add_subparsers(
         title="commands",
         metavar="COMMAND",

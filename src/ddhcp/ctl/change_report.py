@@ -28,7 +28,7 @@ def say(*lines: str) -> None:
 
 
 def difference(reply: Object, limit: int | None = MAX_CHANGES) -> Iterator[str]:
-    """Format the changed entries like a diff, followed by totals."""
+    """Format the changed configuration entries like a diff, followed by totals."""
     shown = reply["changes"][:limit]
     for change in shown:
         yield from _entry_lines(change["key"], change["before"], change["after"])
@@ -54,7 +54,7 @@ def _entry_lines(key: str, before: str | None, after: str | None) -> Iterator[st
 
 
 def confirmations(reply: Object) -> Iterator[str]:
-    """Format which nodes have the change. Daemons before version 0.3 do not report this."""
+    """Format which nodes have the configuration change. Daemons before version 0.3 do not report this."""
     if "nodes" not in reply:
         return
     confirmed, unconfirmed = reply["nodes"]["confirmed"], reply["nodes"]["unconfirmed"]
@@ -74,7 +74,7 @@ def _names(nodes: Sequence[Object]) -> str:
 
 
 def summary(config: Object) -> str:
-    """Describe the ``config`` field of the status in one line."""
+    """Describe the state of the shared configuration (status field ``config``) in one line."""
     from .text import moment
 
     if not config["enabled"]:

@@ -21,7 +21,7 @@ def _report(options: argparse.Namespace, reply: Object, *lines: str) -> Object:
 
 
 def reserve(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """List, import, add or remove reservations, or hold an address back."""
+    """List, import, add or remove reservations, or exclude an address from allocation."""
     has_details = options.address is not None or options.name is not None
     if options.dry_run and options.file is None:
         raise CtlError("--dry-run needs --import FILE")

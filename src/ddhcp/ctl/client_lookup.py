@@ -32,7 +32,7 @@ class ClientLookup:
 
     @cached_property
     def reservations(self) -> list[Object]:
-        """The matching reservations, including shared ones that are not in force on this node."""
+        """The client's reservations, including shared ones that are not in force on this node."""
         found = self._daemon.reservations()
         rows = found["hosts"] + [row | {"macs": [row["mac"]]} for row in found.get("shared", ()) if not row["in_force"]]
         return [row for row in rows if self._matches(row["address"], row["macs"], row["name"], row.get("hostname"))]

@@ -1,4 +1,4 @@
-"""Command-line syntax and help of the subcommands that manage the whole swarm."""
+"""Command-line syntax and help of the ddhcpctl subcommands that manage the whole swarm."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _DRY_RUN_HELP = "validate and show the difference only"
 
 
 def add_client_commands(add: AddCommand) -> None:
-    """Add ``release``, ``reserve`` and ``deny``."""
+    """Add the subcommands ``release``, ``reserve`` and ``deny`` to ddhcpctl's argument parser."""
     release = add(
         "release", client_commands.release, "end a lease, as if its client had released it",
         "  ddhcpctl release 10.0.0.5\n  ddhcpctl release laptop",
@@ -51,7 +51,7 @@ def add_client_commands(add: AddCommand) -> None:
 
 
 def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> None:
-    """Add ``config`` and ``key``."""
+    """Add the subcommands ``config`` and ``key`` to ddhcpctl's argument parser."""
     config = add(
         "config", config_commands.status, "show or change the DHCP policy of all nodes",
         "  ddhcpctl config show > policy.toml       back up\n"

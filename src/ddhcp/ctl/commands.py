@@ -39,7 +39,7 @@ EXIT_FAILURE = 2
 
 
 def run(options: argparse.Namespace) -> int:
-    """Run one subcommand; returns the exit status. Raises :class:`CtlError`."""
+    """Run one ddhcpctl subcommand; returns the exit status. Raises :class:`CtlError`."""
     answer = options.offline_handler(options) if options.handler is None else _run_online(options)
     if options.json and answer is not None:
         print_json(answer)
@@ -195,7 +195,7 @@ def events(daemon: Daemon, options: argparse.Namespace) -> Object | None:
 
 
 def _follow(daemon: Daemon, found: Object, emit: Callable[[Object], None]) -> NoReturn:
-    """Print new events until interrupted, across restarts of the daemon."""
+    """Print new log events until interrupted, across restarts of the daemon."""
     instance, latest = found["instance"], found["latest"]
     is_away = False
     while True:
@@ -240,7 +240,7 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def _explained(daemon: Daemon, subject: str) -> Object:
-    """Request the explanation of an address, MAC address or client name."""
+    """Ask the daemon to explain the lease state of an address, MAC address or client name."""
     try:
         return daemon.ask("explain", subject=subject)
     except ClassicDaemon:
@@ -258,7 +258,7 @@ def _explained(daemon: Daemon, subject: str) -> Object:
 
 
 def _explain_classic(daemon: Daemon, subject: str) -> Object:
-    """Explain an address from a classic daemon's block table."""
+    """Explain an address from a classic (ddhcpd) daemon's block table."""
     from ipaddress import AddressValueError, IPv4Address
 
     try:
@@ -302,7 +302,7 @@ def _act(daemon: Daemon, options: argparse.Namespace, command: str, text: str, *
 
 
 def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """Declare a peer down."""
+    """Declare a peer down, so that its free addresses can be taken over."""
     done = "The peer at {address} is declared down."
     found = _act(daemon, options, "peer-down", done, node=options.node)
     if not options.json and not found["already_down"]:
@@ -362,7 +362,7 @@ def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def _option_names(options: argparse.Namespace) -> Object:
-    """List option names. This needs no daemon."""
+    """List DHCP option names. This needs no daemon."""
     from ..dhcp import OPTIONS, option_aliases
     from . import views
 

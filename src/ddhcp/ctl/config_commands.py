@@ -26,7 +26,7 @@ def read_input(name: str) -> bytes:
 
 
 def change(daemon: Daemon, options: argparse.Namespace, command: str, **arguments: object) -> Object:
-    """Send a change and print its difference and confirmations."""
+    """Send a configuration change and print its difference and confirmations."""
     reply = daemon.ask(command, dry_run=options.dry_run, **arguments)
     if options.json:
         return reply
@@ -64,12 +64,12 @@ def set_values(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def rollback(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """Undo the most recent change."""
+    """Undo the most recent configuration change."""
     return change(daemon, options, "config-rollback")
 
 
 def show(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """Print the configuration as TOML."""
+    """Print the shared configuration as TOML."""
     reply = daemon.ask("config-show", effective=options.effective)
     if not options.json:
         print(
@@ -85,7 +85,7 @@ def show(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def status(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """Print which nodes are up to date, local overrides, and conflicts."""
+    """Print which nodes have the current shared configuration, and any local overrides and edit conflicts."""
     reply = daemon.ask("config-status")
     if options.json:
         return reply
@@ -102,7 +102,7 @@ def status(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def resolve(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """Accept the winners of concurrent edits."""
+    """Accept the winners of concurrent edits of the shared configuration."""
     reply = daemon.ask("config-resolve")
     if not options.json:
         say("No conflicts remain.", *confirmations(reply))

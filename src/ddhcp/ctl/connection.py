@@ -23,7 +23,10 @@ class CtlError(Exception):
 
 
 def ask(path: Path, request: Request, timeout_s: float = TIMEOUT_S) -> Iterator[bytes]:
-    """Send a request and yield the reply in chunks. Raises :class:`CtlError` on failure, timeout or refusal."""
+    """Send a control socket request and yield the reply in chunks.
+
+    Raises :class:`CtlError` on failure, timeout or refusal.
+    """
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
             connection.settimeout(timeout_s)
@@ -75,7 +78,7 @@ def find_socket(given: str | None = None) -> Path:
 
 
 def collect(chunks: Iterator[bytes]) -> bytes:
-    """Join the chunks of a reply. Raises :class:`CtlError` beyond MAX_ANSWER."""
+    """Join the chunks of a control socket reply. Raises :class:`CtlError` beyond MAX_ANSWER."""
     answer = bytearray()
     for chunk in chunks:
         answer += chunk

@@ -1,4 +1,4 @@
-"""A client for the JSON commands of ddhcp and the text commands of the classic daemon."""
+"""A client for the JSON commands of ddhcp and the text commands of the classic (ddhcpd) daemon."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _SLOW_PREFIXES = ("reload", "config-", "import-hosts", "reserve-host", "unreserv
 
 
 class ClassicDaemon(CtlError):
-    """The daemon is a classic one and lacks the JSON commands."""
+    """The daemon is a classic (ddhcpd) one and lacks the JSON commands."""
 
 
 class Daemon:
@@ -31,7 +31,7 @@ class Daemon:
         self._timeout_s = timeout_s
 
     def ask(self, command: str, **arguments: object) -> Object:
-        """Send a JSON command and return the reply."""
+        """Send a JSON command to the daemon and return the reply."""
         given = {name: value for name, value in arguments.items() if value is not None}
         timeout_s = max(self._timeout_s, LONG_TIMEOUT_S if command.startswith(_SLOW_PREFIXES) else 0.0)
         answer = collect(ask(self.path, Request(Command.JSON, arguments={"command": command, **given}), timeout_s))
@@ -46,7 +46,7 @@ class Daemon:
         return value
 
     def rows(self, command: str, key: str, limit: int | None = None, **arguments: object) -> Iterator[Object]:
-        """Yield up to ``limit`` rows of a paginated list."""
+        """Yield up to ``limit`` rows of a paginated list from the daemon."""
         after, left = None, limit
         while left is None or left > 0:
             answer = self.ask(
@@ -77,7 +77,7 @@ class Daemon:
         return total
 
     def map(self, cells: int) -> Object:
-        """Fetch the ownership map of the pool in at most ``cells`` cells."""
+        """Fetch the map of which node owns which part of the pool, in at most ``cells`` cells."""
         whole: Object | None = None
         after = None
         owners: dict[tuple[str | None, str], int] = {}
@@ -108,7 +108,7 @@ class Daemon:
     # --- what a classic daemon can answer --------------------------------------------------------
 
     def classic_blocks(self) -> Object:
-        """Fetch the block table and add each block's address range."""
+        """Fetch the block table in ddhcpd's format and add each block's address range."""
         table: Object = parse_blocks(self._text(Command.SHOW_BLOCKS))
         network = IPv4Network(table.get("network", "0.0.0.0/0"), strict=False)
         size = table.get("block_size", 1)
@@ -119,7 +119,7 @@ class Daemon:
         return table
 
     def classic_options(self, request: Request | None = None) -> Object:
-        """Fetch the options, after sending ``request`` if one is given."""
+        """Fetch the DHCP options in ddhcpd's format, after sending ``request`` if one is given."""
         if request is not None:
             self._request(request)
         found = parse_options(self._text(Command.SHOW_OPTIONS))
@@ -130,7 +130,7 @@ class Daemon:
         }
 
     def classic_statistics(self) -> Object:
-        """Fetch the counters."""
+        """Fetch the daemon's counters in ddhcpd's format."""
         return {"statistics": parse_statistics(self._text(Command.STATISTICS))}
 
     def _text(self, command: Command) -> str:
@@ -147,7 +147,7 @@ class Daemon:
 
 
 def map_of_blocks(table: Object, cells: int) -> Object:
-    """Build the result of :meth:`Daemon.map` from a classic block table."""
+    """Build the ownership map (see :meth:`Daemon.map`) from a classic (ddhcpd) address block table."""
     count = max(1, table.get("block_count", 1))
     cell_size = 1 << (max(1, -(-count // cells)) - 1).bit_length()
     own = str(table.get("node_id", "")).lower()

@@ -1,4 +1,4 @@
-"""``ddhcpctl key``: creates a swarm key file with the owner and mode that the daemon requires."""
+"""``ddhcpctl key``: creates a peer authentication key file with the owner and mode that the daemon requires."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _MAX_INPUT_BYTES = 4096
 
 
 def key(options: argparse.Namespace) -> Object:
-    """Generate a key, or import one from standard input. An existing file is never replaced."""
+    """Generate a peer authentication key, or import one from standard input. An existing file is never replaced."""
     from ..swarm import Key
 
     path = Path(options.file).absolute()

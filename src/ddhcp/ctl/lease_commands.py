@@ -16,7 +16,7 @@ Object = dict[str, Any]
 
 
 def show(options: argparse.Namespace, render: Callable[[], Any]) -> None:
-    """Print a view unless ``--json`` is given."""
+    """Print human-readable output unless ``--json`` is given."""
     if not options.json:
         from .text import console  # lazy: rich is slow to import
 
@@ -24,7 +24,7 @@ def show(options: argparse.Namespace, render: Callable[[], Any]) -> None:
 
 
 def no_classic_leases() -> ClassicDaemon:
-    """Return the error for requesting leases from a classic daemon."""
+    """Return the error for requesting leases from a classic (ddhcpd) daemon."""
     return ClassicDaemon("a classic daemon reports only lease counts per block: ddhcpctl blocks")
 
 
@@ -79,7 +79,7 @@ def export_leases(daemon: Daemon, options: argparse.Namespace) -> None:
 
 
 def warn_missing(nodes: Object) -> None:
-    """Warn about nodes that did not reply."""
+    """Warn about nodes that did not reply to a lease query."""
     from . import views
 
     for line in views.missing_nodes(nodes):

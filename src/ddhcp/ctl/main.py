@@ -1,4 +1,4 @@
-"""Entry point of ``ddhcpctl``, and the flags of the classic tool."""
+"""Entry point of ``ddhcpctl``, and the flags of the classic (ddhcpd) tool."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def build_parser() -> argparse.ArgumentParser:
 
 
 def _common_options() -> Parser:
-    """Return the options that may precede or follow a subcommand."""
+    """Return the options that may precede or follow a ddhcpctl subcommand."""
     common = Parser(add_help=False)
     common.add_argument(
         "-C", "--socket", metavar="PATH|NAME", default=argparse.SUPPRESS, help="control socket, or NAME of ddhcp@NAME"
@@ -107,7 +107,7 @@ def _common_options() -> Parser:
 
 
 def build_request(options: argparse.Namespace) -> tuple[Request, AnswerParser | None]:
-    """Translate classic flags into a request and the parser of its reply, if any. Raises ValueError."""
+    """Translate classic (ddhcpd) flags into a request and the parser of its reply, if any. Raises ValueError."""
     if not any(getattr(options, action) not in (None, False) for action in _ACTIONS):
         raise ValueError("a command such as status, or an action such as -b, is required (try -h)")
     if options.blocks:
@@ -138,7 +138,7 @@ def build_request(options: argparse.Namespace) -> tuple[Request, AnswerParser | 
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command line; returns the exit status."""
+    """Run ``ddhcpctl``; returns the exit status."""
     try:
         parser = build_parser()
         options = parser.parse_args(arguments)

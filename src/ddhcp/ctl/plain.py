@@ -20,11 +20,11 @@ class Text:
 
     @classmethod
     def assemble(cls, *parts: tuple[str, str]) -> Text:
-        """Join pairs of text and style."""
+        """Join pairs of text and style into one unstyled text."""
         return cls("".join(text for text, _ in parts))
 
     def append(self, text: str, style: str = "") -> None:
-        """Append text."""
+        """Append text to this piece of terminal output."""
         self.plain += text
 
     def lines(self, width: int) -> Iterable[str]:
@@ -34,7 +34,7 @@ class Text:
 
 
 class Group:
-    """Renderables stacked vertically."""
+    """Texts and tables stacked vertically."""
 
     def __init__(self, *parts: object) -> None:
         self._parts = parts
@@ -63,12 +63,12 @@ class Table:
         return made
 
     def add_column(self, name: str, *, justify: str, overflow: str) -> None:
-        """Append a column."""
+        """Append a column to the table."""
         self._names.append(name)
         self._is_right.append(justify == "right")
 
     def add_row(self, *cells: object, style: str = "") -> None:
-        """Append a row."""
+        """Append a row to the table."""
         self._rows.append(cells)
 
     def lines(self, width: int) -> Iterable[str]:
@@ -97,7 +97,7 @@ class Console:
         self.width = width or shutil.get_terminal_size().columns
 
     def print(self, what: object, *, soft_wrap: bool = False) -> None:
-        """Print a renderable; ``soft_wrap`` disables wrapping."""
+        """Print a text or table; ``soft_wrap`` disables wrapping."""
         for line in _text(what).lines(1 << 16 if soft_wrap else self.width):
             print(line)
 

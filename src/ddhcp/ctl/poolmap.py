@@ -1,4 +1,4 @@
-"""Draws block ownership as text, with one letter per owner so that it works without colour."""
+"""Draws address block ownership as text, with one letter per owner so that it works without colour."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _STATE_SIGNS = {1: TENTATIVE, 3: CLAIMING, 5: BLOCKED}
 
 
 class PoolMap:
-    """The daemon's ownership map, with a symbol and colour per owner."""
+    """The daemon's address block ownership map, with a symbol and colour per owner."""
 
     def __init__(self, found: dict[str, Any], network: IPv4Network, block_size: int) -> None:
         self._found = found
@@ -40,7 +40,7 @@ class PoolMap:
                 rank += 1
 
     def rows(self) -> list[Text]:
-        """Render the rows, each labelled with its first address."""
+        """Render the rows of the block ownership map, each labelled with its first address."""
         size = self._found["cell_size"]
         cells = -(-(self._found["end"] - self._found["first"]) // size)
         signs = [(FREE, "dim")] * cells
@@ -57,14 +57,14 @@ class PoolMap:
         return rows
 
     def _sign(self, owners: list[list[int]]) -> tuple[str, str]:
-        """Choose a cell's symbol by its main owner; confirmed claims outrank tentative ones."""
+        """Choose a pool map cell's symbol by its main owner; confirmed address block claims outrank tentative ones."""
         slot, state, _ = max(owners, key=lambda row: (row[1] in (2, 4), row[2]))
         if state in _STATE_SIGNS:
             return _STATE_SIGNS[state], "dim"
         return self.signs.get(slot, (OTHERS, "default"))
 
     def legend(self) -> list[Text]:
-        """Return one legend line per owner, largest first."""
+        """Return one legend line of the pool map per owning node, largest first."""
         lines = []
         for slot, (sign, style) in sorted(self.signs.items(), key=lambda item: -self.blocks[item[0]])[: len(LETTERS)]:
             owner = self._found["owners"][slot]

@@ -49,7 +49,7 @@ class Snapshot:
 
 
 def take_snapshot(daemon: Daemon) -> Snapshot:
-    """Fetch everything that a frame shows."""
+    """Fetch everything that one screen of ``ddhcpctl top`` shows."""
     return Snapshot(
         at=time.monotonic(),
         status=daemon.ask("status"),
@@ -60,7 +60,7 @@ def take_snapshot(daemon: Daemon) -> Snapshot:
 
 
 def render(now: Snapshot, before: Snapshot | None, height: int) -> RenderableType:
-    """Render a frame of ``height`` lines; rates come from two successive snapshots."""
+    """Render a ``ddhcpctl top`` screen of ``height`` lines; rates come from two successive snapshots."""
     status = now.status
     drawn = PoolMap(now.map, IPv4Network(status["pool"]["network"]), status["pool"]["block_size"])
     parts: list[RenderableType] = [
@@ -148,7 +148,10 @@ def _wait_for_quit(seconds: float) -> bool:
 
 
 def run_top(daemon: Daemon, interval_s: float, *, once: bool) -> None:
-    """Redraw until the user quits. Raises :class:`CtlError` only if the daemon is unreachable at the start."""
+    """Redraw the live view until the user quits.
+
+    Raises :class:`CtlError` only if the daemon is unreachable at the start.
+    """
     screen = console()
     now = take_snapshot(daemon)
     if once:

@@ -124,7 +124,7 @@ def problem_lines(problems: Iterable[Object]) -> list[RenderableType]:
 
 
 def classic_status(found: Object) -> RenderableType:
-    """Render a classic daemon's status from its block table."""
+    """Render a classic (ddhcpd) daemon's status from its address block table."""
     own = str(found.get("node_id", "")).lower()
     ours = [row for row in found["blocks"] if row["state_name"] == "ours"]
     others = {row["owner"] for row in found["blocks"] if row["state_name"] == "claimed"} - {own}
@@ -139,13 +139,13 @@ def classic_status(found: Object) -> RenderableType:
 
 
 def pool_map(found: Object, network: str, block_size: int) -> RenderableType:
-    """Render the block map with its legend."""
+    """Render the address block map with its legend."""
     drawn = PoolMap(found, IPv4Network(network, strict=False), block_size)
     return Group(*drawn.rows(), Text(""), *drawn.legend())
 
 
 def blocks(rows: Sequence[Object]) -> RenderableType:
-    """Render blocks as a table."""
+    """Render address blocks as a table."""
     if not rows:
         return Text("No block of the pool is in use.", "dim")
     made = table("block", "first address", "state", "owner", "leases", "left", right=("block", "leases", "left"))
@@ -159,7 +159,7 @@ BLOCK_COLUMNS = (("block", 7), ("first address", 15), ("state", 9), ("owner", 24
 
 
 def block_cells(row: Object) -> tuple[str, ...]:
-    """Format the table cells of one block."""
+    """Format the table cells of one address block."""
     owner = row.get("owner_name") or row["owner_address"] or _owner(row["owner"])
     owner = "this node" if row["state_name"] == "ours" else owner
     cells = (row["index"], row["first"], row["state_name"], owner, row["leased"], duration(row["timeout_s"]))
@@ -230,7 +230,7 @@ _WHY_MISSING = {
 
 
 def missing_nodes(nodes: Object) -> Iterator[str]:
-    """Yield the nodes missing from a query, one line per reason."""
+    """Yield the nodes missing from a lease query, one line per reason."""
     by_reason: dict[str, list[str]] = {}
     for node in nodes.get("missing", ()):
         by_reason.setdefault(node["why"], []).append(safe(node["name"] or node["address"]))
@@ -288,7 +288,7 @@ def _heard(row: Object) -> Text:
 
 
 def classic_peers(found: Object) -> RenderableType:
-    """Render the owners found in a classic block table."""
+    """Render the owners found in a classic (ddhcpd) address block table."""
     owned: dict[str, int] = {}
     for row in found["blocks"]:
         if row["state_name"] == "claimed":
@@ -334,7 +334,7 @@ def _option_rows(rows: list[Object]) -> RenderableType:
 
 
 def option_names(rows: list[Object]) -> RenderableType:
-    """Render option names, aliases and value types."""
+    """Render DHCP option names, aliases and value types."""
     made = table("code", "option", "also", "value", right=("code",))
     for row in rows:
         made.add_row(text(row["code"]), text(row["name"]), text(", ".join(row["also"])), text(row["value"]))
@@ -342,7 +342,7 @@ def option_names(rows: list[Object]) -> RenderableType:
 
 
 def reservations(found: Object) -> RenderableType:
-    """Render local reservations, shared reservations and held addresses."""
+    """Render local reservations, shared reservations and addresses excluded by the operator."""
     parts: list[RenderableType] = []
     hosts = [host for host in found["hosts"] if not host.get("shared")]
     if hosts:
@@ -394,7 +394,7 @@ def _few(values: Sequence[object]) -> str:
 
 
 def explanation(found: Object) -> RenderableType:
-    """Render the explanation of an address or client."""
+    """Render the output of ``ddhcpctl explain`` for an address or client."""
     subject = found.get("address") or found.get("mac")
     because = Table.grid(padding=(0, 1, 0, 0))  # gives bullets a hanging indent
     for reason in found["because"]:
@@ -419,5 +419,5 @@ def _decision(row: Object) -> Text:
 
 
 def show(screen: Console, what: RenderableType) -> None:
-    """Print a renderable."""
+    """Print a text or table."""
     screen.print(what)

@@ -1,1 +1,1 @@
-"""The daemon, which runs the core on real sockets, timers and a store."""
+"""The daemon, which runs the core on real sockets, timers and a lease store."""

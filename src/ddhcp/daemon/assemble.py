@@ -36,7 +36,10 @@ def make_pool(network: ipaddress.IPv4Network, block_bits: int) -> Pool:
 
 
 def key_source(settings: Settings) -> KeySource | None:
-    """Return a loader for the swarm keys, or None without a key file. The loader raises :class:`StartError`."""
+    """Return a loader for the peer authentication keys, or None without a key file.
+
+    The loader raises :class:`StartError`.
+    """
     path = settings[schema.KEY_FILE]
     if path is None:
         return None
@@ -56,7 +59,7 @@ def node_name(settings: Settings) -> str:
 
 
 def pool_network(settings: Settings, clients: Sequence[Interface]) -> ipaddress.IPv4Network:
-    """The home prefix: ``network``, else that of the first client interface that has one, else the classic default."""
+    """The home prefix: ``network``, else that of the first client interface that has one, else the ddhcpd default."""
     network = settings[schema.NETWORK_SETTING]
     if network is not None:
         return network
@@ -135,7 +138,7 @@ def _client_networks(
 def node_config(
     settings: Settings, network: ipaddress.IPv4Network, clients: Sequence[Interface] | None = None
 ) -> NodeConfig:
-    """Build the configuration of a node with the home prefix ``network``. Raises :class:`StartError`.
+    """Build the configuration of a node with the home (primary) prefix ``network``. Raises :class:`StartError`.
 
     ``clients``: the client interfaces that exist; None to go by the settings alone.
     """
@@ -187,7 +190,7 @@ class NetworkMismatch:
 
 
 def misfits(config: NodeConfig, clients: Sequence[Interface], interface_count: int) -> list[NetworkMismatch]:
-    """Those of ``clients`` on which clients get no address of their own network."""
+    """Return the client interfaces whose clients would get no address from the interface's own network."""
     policy, found = config.policy, []
     pool = ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
     for interface in clients:

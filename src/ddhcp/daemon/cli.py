@@ -220,7 +220,7 @@ def parse(arguments: Sequence[str] | None) -> Invocation:
 
 
 def _apply_special_flags(given: dict[str, Any], flags: Settings) -> None:
-    """Apply the flags that do not map directly to one setting."""
+    """Apply the command-line flags that do not map directly to one setting."""
     if given["no_clients"]:
         flags.put(schema.CLIENT_INTERFACES, (), "-S")
     if given["foreground"]:

@@ -1,4 +1,4 @@
-"""Feed events to the core and execute its effects, persisting each lease before its ACK is sent."""
+"""Feed events to the core and execute its effects (I/O actions), persisting each lease before its ACK is sent."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ class Driven(Protocol):
     """The interface of :class:`~ddhcp.core.Node` used here; compiled code would reject test doubles of the class."""
 
     def handle(self, event: e.Event, now: float) -> list[f.Effect]:
-        """Handle one event and return its effects in order."""
+        """Handle one event and return its effects (I/O actions) in order."""
 
     def snapshot(self, now: float) -> list[f.StoreEffect]:
-        """Return the effects that write the node's whole state into an empty store."""
+        """Return the database writes that put the node's whole state into an empty store."""
 
 
 class EffectRunner(Outbox):
-    """Feeds one node and executes its effects. Rows accumulate until :meth:`flush`.
+    """Passes events to one node and executes its effects (I/O actions). Rows accumulate until :meth:`flush`.
 
     ``send`` transmits a datagram; ``report`` logs an exception from the node. ``listeners`` see every hook call, even
     without a hook command. ``on_memo`` receives management messages.
@@ -71,7 +71,7 @@ class EffectRunner(Outbox):
         self.handling = Histogram(HANDLING_BOUNDS_S)
 
     def feed(self, event: e.Event, now: float) -> None:
-        """Pass an event to the node and execute the effects."""
+        """Pass an event to the node and execute the effects (I/O actions)."""
         if not isinstance(event, e.DhcpReceived):
             if isinstance(event, e.SendFailed):
                 self.claims_unsent()
@@ -82,7 +82,7 @@ class EffectRunner(Outbox):
         self.handling.observe(_perf_counter() - began)
 
     def take(self, event: e.Event, now: float) -> None:
-        """Like :meth:`feed`, but report exceptions instead of raising them."""
+        """Pass an event to the node like :meth:`feed`, but report exceptions instead of raising them."""
         try:
             self.feed(event, now)
         except Exception as error:
@@ -115,7 +115,7 @@ class EffectRunner(Outbox):
         self.has_stopped = True
 
     def flush(self) -> None:
-        """Submit this loop iteration's rows and deferred effects to the committer."""
+        """Submit this loop iteration's lease store rows for commit, with the actions that wait for them."""
         if self.store_error is None and self._committer.is_stalled:
             now = boot_time()
             self._on_failed(_STALLED, 0, now)
@@ -125,7 +125,7 @@ class EffectRunner(Outbox):
             self._committer.put(*batch)
 
     def on_committed(self, now: float) -> None:
-        """Process the completed batches."""
+        """Process the completed batches of lease store writes."""
         for batch in self._committer.take_done():
             if batch.error is not None:
                 datagrams, event = self.failed(batch.waiting)
@@ -144,14 +144,14 @@ class EffectRunner(Outbox):
             self._set_store_error(None, now)
 
     def _set_store_error(self, error: str | None, now: float) -> None:
-        """Record the state of the store, and notify the node when it changes."""
+        """Record the state of the lease store, and notify the node when it changes."""
         has_changed = (error is None) != (self.store_error is None)
         self.store_error = error
         if has_changed:
             self.take(e.StoreHealth(error is None), now)
 
     def _on_failed(self, error: str, withheld: int, now: float) -> None:
-        """Count a failed commit and its ``withheld`` datagrams, and log it at a limited rate."""
+        """Count a failed lease store commit and its ``withheld`` datagrams, and log it at a limited rate."""
         self._counters["daemon.commit_errors"] += 1
         self._counters["daemon.answers_withheld"] += withheld
         self._withheld += withheld

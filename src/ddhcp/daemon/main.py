@@ -198,7 +198,10 @@ def _http(settings: Settings) -> Callable[[Loop], None]:
 
 
 def _names(settings: Settings) -> Callable[[Loop, Path | None], None]:
-    """Return a function that opens the name service. Its modules and key are loaded now, with full privileges."""
+    """Return a function that opens the host name publisher.
+
+    Its modules and TSIG key are loaded now, with full privileges.
+    """
     if not publishes_names(settings):
         return lambda loop, store: None
     from .names import config, service  # noqa: F401
@@ -223,7 +226,7 @@ def _config(settings: Settings, network: ipaddress.IPv4Network, clients: list[In
 
 
 def _with_keys(settings: Settings, config: NodeConfig) -> NodeConfig:
-    """Read the swarm keys into a configuration."""
+    """Read the peer authentication keys into a configuration."""
     keys = key_source(settings)
     return config if keys is None else replace(config, keys=keys())
 

@@ -88,7 +88,7 @@ class Reloader:
         )
 
     def accept(self, change: Change) -> None:
-        """Record that ``change`` has been applied."""
+        """Record that the configuration ``change`` has been applied."""
         self._settings = change.settings
 
 
@@ -119,7 +119,7 @@ class Reloads:
         self._next: Deferred[dict[str, object]] | None = None  # requested during a running reload
 
     def start(self) -> Deferred[dict[str, object]]:
-        """Start a reload, whose result lists the applied settings.
+        """Start a configuration reload, whose result lists the applied settings.
 
         An invalid configuration changes nothing and fails with ValueError. Raises ValueError without a configuration
         file.

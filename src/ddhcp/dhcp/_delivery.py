@@ -11,7 +11,7 @@ from ._message import Message
 
 @dataclass(slots=True, init=False)
 class Delivery:
-    """Destination of a reply.
+    """Destination of a DHCP reply.
 
     ``address``: IPv4. ``port``: UDP. ``mac``: hardware destination of a raw frame; None lets the kernel route the
     datagram, ARP included.
@@ -40,7 +40,7 @@ def delivery(
     always_broadcast: bool = False,
     never_broadcast: bool = False,
 ) -> Delivery:
-    """Return the destination of a reply of ``message_type`` to ``request`` (from :func:`parse_request`).
+    """Return the destination of a DHCP reply of ``message_type`` to ``request`` (from :func:`parse_request`).
 
     ``your_address``: the offered or acknowledged address. ``source_address``: the request's IP source, used for an
     INFORM without ciaddr. ``always_broadcast`` and ``never_broadcast`` override the client's broadcast flag; the former

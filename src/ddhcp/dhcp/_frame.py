@@ -44,7 +44,7 @@ def udp_frame(
     payload: bytes,
     ip_id: int = 0,
 ) -> bytes:
-    """Encode a complete frame, including checksums, which a raw socket does not offload.
+    """Encode a complete Ethernet/IPv4/UDP frame, including checksums, which a raw socket does not offload.
 
     MAC addresses are 6 bytes; IPv4 addresses, ports and ``ip_id`` (below 65536) are integers. ``payload`` has at most
     65507 bytes. The Don't Fragment flag is set. Raises struct.error for values out of range.
@@ -72,7 +72,7 @@ def udp_frame(
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class UdpFrame:
-    """A decoded frame. IP addresses and ports are integers, MAC addresses 6 bytes."""
+    """A decoded Ethernet/IPv4/UDP frame. IP addresses and ports are integers, MAC addresses 6 bytes."""
 
     source_mac: bytes
     destination_mac: bytes

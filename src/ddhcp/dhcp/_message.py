@@ -106,7 +106,7 @@ class Message:
 
     @classmethod
     def decode(cls, data: bytes) -> Message:
-        """Decode a request or a reply.
+        """Decode a DHCP request or reply.
 
         Raises :class:`DecodeError` ("too-short" or "bad-cookie") if the fixed header is invalid. Option parsing never
         fails: it stops at End, the end of the data or a truncated option, and keeps the options before that.
@@ -141,14 +141,17 @@ class Message:
         self.options.pop(c.OPT_OVERLOAD, None)
 
     def repeated(self, xid: int, secs: int) -> Message:
-        """Return a copy for another transaction. Both share their options, which must no longer be modified."""
+        """Return a copy of the message for another transaction.
+
+        Both share their options, which must no longer be modified.
+        """
         return Message(
             self.op, self.htype, self.hlen, self.hops, xid, secs, self.flags, self.ciaddr, self.yiaddr, self.siaddr,
             self.giaddr, self.chaddr, self.sname, self.file, self.options,
         )  # fmt: skip
 
     def encode(self, *, min_size: int = 0) -> bytes:
-        """Encode the message, splitting long options (RFC 3396) and padding it to ``min_size``.
+        """Encode the DHCP message, splitting long options (RFC 3396) and padding it to ``min_size``.
 
         Options keep their order; there is no size limit and no option overload. Raises ValueError for option codes 0
         and 255, and struct.error for a field out of range.
@@ -188,7 +191,7 @@ class Message:
         return int.from_bytes(value, "big")
 
     def has(self, code: int) -> bool:
-        """Whether the option is present, and of the right size if its kind has one."""
+        """Whether the DHCP option is present, and of the right size if its kind has one."""
         value = self.options.get(code)
         return value is not None and len(value) == c.FIXED_SIZES.get(code, len(value))
 
@@ -372,5 +375,5 @@ def pack_option(code: int, value: bytes) -> bytes:
 
 
 def pack_options(options: Mapping[int, bytes]) -> bytes:
-    """Encode options in order, without End."""
+    """Encode DHCP options in order, without End."""
     return b"".join([pack_option(code, value) for code, value in options.items()])

@@ -53,7 +53,7 @@ def decode_names(data: bytes) -> list[tuple[bytes, ...]]:
 
 
 def _read_name(data: bytes, position: int) -> tuple[tuple[bytes, ...], int]:
-    """Decode the name at ``position``; return its labels and the position after it."""
+    """Decode the domain name at ``position``; return its labels and the position after it."""
     labels: list[bytes] = []
     size = 1
     after = 0
@@ -99,12 +99,12 @@ class Fqdn:
 
     @property
     def wants_server_updates(self) -> bool:
-        """Flag S: the client would like the server to update its A record."""
+        """Option 81, flag S: the client would like the server to update its A record."""
         return bool(self.flags & FQDN_SERVER_UPDATES)
 
     @property
     def wants_no_updates(self) -> bool:
-        """Flag N: the client wants no DNS updates at all."""
+        """Option 81, flag N: the client wants no DNS updates at all."""
         return bool(self.flags & FQDN_NO_UPDATES)
 
 
@@ -128,7 +128,7 @@ def decode_fqdn(data: bytes) -> Fqdn | None:
 
 
 def _read_partial_name(wire: bytes) -> tuple[list[bytes] | None, bool]:
-    """Decode labels, and whether the root label marks the name as fully qualified (RFC 4702 2.3)."""
+    """Decode DNS labels, and whether the root label marks the name as fully qualified (RFC 4702 2.3)."""
     labels: list[bytes] = []
     position = 0
     while position < len(wire):

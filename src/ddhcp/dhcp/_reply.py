@@ -124,7 +124,7 @@ def build_reply(
     mtu: int = 1500,
     omitted: list[int] | None = None,
 ) -> bytes:
-    """Encode a reply to ``request``.
+    """Encode a DHCP reply to ``request``.
 
     ``message_type``: OFFER, ACK or NAK. ``server_identifier``: option 54. ``your_address``: yiaddr. ``lease_time_s``:
     None omits options 51, 58 and 59, as a reply to INFORM must (RFC 2131 4.3.5). ``t1_s``, ``t2_s``: None or 0 omits
@@ -195,7 +195,7 @@ def build_reply(
 
 
 class ReplyTemplate:
-    """A cached reply in which xid, T1 and T2 can be replaced.
+    """A cached DHCP reply in which xid, T1 and T2 can be replaced.
 
     The payload must come from :func:`build_reply`, with T1 and T2 and without boot file or server name.
     """
@@ -206,7 +206,7 @@ class ReplyTemplate:
         self._payload = bytearray(payload)
 
     def fill(self, xid: int, t1_s: int, t2_s: int) -> bytes:
-        """Return the reply with the given transaction ID and timers."""
+        """Return the cached DHCP reply with the given transaction ID and timers."""
         payload = self._payload
         _pack_xid_into(payload, _XID_AT, xid)
         _pack_timers_into(payload, _T1_AT, t1_s, _T2, t2_s)

@@ -26,7 +26,7 @@ _REQUEST_TYPES: Final = frozenset(c.REQUEST_TYPES)
 
 
 def parse_request(data: bytes, *, leasequery: bool = False) -> Message:
-    """Decode and validate a message from a client or relay.
+    """Decode and validate a DHCP message from a client or relay.
 
     ``leasequery``: also accept DHCPLEASEQUERY, which needs no identity (RFC 4388 6.1). ciaddr is cleared where it must
     be zero (in DISCOVER, or beside option 50 in REQUEST; RFC 2131 Table 5). A server identifier in DISCOVER is left for
@@ -81,14 +81,14 @@ def _repeats_hardware(message: Message, client_id: bytes) -> bool:
 
 
 def hardware_identity(htype: int, hardware_address: bytes) -> bytes:
-    """Return the key of a client identified only by its hardware type (one byte) and address."""
+    """Return the lookup key of a client identified only by its hardware type (one byte) and address."""
     if htype == c.HTYPE_ETHERNET:
         return _ETHERNET_KEY + hardware_address
     return b"\x01" + bytes((htype,)) + hardware_address
 
 
 def identity(message: Message, *, ignore_client_id: bool = False) -> bytes:
-    """Return the client's key: its client identifier if present, else its hardware address (RFC 2131 4.2).
+    """Return the client's lookup key: its client identifier if present, else its hardware address (RFC 2131 4.2).
 
     The two key spaces cannot collide. An identifier that only repeats hardware type and address counts as absent.
     ``ignore_client_id``: use the hardware address whenever there is one.

@@ -9,12 +9,12 @@ _MAX_PREFIX_LEN = 32
 
 
 def encode_route(prefix: int, prefix_len: int, gateway: bytes) -> bytes:
-    """Encode one route: prefix length, significant prefix bytes, and gateway."""
+    """Encode one option 121 route: prefix length, significant prefix bytes, and gateway."""
     return bytes((prefix_len,)) + prefix.to_bytes(_ADDRESS_SIZE, "big")[: (prefix_len + 7) // 8] + gateway
 
 
 def decode_routes(data: bytes) -> list[tuple[int, int, bytes]]:
-    """Decode routes into prefix, prefix length and gateway (4 bytes). Raises ValueError."""
+    """Decode option 121 routes into prefix, prefix length and gateway (4 bytes). Raises ValueError."""
     routes = []
     position = 0
     while position < len(data):
@@ -45,7 +45,7 @@ def routes_through(routes: bytes, is_reachable: Callable[[int], bool]) -> bytes:
 
 
 def route_gateways(routes: bytes) -> list[int]:
-    """Return the non-zero gateways of the routes; none for a malformed value."""
+    """Return the non-zero gateways of the option 121 routes; none for a malformed value."""
     try:
         found = [int.from_bytes(gateway, "big") for _, _, gateway in decode_routes(routes)]
     except ValueError:
@@ -54,7 +54,7 @@ def route_gateways(routes: bytes) -> list[int]:
 
 
 def default_gateway(routes: bytes) -> int:
-    """Return the gateway of the default route, or 0 if there is none."""
+    """Return the gateway of the default route in option 121, or 0 if there is none."""
     try:
         return next((int.from_bytes(gateway, "big") for _, length, gateway in decode_routes(routes) if not length), 0)
     except ValueError:
@@ -62,7 +62,7 @@ def default_gateway(routes: bytes) -> int:
 
 
 def with_default_route(routes: bytes, routers: bytes) -> bytes:
-    """Add a default route through the first of ``routers``, unless there is one.
+    """Add a default route to option 121 through the first of ``routers``, unless there is one.
 
     A client that supports option 121 must ignore option 3 (RFC 3442). A malformed value is returned unchanged.
     """

@@ -1,4 +1,4 @@
-"""The codes, names and value types of the known options."""
+"""The codes, names and value types of the known DHCP options."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _MAX_NAME = 60  # characters of a name quoted in an error message
 
 
 class Kind(enum.Enum):
-    """An option's value type; the text describes its syntax."""
+    """A DHCP option's value type; the text describes its syntax."""
 
     ADDRESS = "an IPv4 address"
     ADDRESSES = "a list of IPv4 addresses"
@@ -39,7 +39,7 @@ class Kind(enum.Enum):
 
 @dataclass(slots=True, frozen=True)
 class OptionInfo:
-    """A known option: ``code``, ``name`` as in configurations, ``kind`` of value, the ``source`` that defines it."""
+    """A known DHCP option: ``code``, ``name`` as configured, ``kind`` of value, the ``source`` that defines it."""
 
     code: int
     name: str
@@ -219,7 +219,7 @@ _PREFIXES = ("option:", "option-", "dhcp-")
 
 
 def option_code(option: int | str) -> int:
-    """Return the code of an option given by number, name or alias. Raises ValueError."""
+    """Return the code of a DHCP option given by number, name or alias. Raises ValueError."""
     if isinstance(option, str):
         code = _code_of(option)
         if code is None:
@@ -255,17 +255,17 @@ def _suggestion(name: str) -> str:
 
 
 def option_name(code: int) -> str:
-    """Return the option's name, or "option-N" for an unknown code."""
+    """Return the DHCP option's name, or "option-N" for an unknown code."""
     info = OPTIONS.get(code)
     return info.name if info is not None else f"option-{code}"
 
 
 def kind_of(code: int) -> Kind:
-    """Return an option's value type."""
+    """Return a DHCP option's value type."""
     info = OPTIONS.get(code)
     return info.kind if info is not None else Kind.BYTES
 
 
 def option_aliases(code: int) -> tuple[str, ...]:
-    """Return an option's alternative names."""
+    """Return a DHCP option's alternative names."""
     return ALIASES.get(code, ())

@@ -16,7 +16,7 @@ _ADDRESS_SIZE = 4
 
 
 def message_type_name(message_type: int) -> str:
-    """Return a name such as "DISCOVER", or "type 99" for an unknown type."""
+    """Return a DHCP message type's name, such as "DISCOVER", or "type 99" for an unknown type."""
     return c.MESSAGE_TYPE_NAMES.get(message_type, f"type {message_type}")
 
 
@@ -29,7 +29,7 @@ def printable(data: bytes) -> str:
 
 
 def format_option(code: int, data: bytes) -> str:
-    """Format an option value as one printable line. Malformed values are shown in hexadecimal."""
+    """Format a DHCP option value as one printable line. Malformed values are shown in hexadecimal."""
     try:
         return _FORMATTERS[kind_of(code)](data)
     except ValueError:
@@ -136,7 +136,7 @@ def _format_hex(data: bytes) -> str:
 
 
 def _format_tagged(tagged: Mapping[int, bytes], encode: Callable[[object], bytes], data: bytes) -> str:
-    """Format tagged values, provided that they account for all of ``data``."""
+    """Format sub-options or vendor entries with their numbers, provided that they account for all of ``data``."""
     text = ", ".join(f"{tag}={value.hex()}" for tag, value in tagged.items())
     if encode(text) != data:
         raise ValueError

@@ -201,7 +201,7 @@ def _tagged(value: object, high: int) -> list[tuple[int, bytes]]:
 
 
 def _whole(value: object) -> bytes | None:
-    """Return the bytes of an untagged value."""
+    """Return the bytes of an option value that is given without sub-option numbers."""
     return _hex(value) if isinstance(value, str) and "=" not in value else None
 
 

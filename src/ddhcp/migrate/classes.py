@@ -1,4 +1,4 @@
-"""Express conditions as [[class]] tables, with helper classes where one table cannot hold a condition."""
+"""Express client match conditions as [[class]] tables, with helper classes where one table cannot hold a condition."""
 
 from __future__ import annotations
 
@@ -28,10 +28,16 @@ _MAX_NAME = 48  # characters of a generated name
 
 
 class Classes:
-    """The class tables in order. ``tags`` maps host tags to the classes that their reservations must list."""
+    """The generated [[class]] tables in order.
+
+    ``tags`` maps host tags to the classes that their reservations must list.
+    """
 
     def __init__(self, labels: Mapping[Condition, str], declared: Condition, host_tags: set[str]) -> None:
-        """``labels``: the old server's names. ``declared``: matches the hosts with a reservation in any subnet."""
+        """Start an empty list of client classes.
+
+        ``labels``: the imported server's class names. ``declared``: matches the hosts with a reservation in any subnet.
+        """
         self._declared, self._host_tags = declared, host_tags
         self._labels = {declared: "declared hosts"} | {self.simplify(x): name for x, name in labels.items()}
         self._names: dict[Condition, str] = {KNOWN: policy.KNOWN}
@@ -41,7 +47,7 @@ class Classes:
         self.tests_known = False
 
     def simplify(self, condition: Condition) -> Condition:
-        """Replace the tests that ddhcp does not have, and tags that no host has."""
+        """Simplify a match condition: replace the tests that ddhcp lacks, and the tags that no host has."""
 
         def replace(atom: Atom) -> Condition:
             if atom.test is Test.TAG and atom.field not in self._host_tags:
@@ -51,12 +57,12 @@ class Classes:
         return substitute(condition, replace)
 
     def name_of(self, condition: Condition) -> str:
-        """Return a class with this condition, adding one if necessary."""
+        """Return the name of a client class with this condition, adding one if necessary."""
         self.tests_known |= condition == KNOWN
         return self._names.get(condition) or str(self.add(condition)["name"])
 
     def add(self, condition: Condition) -> Table:
-        """Append a class and return its table."""
+        """Append a client class to the generated configuration and return its TOML table."""
         criteria: Table = {}
         tag = str(condition.field) if isinstance(condition, Atom) and condition.test is Test.TAG else None
         if condition in self._names:
@@ -121,7 +127,7 @@ def _is_comparison(atom: Atom) -> bool:
 
 
 def _by_field(alternatives: tuple[Condition, ...]) -> list[list[Condition]]:
-    """Group the alternatives that fit into one criterion."""
+    """Group the alternatives of a match condition that fit into one class criterion."""
     groups: dict[object, list[Condition]] = {}
     for each in alternatives:
         groups.setdefault(each.field if isinstance(each, Atom) and _is_comparison(each) else each, []).append(each)
@@ -129,7 +135,7 @@ def _by_field(alternatives: tuple[Condition, ...]) -> list[list[Condition]]:
 
 
 def _criterion(atoms: list[Atom]) -> tuple[str, list[object], bool]:
-    """Return key and values for comparisons of one field, and whether the key belongs in ``sends``."""
+    """Return the class key and values that match one request field, and whether the key belongs in ``sends``."""
     field = atoms[0].field
     if isinstance(field, str):
         return field, [each.value.hex(":") for each in atoms], False

@@ -12,7 +12,7 @@ MAX_DEPTH = 60  # nested operators
 
 
 class Test(enum.Enum):
-    """What an atom tests."""
+    """The kind of a single test in a client match condition."""
 
     EQUALS = enum.auto()
     STARTS = enum.auto()
@@ -29,7 +29,10 @@ MAC, CIRCUIT_ID, REMOTE_ID = "mac-prefix", "circuit-id", "remote-id"
 
 @dataclass(frozen=True)
 class Atom:
-    """A single test. In comparisons, ``field`` is an option code, ``MAC``, ``CIRCUIT_ID`` or ``REMOTE_ID``."""
+    """A single test on a client.
+
+    In comparisons, ``field`` is an option code, ``MAC``, ``CIRCUIT_ID`` or ``REMOTE_ID``.
+    """
 
     test: Test
     field: int | str = ""
@@ -39,7 +42,7 @@ class Atom:
 
 @dataclass(frozen=True)
 class Compound:
-    """Conditions joined by "and" or "or", or one negated by "not"."""
+    """Client match conditions joined by "and" or "or", or one negated by "not"."""
 
     operator: str
     parts: tuple[Condition, ...]
@@ -50,12 +53,12 @@ class Compound:
 
     @cached_property
     def size(self) -> int:
-        """The number of atoms."""
+        """The number of single tests in the match condition."""
         return sum(part.size for part in self.parts)
 
     @cached_property
     def depth(self) -> int:
-        """The number of nesting levels."""
+        """The number of nesting levels of the match condition."""
         return 1 + max((part.depth for part in self.parts), default=0)
 
     @cached_property
@@ -73,29 +76,29 @@ KNOWN, DECLARED, UNSUPPORTED = Atom(Test.KNOWN), Atom(Test.DECLARED), Atom(Test.
 
 
 def constant(holds: bool) -> Condition:
-    """Return ``ALWAYS`` or ``NEVER``."""
+    """Return the constant match condition ``ALWAYS`` or ``NEVER``."""
     return ALWAYS if holds else NEVER
 
 
 def operands(condition: Condition, operator: str) -> tuple[Condition, ...]:
-    """Return the operands if the condition has this operator, else the condition itself."""
+    """Return the operands if the client match condition has this operator, else the condition itself."""
     return condition.parts if isinstance(condition, Compound) and condition.operator == operator else (condition,)
 
 
 def is_negation(condition: Condition) -> bool:
-    """Return whether the outermost operator is "not"."""
+    """Return whether a match condition's outermost operator is "not"."""
     return isinstance(condition, Compound) and condition.operator == "not"
 
 
 def negate(condition: Condition) -> Condition:
-    """Return the opposite condition."""
+    """Return the opposite client match condition."""
     if condition in (ALWAYS, NEVER):
         return constant(condition == NEVER)
     return operands(condition, "not")[0] if is_negation(condition) else Compound("not", (condition,))
 
 
 def any_of(conditions: Iterable[Condition]) -> Condition:
-    """Return the disjunction."""
+    """Return the logical OR of client match conditions."""
     parts = dict.fromkeys(part for each in conditions for part in operands(each, "or"))
     if ALWAYS in parts or any(is_negation(part) and negate(part) in parts for part in parts):
         return ALWAYS
@@ -103,7 +106,7 @@ def any_of(conditions: Iterable[Condition]) -> Condition:
 
 
 def all_of(*conditions: Condition) -> Condition:
-    """Return the conjunction, without operands that follow from others."""
+    """Return the logical AND of client match conditions, without operands that follow from others."""
     kept: list[Condition] = []
     for part in (part for each in conditions for part in operands(each, "and")):
         if part == NEVER or any(excludes(part, other) for other in kept):
@@ -114,7 +117,7 @@ def all_of(*conditions: Condition) -> Condition:
 
 
 def implies(one: Condition, other: Condition) -> bool:
-    """Return True if ``other`` evidently holds whenever ``one`` does. False means "not proven"."""
+    """Return True if match condition ``other`` evidently holds whenever ``one`` does. False means "not proven"."""
     if one == other:
         return True
     if isinstance(other, Compound) and other.operator == "and":
@@ -150,7 +153,7 @@ def _extends(one: Atom, other: Atom) -> bool:
 
 
 def substitute(condition: Condition, replace: Callable[[Atom], Condition]) -> Condition:
-    """Replace each atom and simplify the result."""
+    """Replace each single test in a match condition and simplify the result."""
     if isinstance(condition, Atom):
         return replace(condition)
     parts = tuple(substitute(part, replace) for part in condition.parts)
@@ -162,10 +165,10 @@ def substitute(condition: Condition, replace: Callable[[Atom], Condition]) -> Co
 
 
 def assume(condition: Condition, atom: Atom, holds: bool) -> Condition:
-    """Simplify a condition, given the outcome of one test."""
+    """Simplify a client match condition, given the outcome of one test."""
     return substitute(condition, lambda each: constant(holds) if each == atom else each)
 
 
 def atoms(condition: Condition) -> set[Atom]:
-    """Return all tests in a condition."""
+    """Return all tests in a client match condition."""
     return {condition} if isinstance(condition, Atom) else set().union(*map(atoms, condition.parts))

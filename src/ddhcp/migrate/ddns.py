@@ -1,4 +1,4 @@
-"""Convert the old server's dynamic DNS settings to the [ddns] table and a TSIG key file."""
+"""Convert the imported DHCP server's dynamic DNS settings to the [ddns] table and a TSIG key file."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _MAX_TTL_S = 7 * 86400  # the limit of ddns.ttl
 
 
 def convert(findings: Findings, key_file: str) -> tuple[Table, str]:
-    """Return the table and the content of ``key_file``; both are empty where they do not apply."""
+    """Return the [ddns] table and the content of the TSIG ``key_file``; both are empty where they do not apply."""
     ddns = findings.ddns
     if ddns.enabled_at is None:
         return {}, ""

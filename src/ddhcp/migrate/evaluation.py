@@ -1,4 +1,4 @@
-"""Evaluate a subnet's rules for one reserved host, or for all other clients."""
+"""Evaluate an imported subnet's rules for one reserved host, or for all other clients."""
 
 from __future__ import annotations
 
@@ -50,7 +50,10 @@ def derived_options(subnet: Subnet) -> dict[Key, bytes]:
 
 
 def evaluate(findings: Findings, subnet: Subnet, host: Host | None = None) -> Parameters:
-    """Return what the old server tells a client, depending on its request. Raises ValueError."""
+    """Return the values that the DHCP server being imported sends a client, depending on its request.
+
+    Raises ValueError.
+    """
     # ddhcp tries the ranges of classes before those of the subnet.
     pools = sorted(((at, x.condition) for at, x in enumerate(subnet.pools) if x.ranges), key=lambda x: x[1] == ALWAYS)
     reserved = host.address if host and host.address else None if pools else subnet.network[0]
@@ -93,7 +96,7 @@ def _in_pool(findings: Findings, subnet: Subnet, host: Host | None, pool: int | 
 
 
 def specialise(decisions: Decisions, host: Host | None) -> Decisions:
-    """Simplify a decision list for a host."""
+    """Simplify a parameter's list of conditional values for one reserved host."""
     return prune([(resolve(condition, host), value) for condition, value in decisions]) if decisions[1:] else decisions
 
 

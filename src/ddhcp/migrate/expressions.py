@@ -38,7 +38,10 @@ _UNSUPPORTED = "ddhcp cannot evaluate this expression"
 
 @dataclass(frozen=True)
 class Field:
-    """Bytes of the request. With a ``separator``, they are formatted as hexadecimal text."""
+    """Bytes of the DHCP request that an expression reads.
+
+    With a ``separator``, they are formatted as hexadecimal text.
+    """
 
     name: int | str
     start: int = 0
@@ -61,25 +64,25 @@ Value = Condition | Truth | Field | bytes | str | tuple[Field, ...]
 
 @dataclass(frozen=True)
 class Dialect:
-    """Name lookup for one server. Both functions raise ValueError for an unknown name."""
+    """Name lookup in ISC dhcpd's or Kea's expressions. Both functions raise ValueError for an unknown name."""
 
     option_code: Callable[[str], int]
     member: Callable[[str], Condition]
     is_kea: bool
 
     def evaluate(self, text: str) -> Value:
-        """Evaluate an expression of any type. Raises ValueError."""
+        """Evaluate an ISC dhcpd or Kea expression of any type. Raises ValueError."""
         return _Parser(text, self).parse()
 
     def condition(self, text: str) -> Condition:
-        """Evaluate a Boolean expression. Raises ValueError."""
+        """Evaluate a Boolean ISC dhcpd or Kea expression. Raises ValueError."""
         condition = _boolean(self.evaluate(text)).true
         if atoms(condition) & {Atom(Test.STARTS, CIRCUIT_ID), Atom(Test.STARTS, REMOTE_ID)}:
             raise ValueError("ddhcp compares circuit and remote identifiers only as a whole")
         return condition
 
     def data(self, value: Value) -> bytes:
-        """Return the bytes of a constant. Raises ValueError if the value depends on the request."""
+        """Return the bytes of a constant expression. Raises ValueError if the value depends on the request."""
         if isinstance(value, bytes):
             return value
         if not isinstance(value, str):
@@ -95,7 +98,7 @@ class Dialect:
         return data
 
     def equals(self, left: Value, right: Value) -> Condition:
-        """Compare two values, of which one must be constant. Raises ValueError."""
+        """Build the condition that two values are equal; one must be constant. Raises ValueError."""
         if isinstance(right, Field | tuple):
             left, right = right, left
         if isinstance(left, Field):
@@ -285,7 +288,7 @@ def _field_equals(field: Field, data: bytes) -> Condition:
 
 
 def _matches(field: Value, pattern: bytes) -> Condition:
-    """Translate a regular expression that consists of literal alternatives."""
+    """Translate a regular expression that consists of literal alternatives into a match condition."""
     found = []
     for alternative in pattern.split(b"|"):
         parts = _LITERAL_PATTERN.fullmatch(alternative)

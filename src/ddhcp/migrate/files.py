@@ -50,7 +50,7 @@ class Files:
         return None if path.resolve() in self._seen else self.include(path)
 
     def skip(self, path: Path) -> None:
-        """Treat a file as read."""
+        """Treat an input file as already imported."""
         self._seen.add(path.resolve())
 
     def include(self, path: Path) -> str:

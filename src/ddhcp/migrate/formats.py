@@ -12,7 +12,7 @@ from .model import ImportFailed
 
 
 class Format(enum.Enum):
-    """The supported formats."""
+    """The supported configuration and lease file formats for import."""
 
     KEA = "Kea's configuration"
     KEA_LEASES = "Kea's leases"

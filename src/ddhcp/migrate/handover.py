@@ -1,4 +1,4 @@
-"""Write imported leases to the store as this node's own, with claims on their blocks."""
+"""Write imported leases to the store as this node's own, with claims on their address blocks."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _CHADDR_BYTES = 16
 
 @dataclass
 class Result:
-    """Counts of leases: active, expired, skipped for a lease in the store, and outside all subnets."""
+    """Counts of imported leases: active, expired, skipped for a lease in the store, and outside all subnets."""
 
     running: int = 0
     remembered: int = 0
@@ -32,7 +32,7 @@ class Result:
 
 
 def hand_over(leases: Iterable[Lease], config: NodeConfig, path: Path) -> Result:
-    """Write the leases to the store at ``path``, except where another client has a longer lease.
+    """Write the imported leases to the store at ``path``, except where another client has a longer lease.
 
     Raises :class:`~ddhcp.errors.StartError` if a daemon has the store open, OSError or sqlite3.Error.
     """
@@ -74,7 +74,7 @@ def _row(lease: Lease, config: NodeConfig, now: float, to_boot: float) -> Stored
 
 
 def _claim_expiries(rows: list[StoredLease], config: NodeConfig) -> dict[int, float]:
-    """Return the claim expiry of each block that has an active lease."""
+    """Return the claim expiry of each address block that has an active lease."""
     expiries: dict[int, float] = {}
     for row in rows:
         if row.state == "leased":
@@ -84,7 +84,7 @@ def _claim_expiries(rows: list[StoredLease], config: NodeConfig) -> dict[int, fl
 
 
 def _give_to_owner(path: Path) -> None:
-    """Give the store to the owner of its directory, as the daemon may run as that user."""
+    """Give the lease store to the owner of its directory, as the daemon may run as that user."""
     owner = path.parent.stat()
     for each in path.parent.glob(f"{path.name}*"):
         if os.geteuid() == 0:

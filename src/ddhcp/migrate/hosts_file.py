@@ -15,13 +15,13 @@ class HostNames:
         self._addresses: dict[str, IPv4Address] = {}
 
     def read(self, text: str) -> None:
-        """Add the entries of a file."""
+        """Add the entries of a hosts file to the name lookup table."""
         for line in text.split("\n"):
             address, *names = line.partition("#")[0].split() or [""]
             self.learn(address, names)
 
     def learn(self, address: str, names: list[str]) -> None:
-        """Add the names of an address, unless it is not IPv4."""
+        """Add the names of an address to the host name lookup table, unless it is not IPv4."""
         try:
             known = IPv4Address(address)
         except ValueError:
@@ -30,7 +30,7 @@ class HostNames:
             self._addresses.setdefault(_plain(name), known)
 
     def address_of(self, name: str, domain: str = "") -> IPv4Address | None:
-        """Look up a name, with or without its domain."""
+        """Look up the address of a host name, with or without its domain."""
         return self._addresses.get(_plain(name)) or self._addresses.get(_plain(f"{name}.{domain}"))
 
 

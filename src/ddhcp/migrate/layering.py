@@ -1,4 +1,4 @@
-"""Distribute what clients are told over ddhcp's layers: global, subnet, classes in order, reservation."""
+"""Distribute imported options and times over ddhcp's layers: global, subnet, classes in order, reservation."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class _HostResult:
 
 
 class Layers:
-    """The profiles under which ddhcp answers as the old server did. Construction raises ValueError."""
+    """The settings with which ddhcp answers as the imported DHCP server did. Construction raises ValueError."""
 
     def __init__(self, findings: Findings, subnets: list[Subnet], hosts: dict[Host, list[Subnet]]) -> None:
         self._findings = findings
@@ -80,7 +80,7 @@ class Layers:
         return {ROUTERS: None, DNS_SERVERS: None} | profile  # else ddhcp would supply defaults
 
     def _check(self, parameters: Parameters, subnet: Subnet) -> None:
-        """Report the values that ddhcp cannot reproduce."""
+        """Report the imported values that ddhcp cannot reproduce."""
         note, place = self._findings.note, subnet.place
         if any(isinstance(value, Incomplete) for each in parameters.values() for _, value in each):
             cause = (
@@ -100,7 +100,7 @@ class Layers:
             note(place, subnet.network, cause, Severity.OPERATION)
 
     def _add_classes(self, conditional: dict[Subnet, Parameters], guard: Condition) -> None:
-        """Append classes for decision lists. Subnets with the same list share them."""
+        """Append client classes for lists of conditional values. Subnets with the same list share them."""
         sharing: dict[tuple[Key, Decisions], list[Subnet]] = {}
         for subnet, parameters in conditional.items():
             for item in parameters.items():
@@ -141,7 +141,7 @@ class Layers:
         return result.profile | ({DENY: True} if denials == {ALWAYS} else {})
 
     def _evaluate_host(self, host: Host, subnets: list[Subnet]) -> _HostResult:
-        """Find what the host gets beyond what subnets and classes give it."""
+        """Find the settings that a reserved host gets beyond what subnets and classes give it."""
         result = _HostResult({}, f"hosts {len(self._results) + 1}", set())
         own = {subnet: evaluate(self._findings, subnet, host) for subnet in subnets}
         differences: dict[Subnet, Parameters] = {subnet: {} for subnet in subnets}
@@ -161,7 +161,7 @@ class Layers:
         return result
 
     def _hoist(self) -> Profile:
-        """Move the most common value of each setting that all subnets have to the global profile."""
+        """Move the most common value of each setting that all subnets have to the global level."""
         profiles, everyone = list(self.subnets.values()), Profile()
         local = set(_PER_SUBNET)
         if all(

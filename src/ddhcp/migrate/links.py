@@ -78,7 +78,10 @@ class Links:
         return list(taken)[len(served) :]
 
     def keys_of(self, subnet: Subnet) -> Table:
-        """Return ``relays`` and ``interface``. The other servers accept any relay agent with an address on the link."""
+        """Return a subnet's settings ``relays`` and ``interface``.
+
+        The other servers accept any relay agent with an address on the link.
+        """
         members = self._members[subnet.link]
         networks = [each.network for each in members]
         for relay, link in self._relay_links.items():

@@ -1,4 +1,4 @@
-"""The interfaces and resolver of the old server's machine, which its configuration takes for granted."""
+"""The interfaces and resolver of the imported DHCP server's machine, which its configuration takes for granted."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Machine:
         self.resolve = cache(resolve)
 
     def add(self, name: str, address: IPv4Interface) -> None:
-        """Add an address of the old server; ``name`` is "" if its interface is unknown."""
+        """Record an interface address of the DHCP server being imported; ``name`` is "" if its interface is unknown."""
         self._missing_roles.pop(address.ip, None)
         self._all.insert(0, (name, address))
 
@@ -43,7 +43,7 @@ class Machine:
         return None
 
     def address_in(self, network: IPv4Network) -> IPv4Address | None:
-        """Return the server's own address in a network."""
+        """Return the imported DHCP server's own address in a network."""
         return next((each.ip for _, each in self._all if each.ip in network), None)
 
     def missing_roles(self, address: IPv4Address) -> Set[int]:

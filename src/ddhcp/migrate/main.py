@@ -90,7 +90,7 @@ def _network(text: str) -> IPv4Network:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command and return its exit status."""
+    """Run ``ddhcp-import`` and return its exit status."""
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="backslashreplace")  # quoted input may not fit the terminal's encoding
     given = build_parser().parse_args(arguments)
@@ -174,7 +174,7 @@ def _save(given: argparse.Namespace, generated: Output) -> None:
 
 
 def _config(settings: Settings) -> NodeConfig:
-    """Build the node's configuration, with the first subnet as home prefix unless the file names one."""
+    """Build the node's configuration, with the first subnet as home (primary) prefix unless the file names one."""
     subnets = (entry.get(dhcp.SUBNET_NETWORK) for entry in settings.all_of(dhcp.SUBNET))
     network = settings[schema.NETWORK_SETTING] or next(subnets, None)
     if network is None:
@@ -183,7 +183,7 @@ def _config(settings: Settings) -> NodeConfig:
 
 
 def _store_path(settings: Settings, config: NodeConfig, output: Path, wanted: str) -> Path:
-    """Return the store that the daemon will open with this configuration."""
+    """Return the lease store that the daemon will open with this configuration."""
     path = wanted or settings[schema.STORE_PATH]
     if path == "memory":
         raise ImportFailed('importing leases needs a lease store; remove store.path = "memory"')

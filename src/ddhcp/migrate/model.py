@@ -1,4 +1,4 @@
-"""The server-independent description that readers produce. Plain values, no I/O."""
+"""The server-independent model of an imported DHCP configuration. Plain values, no I/O."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class Pool:
 
 @dataclass(eq=False)
 class Subnet:
-    """A network that the old server knew."""
+    """A network configured in the DHCP server being imported."""
 
     place: Place
     network: IPv4Network
@@ -137,7 +137,7 @@ class Ddns:
 
 @dataclass
 class Findings:
-    """Everything that was read."""
+    """Everything that was read from the imported DHCP server's files."""
 
     servers: list[str] = field(default_factory=list)
     subnets: list[Subnet] = field(default_factory=list)
@@ -159,7 +159,7 @@ class Findings:
     progress: Callable[[str], None] = lambda text: None
 
     def note(self, place: Place, statement: object, cause: object, severity: Severity = Severity.OPTIONS) -> None:
-        """Report a statement that was dropped or changed."""
+        """Report a statement that was dropped or changed by the import."""
         quoted = str(statement)
         if len(quoted) > MAX_STATEMENT:
             quoted = f"{quoted[:MAX_STATEMENT]}..."

@@ -24,7 +24,7 @@ class Place:
 
 
 class Severity(enum.Enum):
-    """How much a difference matters, worst first. The value is its heading in the report."""
+    """How much a difference from the imported server matters, worst first. The value is its heading in the report."""
 
     SERVICE = "Changes who is served, or with which address"
     OPTIONS = "Changes the options that clients receive"
@@ -33,7 +33,7 @@ class Severity(enum.Enum):
 
 @dataclass(frozen=True)
 class Note:
-    """One difference from the old server. Notes with the same ``cause`` are shown together."""
+    """One difference from the DHCP server being imported. Notes with the same ``cause`` are shown together."""
 
     place: Place
     statement: str
@@ -42,17 +42,20 @@ class Note:
 
     @property
     def text(self) -> str:
-        """The statement and the cause on one line."""
+        """The statement that was not imported as is, and the cause, on one line."""
         return f"{self.statement}: {self.cause}" if self.statement else self.cause
 
 
 def by_severity(notes: Iterable[Note]) -> list[Note]:
-    """Sort notes, worst first."""
+    """Sort import notes, worst first."""
     return sorted(notes, key=lambda note: list(Severity).index(note.severity))
 
 
 def report(notes: Iterable[Note], *, all_places: bool) -> Iterator[str]:
-    """Format notes as lines. Beyond a few examples per cause, list line numbers (``all_places``) or only a count."""
+    """Format import notes as lines.
+
+    Beyond a few examples per cause, list line numbers (``all_places``) or only a count.
+    """
     groups: dict[Severity, dict[str, list[Note]]] = {}
     for note in by_severity(notes):
         groups.setdefault(note.severity, {}).setdefault(note.cause, []).append(note)

@@ -1,4 +1,4 @@
-"""Option names and value formats of the other servers."""
+"""Option names and value formats of ISC dhcpd, Kea and dnsmasq."""
 
 from __future__ import annotations
 
@@ -50,20 +50,20 @@ _WIDTH = re.compile(r"int(?:eger)?\s*(8|16|32)$")
 
 
 def code_of(name: str) -> int:
-    """Return the code for an option name or number of any of the servers. Raises ValueError."""
+    """Return the code for an option name or number of ISC dhcpd, Kea or dnsmasq. Raises ValueError."""
     name = re.sub(r"^(?:option|unknown)-(?=[0-9]+$)", "", name)
     code = _NAMES.get(name.lower())
     return code if code is not None else option_code(name)
 
 
 def kind_of(code: int) -> Kind:
-    """Return the type of a standard option."""
+    """Return the type of a standard DHCP option."""
     info = OPTIONS.get(code)
     return info.kind if info is not None else Kind.BYTES
 
 
 def encode(code: int, values: list[str]) -> bytes:
-    """Encode the values of a standard option. Raises ValueError."""
+    """Encode the values of a standard DHCP option. Raises ValueError."""
     kind = kind_of(code)
     if kind is Kind.ROUTES:
         return encode_option(code, _routes(values))

@@ -115,7 +115,7 @@ class _Readers:
 
 
 def _files_of(given: Path) -> list[Path]:
-    """Expand a directory, and add the files that the old server's start script reads as well."""
+    """Expand a directory, and add the files that the imported DHCP server's start script reads as well."""
     if given.is_dir():
         return list(in_directory(given))
     directory = given.with_name("dnsmasq.d")

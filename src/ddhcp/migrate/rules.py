@@ -1,4 +1,7 @@
-"""Rules, and the decision lists that they add up to. As with ddhcp's classes, the last match wins."""
+"""Imported rules, and each parameter's list of conditional values ("decision list").
+
+As with ddhcp's classes, the last match wins.
+"""
 
 from __future__ import annotations
 
@@ -17,20 +20,20 @@ NEXT_SERVER, BOOT_FILE, SERVER_NAME = "next-server", "boot-file", "server-name"
 
 
 class Suboption(NamedTuple):
-    """The key of an option in an encapsulated option space."""
+    """The import rule key of an option in an encapsulated option space."""
 
     space: str
     code: int
 
 
 class Forced(NamedTuple):
-    """The key of the flag that sends an option to clients that do not request it."""
+    """The import rule key of the flag that sends an option to clients that do not request it."""
 
     code: int
 
 
 class Incomplete(bytes):
-    """An address list that lacks the old server's own address, because that is unknown."""
+    """An address list that lacks the imported DHCP server's own address, because that is unknown."""
 
 
 class Times(NamedTuple):
@@ -51,7 +54,7 @@ UNSET: Decisions = ((ALWAYS, None),)
 
 @dataclass(frozen=True)
 class Rule:
-    """Set a parameter for the clients that meet a condition."""
+    """Set a DHCP parameter for the clients that meet a condition."""
 
     key: Key
     value: Any
@@ -59,12 +62,15 @@ class Rule:
 
 
 def restrict(rules: Iterable[Rule], condition: Condition) -> list[Rule]:
-    """Add a condition to each rule."""
+    """Add a client match condition to each imported rule."""
     return [replace(rule, condition=all_of(condition, rule.condition)) for rule in rules]
 
 
 def collect(rules: Iterable[Rule], resolve: Callable[[Condition], Condition]) -> Parameters:
-    """Build each parameter's decision list. ``resolve`` simplifies a condition with what is known of the client."""
+    """Build each parameter's list of conditional values.
+
+    ``resolve`` simplifies a condition with what is known of the client.
+    """
     found: dict[Key, list[tuple[Condition, Any]]] = {}
     for rule in rules:
         found.setdefault(rule.key, list(UNSET)).append((resolve(rule.condition), rule.value))
@@ -72,7 +78,7 @@ def collect(rules: Iterable[Rule], resolve: Callable[[Condition], Condition]) ->
 
 
 def prune(entries: list[tuple[Condition, Any]]) -> Decisions:
-    """Drop the entries that never win, and those that change nothing."""
+    """Drop a parameter's conditional values that never win, and those that change nothing."""
     reachable: list[tuple[Condition, Any]] = []
     for condition, value in reversed(entries):
         if condition != NEVER and not any(implies(condition, later) for later, _ in reachable):
@@ -85,7 +91,7 @@ def prune(entries: list[tuple[Condition, Any]]) -> Decisions:
 
 
 def _widen(condition: Condition, later: list[Condition]) -> Condition:
-    """Drop each "and not X" for which a later entry catches the clients anyway."""
+    """Drop each "and not X" from a match condition if a later entry catches the clients anyway."""
     for part in filter(is_negation, operands(condition, "and")):
         rest = all_of(*(each for each in operands(condition, "and") if each != part))
         added = all_of(rest, negate(part))
@@ -115,12 +121,12 @@ def combine(function: Callable[..., Any], *inputs: Decisions) -> Decisions:
 
 
 def fall_back(*inputs: Decisions) -> Decisions:
-    """Use the first value that is set."""
+    """Combine lists of conditional values so that a client gets the first value that is set."""
     return combine(lambda *values: next((each for each in values if each is not None), None), *inputs)
 
 
 def when_true(decisions: Decisions) -> Condition:
-    """Return the condition under which a flag is set."""
+    """Return the client match condition under which an imported Boolean parameter is set."""
     found = NEVER
     for condition, value in decisions:
         found = any_of((found, condition)) if value else all_of(found, negate(condition))
@@ -128,7 +134,7 @@ def when_true(decisions: Decisions) -> Condition:
 
 
 def spaces_of(parameters: Parameters) -> list[str]:
-    """Return the option spaces that have values."""
+    """Return the option spaces that have values in the imported configuration."""
     return list(dict.fromkeys(key.space for key in parameters if isinstance(key, Suboption)))
 
 
@@ -155,7 +161,7 @@ def add_vendor(existing: Decisions, enterprise: int, options: Decisions) -> Deci
 
 
 def with_timers(times: Times, renew_s: int | None, rebind_s: int | None) -> Times:
-    """Add T1 and T2 as far as T1 < T2 < lease time; the other servers do not send them otherwise."""
+    """Add T1 and T2 as far as T1 < T2 < lease time; the imported servers do not send them otherwise."""
     rebind_s = rebind_s if rebind_s and 0 < rebind_s < times.lease_s else None
     renew_s = renew_s if renew_s and 0 < renew_s < (rebind_s or times.lease_s) else None
     return times._replace(renew_s=renew_s, rebind_s=rebind_s)

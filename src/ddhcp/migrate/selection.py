@@ -116,7 +116,7 @@ def select_hosts(findings: Findings, subnets: list[Subnet], within: IPv4Network 
 
 
 def _claim_identifiers(host: Host, link: str, claimed: set[tuple[str, object, str]], findings: Findings) -> None:
-    """Remove the identifiers that are invalid, or belong to another host on the link ("": on every link)."""
+    """Remove a host's identifiers that are invalid, or belong to another host on the link ("": on every link)."""
     if host.identity == NEVER:
         findings.note(
             host.place, host.address or "", "the host has no identifier that ddhcp can match", Severity.SERVICE

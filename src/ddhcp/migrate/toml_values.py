@@ -1,4 +1,4 @@
-"""Convert profiles and option values to their most readable form in ``ddhcp.toml``."""
+"""Convert imported settings and option values to their most readable form in ``ddhcp.toml``."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def duration(seconds: int) -> str:
 
 
 def profile_table(profile: Mapping[Key, Any], inherited: Collection[Times], note: Callable[[str, str], None]) -> Table:
-    """Convert a profile. ``inherited``: the times of all layers that may lie below it."""
+    """Convert options and lease times to a TOML table. ``inherited``: the times of all layers that may lie below it."""
     given = {key: value for key, value in profile.items() if value or not isinstance(value, Incomplete)}
     table = _times(given[TIMES], inherited) if TIMES in given else {}
     if NEXT_SERVER in given:
@@ -87,7 +87,7 @@ def option_key(code: int) -> str:
 
 
 def option_value(code: int, data: bytes) -> object:
-    """Return a typed value if it encodes to exactly these bytes, else text or hexadecimal."""
+    """Return a typed option value if it encodes to exactly these bytes, else text or hexadecimal."""
     if not data:
         return ""
     for convert in (_typed, lambda _, data: f"text:{data.decode('ascii')}" if _is_text(data) else ""):
@@ -115,7 +115,7 @@ def _is_text(data: bytes) -> bool:
 
 
 def match_value(code: int, data: bytes, test: Test) -> object:
-    """Return the value for ``sends`` that matches these bytes."""
+    """Return the value for the class criterion ``sends`` that matches these bytes."""
     raw = f"hex:{data.hex(':')}"
     if test is not Test.EQUALS:
         return f"{'*' if test is Test.CONTAINS else ''}{data.decode() if _is_text(data) else raw}*"

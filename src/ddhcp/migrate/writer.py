@@ -1,4 +1,4 @@
-"""Format the findings as ``ddhcp.toml``, with the import report as its leading comment."""
+"""Format the imported configuration as ``ddhcp.toml``, with the import report as its leading comment."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from .toml_values import Table, profile_table
 
 @dataclass(frozen=True)
 class Overrides:
-    """Choices from the command line; "" and None leave the choice to the files."""
+    """Choices for the import from the command line; "" and None leave the choice to the files."""
 
     client_interface: str = ""
     server_interface: str = ""
@@ -42,7 +42,7 @@ class Output:
 
 
 def write(findings: Findings, machine: Machine, overrides: Overrides) -> Output:
-    """Build the configuration, adding to the notes. Raises :class:`ImportFailed`."""
+    """Build ``ddhcp.toml``, adding to the import notes. Raises :class:`ImportFailed`."""
     subnets = select_subnets(findings, overrides.network)
     links = Links(findings, machine, subnets, overrides.client_interface)
     try:
@@ -71,7 +71,7 @@ def write(findings: Findings, machine: Machine, overrides: Overrides) -> Output:
 
 
 def summary(findings: Findings, *, all_places: bool) -> Iterator[str]:
-    """Yield the lines of the notes and the next steps."""
+    """Yield the lines of the import notes and the next steps."""
     if findings.notes:
         yield ""
         yield from report(findings.notes, all_places=all_places)
@@ -88,7 +88,7 @@ def _assignments(table: Table) -> str:
 
 
 class _Policy:
-    """Builds the tables of subnets, classes and reservations."""
+    """Builds the TOML tables of subnets, classes and reservations."""
 
     def __init__(self, findings: Findings, subnets: list[Subnet], hosts: dict[Host, list[Subnet]]) -> None:
         self._findings, self._subnets, self._hosts = findings, subnets, hosts
@@ -101,11 +101,11 @@ class _Policy:
         self._all_times = _times([layers.everyone, *layers.subnets.values(), *(x.profile for x in layers.classes)])
 
     def everyone(self) -> Table:
-        """Return the global profile."""
+        """Return the global options and lease settings of the generated configuration."""
         return self._table(self._layers.everyone, set(), self._subnets[0].place)
 
     def entries(self, links: Links) -> list[tuple[str, Table]]:
-        """Return the arrays of tables, each element with the array's name. Raises ValueError."""
+        """Return the arrays of TOML tables, each element with the array's name. Raises ValueError."""
         for layer in self._layers.classes:
             settings = self._table(layer.profile, self._all_times, layer.subnets[0].place)
             if settings and (condition := self._classes.simplify(layer.condition)) != NEVER:
@@ -125,7 +125,10 @@ class _Policy:
         return {"subnets": [str(each.network) for each in subnets]} if len(subnets) < len(self._subnets) else {}
 
     def _subnet(self, subnet: Subnet, links: Links, shared: dict[tuple[Condition, ...], Table]) -> Table:
-        """``shared`` holds the classes with ranges; subnets with the same sequence of pool conditions share them."""
+        """Build the TOML table of a subnet.
+
+        ``shared`` holds the classes with ranges; subnets with the same sequence of pool conditions share them.
+        """
         ranges: dict[Condition, list[str]] = {}
         for pool in subnet.pools:
             if pool.ranges and (condition := self._classes.simplify(pool.condition)) != NEVER:

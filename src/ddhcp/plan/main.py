@@ -61,7 +61,7 @@ def build_parser() -> argparse.ArgumentParser:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command and return its exit status."""
+    """Run ``ddhcp-plan`` and return its exit status."""
     given = build_parser().parse_args(arguments)
     try:
         plan = make_plan(Demand(given.nodes, given.clients, given.busiest, given.stay, given.lease, given.spares))

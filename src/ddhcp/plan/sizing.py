@@ -78,7 +78,7 @@ class Plan:
 
 
 def make_plan(demand: Demand) -> Plan:
-    """Compute the plan for ``demand``. Raises :class:`PlanError` if no private network is large enough."""
+    """Compute pool size and timers for ``demand``. Raises :class:`PlanError` if no private network is large enough."""
     busiest = demand.busiest or min(demand.clients, math.ceil(BUSIEST_FACTOR * demand.clients / demand.nodes))
     # Clients renew at half time, so a departed client's lease has 75% of its time left on average.
     outlived = 1 + 0.75 * demand.lease_s / demand.stay_s
@@ -120,7 +120,7 @@ def make_plan(demand: Demand) -> Plan:
 
 
 def _block_bits(demand: Demand, held: int, busiest_held: int) -> int:
-    """Choose the largest block size with acceptable waste, assuming half a block unused per node.
+    """Choose the largest address block size with acceptable waste, assuming half a block unused per node.
 
     The busiest node's claims must also fit into one packet.
     """

@@ -50,7 +50,7 @@ def _capped(name: str, value: int) -> str | None:
 
 
 def _options(settings: Settings) -> Iterator[tuple[tuple[str | int, ...], Mapping[int, bytes]]]:
-    """Yield the global and per-entry option tables with their key paths."""
+    """Yield the global, subnet, class and host option tables with their TOML key paths."""
     yield dhcp.OPTIONS_OF_ALL.place, settings[dhcp.OPTIONS_OF_ALL]
     for entries in dhcp.ENTRIES:
         for entry in settings.all_of(entries):
@@ -58,7 +58,7 @@ def _options(settings: Settings) -> Iterator[tuple[tuple[str | int, ...], Mappin
 
 
 def _numbers(settings: Settings) -> Iterator[tuple[Setting[object], tuple[str | int, ...], int]]:
-    """Yield the numeric profile settings with their key paths."""
+    """Yield the numeric lease settings of all levels with their TOML key paths."""
     for setting in dhcp.SETTINGS:
         value = settings[setting]
         if setting.table == "dhcp" and type(value) is int and settings.is_given(setting):

@@ -26,7 +26,7 @@ class Seconds:
         return self._checked(int(value))
 
     def parse(self, text: str) -> int:
-        """Parse a command-line argument."""
+        """Parse a command-line argument as the setting's value."""
         if text.strip().lower() in _FOR_EVER:
             raise BadValue(f"{shown(text)} is not possible; the longest time is {self.high} seconds")
         seconds = read_seconds(text)
@@ -40,7 +40,7 @@ class Seconds:
         return value
 
     def describe(self) -> str:
-        """Describe the accepted values."""
+        """Describe the setting's accepted values."""
         return f'{self.low} to {self.high} seconds, or text such as "5m"'
 
 
@@ -51,9 +51,9 @@ class LeaseTime(Seconds):
         super().__init__(1, INFINITE_LEASE_S)
 
     def parse(self, text: str) -> int:
-        """Parse a command-line argument."""
+        """Parse a command-line argument as the setting's value."""
         return INFINITE_LEASE_S if text.strip().lower() in _FOR_EVER else super().parse(text)
 
     def describe(self) -> str:
-        """Describe the accepted values."""
+        """Describe the setting's accepted values."""
         return 'seconds, or text such as "12h", "7d" or "infinite"'

@@ -26,11 +26,11 @@ class _PeerDownTimer:
             raise BadValue(f'{error}, or "auto" or "never"') from None
 
     def parse(self, text: str) -> int | str:
-        """Parse a command-line argument."""
+        """Parse a command-line argument as the setting's value."""
         return self.read(text)
 
     def describe(self) -> str:
-        """Describe the accepted values."""
+        """Describe the setting's accepted values."""
         return f'"auto", "never", {_TIMER.describe()}'
 
 
@@ -48,6 +48,6 @@ SETTINGS: tuple[Setting[object], ...] = (LEAD_TIME, PEER_DOWN_AFTER)
 
 
 def peer_down_after_s(settings: Settings) -> int | None:
-    """Return the peer-down timer as :class:`~ddhcp.core.NodeConfig` takes it."""
+    """Return the seconds until a silent peer is declared down, as :class:`~ddhcp.core.NodeConfig` takes it."""
     value = settings[PEER_DOWN_AFTER]
     return _KEYWORDS[value] if isinstance(value, str) else value

@@ -21,7 +21,7 @@ _SWITCHES = {"true": True, "yes": True, "on": True, "false": False, "no": False,
 
 
 class BadValue(ValueError):
-    """An invalid value. The one-line message does not name the setting.
+    """An invalid setting value. The one-line message does not name the setting.
 
     ``path``: keys and indices of the error within the value. ``others``: further errors in the same value.
     """
@@ -41,10 +41,10 @@ class Kind(Protocol[T_co]):
         """Validate and convert a TOML value. Raises :class:`BadValue`."""
 
     def parse(self, text: str) -> T_co:
-        """Parse a command-line argument. Raises :class:`BadValue`."""
+        """Parse a command-line argument as the setting's value. Raises :class:`BadValue`."""
 
     def describe(self) -> str:
-        """Describe the accepted values for the documentation."""
+        """Describe the setting's accepted values for the documentation."""
 
 
 def shown(value: object) -> str:
@@ -122,7 +122,7 @@ class Whole:
         return self._checked(int(value))
 
     def parse(self, text: str) -> int:
-        """Parse a command-line argument."""
+        """Parse a command-line argument as the setting's value."""
         number = whole_number(text)
         if number is None:
             raise BadValue(f"{shown(text)} is not a whole number; {self._range()}")
@@ -137,7 +137,7 @@ class Whole:
         return f"give {self.low} to {self.high}"
 
     def describe(self) -> str:
-        """Describe the accepted values."""
+        """Describe the setting's accepted values."""
         return f"{self.low} to {self.high}"
 
 
@@ -164,13 +164,13 @@ class Number:
         return float(value)
 
     def parse(self, text: str) -> float:
-        """Parse a command-line argument."""
+        """Parse a command-line argument as the setting's value."""
         if not _NUMBER.fullmatch(text.strip()):
             raise BadValue(f"{shown(text)} is not a number; give {_plain(self.low)} to {_plain(self.high)}")
         return self.read(float(text))
 
     def describe(self) -> str:
-        """Describe the accepted values."""
+        """Describe the setting's accepted values."""
         return f"{_plain(self.low)} to {_plain(self.high)}"
 
 
@@ -191,7 +191,7 @@ class Text:
         return self.parse(value)
 
     def parse(self, text: str) -> str:
-        """Parse a command-line argument."""
+        """Parse a command-line argument as the setting's value."""
         if not text and not self._empty:
             raise BadValue("is empty; leave it out instead")
         if len(text) > MAX_TEXT or "\0" in text:
@@ -201,7 +201,7 @@ class Text:
         return text
 
     def describe(self) -> str:
-        """Describe the accepted values."""
+        """Describe the setting's accepted values."""
         return self._what
 
 
@@ -219,14 +219,14 @@ class Choice:
         return self.parse(value)
 
     def parse(self, text: str) -> str:
-        """Parse a command-line argument."""
+        """Parse a command-line argument as the setting's value."""
         word = text.strip().lower().replace("_", "-")
         if word not in self.words:
             raise BadValue(f"{shown(text)} is not one of {', '.join(self.words)}{near(text, self.words)}")
         return word
 
     def describe(self) -> str:
-        """Describe the accepted values."""
+        """Describe the setting's accepted values."""
         return ", ".join(self.words[:-1]) + f" or {self.words[-1]}"
 
 
@@ -269,7 +269,7 @@ class ListOf(Generic[T]):
         return (self.item.parse(text),)
 
     def describe(self) -> str:
-        """Describe the accepted values."""
+        """Describe the setting's accepted values."""
         return f"a list, each {self.item.describe()}"
 
 
@@ -277,7 +277,7 @@ class OneOrMore(ListOf[T]):
     """A list that is documented as usually having a single value."""
 
     def describe(self) -> str:
-        """Describe the accepted values."""
+        """Describe the setting's accepted values."""
         return f"{self.item.describe()}, or a list of these"
 
 

@@ -62,7 +62,7 @@ class _Scanner:
         self._note(self._table, line)
 
     def _place(self, base: Place, keys: list[str]) -> Place:
-        """Resolve ``keys`` to a path that includes the current index of each array of tables."""
+        """Resolve TOML ``keys`` to a path that includes the current index of each array of tables."""
         place = base
         for key in keys:
             place = (*place, key)
@@ -101,7 +101,7 @@ def lines_of_keys(text: str) -> dict[Place, int]:
 
 
 def line_of(lines: Mapping[Place, int], place: Place) -> int | None:
-    """Return the line of ``place`` or of its nearest recorded parent."""
+    """Return the line of the TOML key path ``place`` or of its nearest recorded parent."""
     while place:
         if place in lines:
             return lines[place]

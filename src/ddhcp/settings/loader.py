@@ -39,7 +39,7 @@ class InvalidSettings(SettingsError):
 
 
 class _Reader:
-    """Validates the tables of one file, collecting errors in ``problems``."""
+    """Validates the TOML tables of one file, collecting errors in ``problems``."""
 
     def __init__(self, source: str, lines: Mapping[Place, int]) -> None:
         self._source = source
@@ -48,7 +48,7 @@ class _Reader:
         self.problems: list[Problem] = []
 
     def table(self, table: Mapping[str, object], place: tuple[str, ...] = ()) -> None:
-        """Read a table and its subtables."""
+        """Read a TOML table and its subtables."""
         for name, value in table.items():
             if self._error_limit_reached():
                 return
@@ -66,7 +66,7 @@ class _Reader:
                 self.problems.append(Problem(f"{shown(value)} is not a table; write [{key}]", at))
 
     def _error_limit_reached(self) -> bool:
-        """Return whether the error limit is reached, and report that as a final error."""
+        """Return whether the limit on configuration errors is reached, and report that as a final error."""
         if len(self.problems) == MAX_FOUND:
             self.problems.append(Problem(f"more than {MAX_FOUND} errors; the rest was not checked"))
         return len(self.problems) > MAX_FOUND
@@ -80,7 +80,7 @@ class _Reader:
         self.settings.sources[setting.key] = f"{self._source}:{line_of(self._lines, at)}"
 
     def _read(self, setting: Setting[object], value: object, at: Place) -> object:
-        """Convert the value at path ``at``. If it is invalid, record the error and return the default."""
+        """Convert the setting at TOML path ``at``. If it is invalid, record the error and return the default."""
         if setting.kind is OPTIONS and isinstance(value, dict):
             misplaced = {name: told for name in value if not is_option(name) and (told := elsewhere(name))}
             self.problems += [Problem(told, (*at, name)) for name, told in misplaced.items()]
@@ -183,7 +183,7 @@ def _refusal(settings: Settings, problems: Sequence[Problem]) -> SettingsError:
 
 
 def tell(settings: Settings, problems: Iterable[Problem]) -> list[str]:
-    """Format each problem with its source: a flag, or file and line."""
+    """Format each configuration problem with its source: a flag, or file and line."""
     by_flag: list[str] = []
     in_file: list[Problem] = []
     for problem in problems:
@@ -227,7 +227,7 @@ def _format_problems(problems: Iterable[Problem], source: str, lines: Mapping[Pl
 
 
 def name_of(place: Place) -> str:
-    """Format a key path such as ``reservation[2].mac``, with indices from 1."""
+    """Format a TOML key path such as ``reservation[2].mac``, with indices from 1."""
     name = ""
     for part in place:
         if isinstance(part, int):

@@ -37,7 +37,7 @@ class _SentOptions:
 
 
 def conditions(options: Mapping[str, list[object]]) -> tuple[Sent, ...]:
-    """Convert a ``sends`` table to the core's match conditions. Raises ValueError."""
+    """Convert a client class's ``sends`` table to the core's match conditions. Raises ValueError."""
     found = []
     for name, given in options.items():
         code, values, beginnings = code_of(name), list[bytes](), list[bytes]()

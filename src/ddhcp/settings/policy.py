@@ -28,7 +28,7 @@ def make_policy(settings: Settings) -> core.Policy:
 
 
 def policy_problems(settings: Settings) -> list[Problem]:
-    """Validate the DHCP policy, attributing each error to its table."""
+    """Validate the DHCP policy, attributing each error to its TOML table."""
     return _read(settings)[1]
 
 
@@ -92,7 +92,7 @@ def _read(settings: Settings) -> tuple[core.Policy | None, list[Problem]]:
 
 
 def _duplicates(settings: Settings) -> list[Problem]:
-    """Find duplicate class and subnet names, and duplicate reservation keys within a subnet."""
+    """Find duplicate class and subnet names, and duplicate reservation identifiers within a subnet."""
     problems: list[Problem] = []
     networks = [network for entry in settings.all_of(dhcp.SUBNET) if (network := entry.get(dhcp.SUBNET_NETWORK))]
     subnet_at = core.finder([_network(network) for network in networks])
@@ -167,7 +167,7 @@ def _profile(entry: Entry) -> core.Profile:
 
 
 def _global_profile(settings: Settings) -> core.Profile:
-    """Build the global profile, without lease time and options, which NodeConfig holds separately."""
+    """Build the global client settings, without lease time and options, which NodeConfig holds separately."""
     by_name = {setting.name: setting for setting in dhcp.SETTINGS if setting.table == "dhcp"}
 
     def get(setting: Setting[object]) -> object:

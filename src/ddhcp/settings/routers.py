@@ -46,7 +46,7 @@ def _problem(router: IPv4Address, networks: Sequence[IPv4Network], place: Place)
 def _networks_of(
     entries: Entries, subnet: IPv4Network | None, address: IPv4Address | None, networks: Sequence[IPv4Network]
 ) -> Sequence[IPv4Network]:
-    """Return the networks to which an entry can apply."""
+    """Return the networks to which a reservation, class or subnet can apply."""
     if entries is dhcp.SUBNET and subnet is not None:
         return [subnet]
     if entries is dhcp.RESERVATION and address is not None:
@@ -65,7 +65,7 @@ def _outside(
 
 
 def _place_of(settings: Settings, table: Place, code: int) -> Place:
-    """Return an option's key path, using the name written in the file."""
+    """Return an option's TOML key path, using the name written in the file."""
     for place in settings.lines:
         name = place[-1]
         if place[:-1] == table and isinstance(name, str) and is_option(name) and code_of(name) == code:

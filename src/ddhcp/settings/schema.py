@@ -410,7 +410,7 @@ def _missing_prerequisites(settings: Settings) -> list[Problem]:
 
 
 def _registry(settings: Settings) -> list[Problem]:
-    """Validate the etcd settings, which require a key and exclude a server interface."""
+    """Validate the etcd settings, which require a peer authentication key and exclude a server interface."""
     if not settings[REGISTRY_ENDPOINTS]:
         reason = "has no effect without etcd; set --registry URL (registry.endpoints)"
         others = (

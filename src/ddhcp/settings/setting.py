@@ -41,16 +41,16 @@ class Setting(Generic[T_co]):
 
     @property
     def name(self) -> str:
-        """The setting's key within its table."""
+        """The setting's TOML key within its table."""
         return self.key.rpartition(".")[2]
 
     @property
     def place(self) -> tuple[str, ...]:
-        """The setting's key path as a tuple."""
+        """The setting's TOML key path as a tuple."""
         return tuple(self.key.split("."))
 
     def within(self, table: str) -> Setting[T_co]:
-        """Return a copy of this setting placed in ``table``."""
+        """Return a copy of this setting placed in the TOML table ``table``."""
         return replace(self, key=f"{table}.{self.key}")
 
 
@@ -63,11 +63,11 @@ class Entry:
     is_shared: bool = False  # comes from the shared configuration
 
     def get(self, setting: Setting[T]) -> T:
-        """Return this entry's value of ``setting``, or the default."""
+        """Return this ``[[table]]`` entry's value of ``setting``, or the default."""
         return cast(T, self.values.get(setting.name, setting.default))
 
     def has(self, setting: Setting[T]) -> bool:
-        """Return whether this entry sets ``setting``."""
+        """Return whether this ``[[table]]`` entry sets ``setting``."""
         return setting.name in self.values
 
 
@@ -112,7 +112,7 @@ class Settings:
         return cast(T, self.given.get(setting.key, setting.default))
 
     def put(self, setting: Setting[T], value: T, source: str) -> None:
-        """Set a value. ``source``: a flag, or file and line."""
+        """Set a setting's value. ``source``: a flag, or file and line."""
         self.given[setting.key] = value
         self.sources[setting.key] = source
 
@@ -125,7 +125,7 @@ class Settings:
         return setting.key in self.given
 
     def source(self, setting: Setting[T]) -> str:
-        """Return a value's source: "default", a flag, or file and line."""
+        """Return the source of a setting's value: "default", a flag, or file and line."""
         return self.sources.get(setting.key, "default")
 
     def option_source(self, code: int) -> str:
@@ -133,7 +133,10 @@ class Settings:
         return self.sources.get(f"options.{code}", "")
 
     def overridden_by(self, other: Settings, merged: Iterable[Setting[object]] = ()) -> Settings:
-        """Return a copy overridden by the explicit values of ``other``. Mappings in ``merged`` are combined."""
+        """Return a copy of the settings overridden by the explicit values of ``other``.
+
+        Mappings in ``merged`` are combined.
+        """
         together = Settings(self.given | other.given, self.sources | other.sources, self.entries | other.entries)
         for setting in merged:
             both = [one.given[setting.key] for one in (self, other) if one.is_given(setting)]
@@ -143,7 +146,7 @@ class Settings:
         return together
 
     def with_values_from(self, other: Settings, keys: Iterable[str], tables: Iterable[str]) -> Settings:
-        """Return a copy with ``keys`` and ``tables`` taken from ``other``, even where it leaves them unset."""
+        """Return a copy of the settings with ``keys`` and ``tables`` taken from ``other``, even if unset there."""
         given, sources, entries = dict(self.given), dict(self.sources), dict(self.entries)
         for key in keys:
             given.pop(key, None)
@@ -160,7 +163,7 @@ class Settings:
 
 
 def _belongs(source: str, keys: set[str]) -> bool:
-    """Return whether a source key belongs to one of ``keys`` or to an option within one."""
+    """Return whether a setting's name is one of ``keys``, or names a DHCP option within one."""
     return source in keys or source.partition(".")[0] in keys
 
 
@@ -173,7 +176,7 @@ class Problem(Exception):
 
 
 def problems_of(error: BadValue, place: tuple[str | int, ...]) -> list[Problem]:
-    """Convert the errors in the value at ``place`` to problems."""
+    """Convert the errors in the setting at TOML path ``place`` to configuration problems."""
     return [Problem(str(each), (*place, *each.path)) for each in (error, *error.others)]
 
 

@@ -36,7 +36,7 @@ _FOREIGN_KEY_NAMES = {
 
 
 def unknown(name: str, table: str) -> str:
-    """Return the error message for an unknown key in ``table`` ("" for the top level), with a suggestion."""
+    """Return the error message for an unknown TOML key in ``table`` ("" for the top level), with a suggestion."""
     siblings = _keys_of(table)
     spelled = name.strip().lower().replace("_", "-")
     other = _FOREIGN_KEY_NAMES.get(spelled, "")
@@ -72,7 +72,7 @@ def _keys_of(table: str) -> list[str]:
 
 
 def _places_of(name: str) -> str:
-    """Describe the tables that accept the key ``name``, or return ""."""
+    """Describe the TOML tables that accept the key ``name``, or return ""."""
     tables = [setting.table for setting in SETTINGS if setting.name == name and setting.key not in TABLES]
     if tables:
         return _joined(
@@ -102,7 +102,7 @@ def _options_of(table: str) -> str:
 
 
 def _near_elsewhere(name: str) -> str:
-    """Suggest a similar key from another table."""
+    """Suggest a similar key from another TOML table."""
     by_name = {setting.name: setting.key for setting in SETTINGS if setting.key not in TABLES}
     hint = near(name, list(by_name))
     for known in by_name:

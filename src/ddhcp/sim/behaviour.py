@@ -39,7 +39,7 @@ FORGETFUL = Behaviour(restart_share=1.0, asks_for_old=False)
 
 
 def draw_behaviour(rng: random.Random, lease_s: float) -> Behaviour:
-    """Draw a behaviour whose actions each occur within a few lease times."""
+    """Draw a random client behaviour whose actions each occur within a few lease times."""
 
     def mean(share: float, leases: float) -> float:
         return lease_s * leases * (0.5 + rng.random()) if rng.random() < share else math.inf

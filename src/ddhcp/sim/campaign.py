@@ -1,4 +1,4 @@
-"""Run many seeds of one family, sequentially or in parallel."""
+"""Run many seeds of one scenario family, sequentially or in parallel."""
 
 from __future__ import annotations
 
@@ -17,18 +17,21 @@ QUEUED = 4  # seeds per process: keeps workers busy and bounds memory
 
 @dataclass(frozen=True)
 class Campaign:
-    """The runs of one family. ``fixed`` overrides setup fields; ``runs_twice`` checks determinism."""
+    """The simulation runs of one family. ``fixed`` overrides setup fields; ``runs_twice`` checks determinism."""
 
     family: str = ORDINARY
     fixed: Mapping[str, object] = field(default_factory=dict)
     runs_twice: bool = False
 
     def setup(self, seed: int) -> Setup:
-        """Return the setup of a seed. Raises ValueError."""
+        """Return the simulation setup of a seed. Raises ValueError."""
         return draw(self.family, seed, self.fixed)
 
     def run(self, seed: int, trace: Sink | None = None, progress: Progress | None = None) -> tuple[Report, bool]:
-        """Run a seed. Returns the report, and whether a second run gave the same trace (if there was one)."""
+        """Run the simulation of a seed.
+
+        Returns the report, and whether a second run gave the same trace (if there was one).
+        """
         report = self._run_once(seed, trace, progress)
         return report, not self.runs_twice or self._run_once(seed).digest == report.digest
 
@@ -38,7 +41,7 @@ class Campaign:
             return run(world_for(setup)(setup, seed, trace=trace), progress=progress)
 
     def run_in_parallel(self, seeds: range, jobs: int) -> Iterator[tuple[Report, bool]]:
-        """Run the seeds in ``jobs`` processes and yield results in the order of completion."""
+        """Run the simulation seeds in ``jobs`` processes and yield results in the order of completion."""
         with concurrent.futures.ProcessPoolExecutor(jobs) as pool:
             waiting: set[concurrent.futures.Future[tuple[Report, bool]]] = set()
             for seed in seeds:

@@ -1,4 +1,4 @@
-"""A model of the classic C node, quirks included, as far as they show on the wire.
+"""A model of the C daemon ddhcpd (a classic node), quirks included, as far as they show on the wire.
 
 Comments name these quirks by number:
 
@@ -68,7 +68,7 @@ class Entry:
 
 @dataclass(slots=True)
 class ClassicBlock:
-    """A block. ``leases`` is keyed by offset, and None until a table is allocated."""
+    """A block of a simulated ddhcpd node. ``leases`` is keyed by offset, and None until a table is allocated."""
 
     index: int
     state: int = FREE
@@ -88,7 +88,7 @@ class _Pending:
 
 @dataclass(slots=True)
 class _Memory:
-    """The state of a classic node, none of which survives a restart."""
+    """The state of a classic (ddhcpd) node, none of which survives a restart."""
 
     rng: random.Random
     blocks: dict[int, ClassicBlock] = field(default_factory=dict)
@@ -100,8 +100,10 @@ class _Memory:
 
 
 class ClassicHost(Host):
-    """A machine that runs the classic daemon. ``node_id``: of 8 bytes; newer builds never set it (9), so several may
-    have the same."""
+    """A simulated machine that runs the classic (ddhcpd) daemon.
+
+    ``node_id``: of 8 bytes; newer builds never set it (9), so several may have the same.
+    """
 
     is_classic = True
 
@@ -150,7 +152,7 @@ class ClassicHost(Host):
         super().step_wall_clock(seconds)  # noticed at the next housekeeping (8)
 
     def _now(self) -> int:
-        """Whole seconds of wall-clock time (8)."""
+        """Whole seconds of wall-clock time, as ddhcpd uses (quirk 8)."""
         return int(self.clock.wall_time(self.engine.now))
 
     def _on_timer(self) -> None:
@@ -162,7 +164,7 @@ class ClassicHost(Host):
     # --- housekeeping ---------------------------------------------------------------------------
 
     def _housekeeping(self) -> None:
-        """Run housekeeping: every t/2, and after every received multicast (2)."""
+        """Run ddhcpd's housekeeping: every half tentative timeout, and after every received multicast (quirk 2)."""
         memory, now = self._memory, self._now()
         self._time_out(now)
         for key in [key for key, pending in memory.pending.items() if pending.until < now]:
@@ -199,7 +201,7 @@ class ClassicHost(Host):
                 self._ends_at(entry.until)
 
     def _ends_at(self, until: int) -> None:
-        """Note an expiry for housekeeping."""
+        """Note an expiry for the simulated ddhcpd's periodic cleanup."""
         memory = self._memory
         memory.nothing_ends_before = min(memory.nothing_ends_before, until)
 
@@ -234,7 +236,7 @@ class ClassicHost(Host):
         block.owner = self.address
 
     def _usable(self, block: ClassicBlock) -> list[int]:
-        """Free offsets of a block, lowest first."""
+        """Free offsets of an address block, lowest first."""
         first = self._pool.first_address(block.index)
         taken = block.leases or {}
         return [
@@ -244,7 +246,7 @@ class ClassicHost(Host):
         ]
 
     def _count_free_and_give_up(self, now: int) -> int:
-        """Count the free leases, and silently drop blocks that have long been unneeded."""
+        """Count the free leases, and silently drop address blocks that have long been unneeded."""
         spares = 0
         for block in list(self._memory.ours):
             if not block.leases and spares >= self.setup.spare_leases:
@@ -380,7 +382,7 @@ class ClassicHost(Host):
             self._answer(pending.request, c.NAK, 0)
 
     def _on_renew(self, message: LeaseMessage, source: bytes) -> None:
-        """Any client is acknowledged any address of an own block; a free one stays free (6)."""
+        """Acknowledge a forwarded renewal of any address in an own block; a free one stays free (ddhcpd quirk 6)."""
         pool = self._pool
         reading = read_address(message.address_field, pool.prefix, pool.prefix_len, None)
         if reading is None:
@@ -398,7 +400,7 @@ class ClassicHost(Host):
             self.unicast(answer, source)
 
     def _cache(self, address: int, chaddr: bytes) -> None:
-        """A renewal that was merely forwarded leaves an entry in a foreign block (5)."""
+        """A renewal that was merely forwarded leaves an entry in a foreign address block (ddhcpd quirk 5)."""
         block = self._block(self._pool.index_of(address))
         if block.leases is None:
             block.leases = {}
@@ -431,7 +433,7 @@ class ClassicHost(Host):
         # DECLINE is ignored (11)
 
     def _on_discover(self, request: Message) -> None:
-        """Offer the lowest free address of the oldest block, even to a known client (11)."""
+        """Offer the lowest free address of the oldest block, even to a known client (ddhcpd quirk 11)."""
         for block in self._memory.ours:
             free = self._usable(block)
             if not free or block.leases is None:
@@ -443,7 +445,7 @@ class ClassicHost(Host):
             return
 
     def _on_request(self, request: Message) -> None:
-        """Handle a REQUEST, ignoring the server identifier (11)."""
+        """Handle a REQUEST, ignoring the server identifier (ddhcpd quirk 11)."""
         address = request.requested_address or request.ciaddr
         pool = self._pool
         if address not in pool:
@@ -464,7 +466,7 @@ class ClassicHost(Host):
             self._answer(request, c.NAK, 0)
 
     def _forward(self, request: Message, owner: bytes, address: int) -> None:
-        """Send one RENEWLEASE, without retransmission (10)."""
+        """Send one forwarded renewal (RENEWLEASE), without retransmission (ddhcpd quirk 10)."""
         until = self._now() + REQUEST_KEPT_S
         self._memory.pending[request.xid, request.chaddr] = _Pending(request, owner, address, until)
         field_ = write_address(address, self._order)
@@ -483,7 +485,7 @@ class ClassicHost(Host):
             del block.leases[offset]
 
     def _answer(self, request: Message, kind: int, address: int) -> None:
-        """Send a reply. A NAK carries only what the codec requires (11)."""
+        """Send a DHCP reply as ddhcpd does. A NAK carries only what the codec requires (11)."""
         lease_s = None if kind == c.NAK else self.setup.lease_s
         payload = build_reply(
             request, kind, server_identifier=self._pool.prefix + 1, your_address=address, lease_time_s=lease_s,

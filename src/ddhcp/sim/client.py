@@ -29,44 +29,44 @@ class World(Protocol):
     gone: set[int]
 
     def random_host(self, rng: random.Random, other_than: Host | None) -> Host:
-        """Choose a realm to move to."""
+        """Choose a realm (one node's client network) for a simulated client to roam to."""
 
     def rename(self, client: Client, chaddr: bytes) -> None:
-        """Change a client's hardware address."""
+        """Change a simulated client's hardware address."""
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
-        """Deliver a client's message to the servers that it reaches."""
+        """Deliver a simulated client's message to the servers that it reaches."""
 
     def reaches(self, client: Client, host: Host) -> bool:
-        """Return whether a client and a server can exchange packets."""
+        """Return whether a simulated client and a server can exchange packets."""
 
     def expired(self, client: Client) -> None:
         """Record that the lease of a running client expired."""
 
     def moved(self, client: Client) -> None:
-        """Record that a client with a lease roamed."""
+        """Record that a simulated client with a lease roamed."""
 
     def offered(self, client: Client) -> None:
-        """Record an OFFER."""
+        """Record an OFFER for the simulation's checks."""
 
     def acknowledged(self, client: Client, host: Host, granter: int, why: str) -> None:
         """Record an ACK that ``host`` sent and ``granter`` approved. ``why`` is the client's previous state."""
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
-        """Record a NAK. ``is_valid`` is true if the lease had not expired."""
+        """Record a NAK for the simulation's checks. ``is_valid`` is true if the lease had not expired."""
 
     def gave_up(self, client: Client) -> None:
-        """Record that a client stopped using its address."""
+        """Record that a simulated client stopped using its address."""
 
     def declined(self, client: Client) -> None:
-        """Record a DECLINE."""
+        """Record a DECLINE for the simulation's checks."""
 
 
 Answer = tuple[Host, int]  # the sender of a reply, and the node that approved it
 
 
 class Client(LeaseClient[Answer]):
-    """A client in the realm of ``host``.
+    """A simulated client in the realm (one node's client network) of ``host``.
 
     ``waiting_since`` is when it began to need an ACK, ``discovered_at`` when it began to wait for an OFFER.
     """
@@ -89,13 +89,13 @@ class Client(LeaseClient[Answer]):
 
     @property
     def holds_address(self) -> bool:
-        """Whether the client has an unexpired lease."""
+        """Whether the simulated client has an unexpired lease."""
         return self.address != 0 and self.lease_ends_at > self.engine.now
 
     # --- arrival and departure --------------------------------------------------------------------
 
     def join(self, host: Host) -> None:
-        """Connect in the realm of ``host``, with INIT-REBOOT or DISCOVER."""
+        """Connect the client in the realm (one node's client network) of ``host``, with INIT-REBOOT or DISCOVER."""
         now = self.engine.now
         if self.host is not None and self.host is not host and self.holds_address:
             self.world.moved(self)
@@ -125,7 +125,7 @@ class Client(LeaseClient[Answer]):
             self.discover(self.engine.now)
 
     def replace_device(self, host: Host) -> None:
-        """Become a new device in the realm of ``host``, without releasing the lease."""
+        """Become a new device in the realm (one node's client network) of ``host``, without releasing the lease."""
         self._change_mac()
         self.old_address = 0
         self.join(host)
@@ -217,7 +217,7 @@ class Client(LeaseClient[Answer]):
         return self.engine.now + self.rng.expovariate(sum(rates)) if rates else math.inf
 
     def _act(self) -> None:
-        """Perform one random action."""
+        """Perform one random client action, such as roaming or sleeping."""
         if not self.acts_randomly:
             return
         behaviour, rng = self.behaviour, self.rng
@@ -245,7 +245,7 @@ class Client(LeaseClient[Answer]):
         self.engine.after(away_s, self._come_back, what == "sleep")
 
     def sleep(self, seconds: float) -> None:
-        """Go offline and return to the same place later."""
+        """Take the simulated client offline, to return to the same network later."""
         self.go_off()
         self._action_timer.set(math.inf)
         self.engine.after(seconds, self._come_back, True)
@@ -259,6 +259,6 @@ class Client(LeaseClient[Answer]):
         self.join(host)
 
     def stop_random_actions(self) -> None:
-        """Stop random actions and only renew from now on."""
+        """Stop the simulated client's random actions and only renew from now on."""
         self.acts_randomly = False
         self._action_timer.set(math.inf)

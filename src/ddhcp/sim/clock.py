@@ -1,4 +1,4 @@
-"""Model a host's boot-time clock, which drifts, and its wall clock, which can also step."""
+"""Model a simulated host's boot-time clock, which drifts, and its wall clock, which can also step."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ class HostClock:
         self.was_set_back = False
 
     def step(self, seconds: float) -> None:
-        """Step the wall clock."""
+        """Step the simulated host's wall clock."""
         self.step_s += seconds
         self.was_set_back = self.was_set_back or seconds < 0
 

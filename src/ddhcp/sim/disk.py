@@ -8,7 +8,10 @@ from ..core.records import StoredBlock, StoredClaim, StoredLease, StoredNode, St
 
 
 class Disk:
-    """The committed rows. The boot-time clock continues across reboots, as the daemon's store makes it appear."""
+    """The committed rows of a simulated lease store.
+
+    The boot-time clock continues across reboots, as the daemon's store makes it appear.
+    """
 
     def __init__(self) -> None:
         self.blocks: dict[int, StoredBlock] = {}
@@ -19,7 +22,7 @@ class Disk:
         self.node: StoredNode | None = None
 
     def apply(self, effect: f.StoreEffect) -> None:
-        """Apply one store effect."""
+        """Apply one lease store write to the simulated disk."""
         if isinstance(effect, f.SaveLease):
             self.leases[effect.lease.address] = effect.lease
         elif isinstance(effect, f.SaveNode):
@@ -60,7 +63,7 @@ class Disk:
         )
 
     def copy(self) -> Disk:
-        """Return a snapshot."""
+        """Return a snapshot of the simulated disk."""
         disk = Disk()
         disk.blocks, disk.leases = dict(self.blocks), dict(self.leases)
         disk.claims, disk.peers = dict(self.claims), dict(self.peers)

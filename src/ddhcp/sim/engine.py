@@ -28,7 +28,7 @@ class Engine:
         self.at(self.now + delay_s, action, *arguments)
 
     def run_until(self, instant: float) -> None:
-        """Run all actions up to and including ``instant``."""
+        """Run all scheduled actions up to and including the virtual time ``instant``."""
         heap = self._heap
         pop = heapq.heappop
         while heap and heap[0][0] <= instant and not self.is_halted:

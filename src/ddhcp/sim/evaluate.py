@@ -1,4 +1,4 @@
-"""Measure ddhcp, classic and mixed swarms, and write docs/evaluation.md."""
+"""Measure ddhcp, classic (ddhcpd) and mixed swarms, and write docs/evaluation.md."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def _load(path: Path) -> list[Measurement]:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run what has not been run yet, then write the document. Returns the exit status."""
+    """Run the missing simulations, then write docs/evaluation.md. Returns the exit status."""
     parser = argparse.ArgumentParser(prog="python -m ddhcp.sim.evaluate", description=__doc__)
     add = parser.add_argument
     add("--sizes", type=_integers, default=(10, 100), help="numbers of nodes, with commas (default 10,100)")

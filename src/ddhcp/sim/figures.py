@@ -13,7 +13,7 @@ from .network import Network
 
 @dataclass(slots=True)
 class Figures:
-    """The service metrics of one run.
+    """The service metrics of one simulation run.
 
     ``waits_s``: the latency of each served client. ``waiting``: clients left unserved. ``moved``, ``kept``: clients
     that roamed with a lease, and those that kept it. ``messages``: packets between nodes, sent for ``leases``.
@@ -27,7 +27,7 @@ class Figures:
     leases: int = 0
 
     def as_dict(self) -> dict[str, object]:
-        """Return the JSON representation."""
+        """Return the JSON representation of the simulation run's service metrics."""
         return {
             "waits_s": [round(wait_s, 3) for wait_s in self.waits_s], "waiting": self.waiting, "moved": self.moved,
             "kept": self.kept, "messages": self.messages, "leases": self.leases,
@@ -57,7 +57,7 @@ class Recorder:
         self._figures.messages = self._network.multicasts + self._network.unicasts - self._messages_before
 
     def came(self, client: int, address: int) -> None:
-        """Record that a client roamed with a lease."""
+        """Record that a simulated client roamed with a lease."""
         if self._final is None and self._from <= self._engine.now <= self._until:
             self._held[client] = address
 
@@ -75,7 +75,7 @@ class Recorder:
             figures.kept += client.address == held
 
     def figures(self, clients: Iterable[Client]) -> Figures:
-        """Return the metrics so far, or the final ones."""
+        """Return the simulation's service metrics so far, or the final ones."""
         if self._final is not None:
             return self._final
         if self._engine.now < self._until:
@@ -84,5 +84,5 @@ class Recorder:
         return replace(self._figures, waiting=sum(self._from <= since <= self._until for since in waiting))
 
     def end(self, clients: Iterable[Client]) -> None:
-        """Stop measuring."""
+        """Stop measuring the simulated clients' service."""
         self._final = self.figures(clients)

@@ -184,7 +184,7 @@ class DdhcpHost(Host):
         self.defer(lambda: self.feed(read(self.engine.now - came_at)))
 
     def feed(self, event: e.Event) -> None:
-        """Pass an event to the node, preceded by any clock jump, then run its effects and set the timer."""
+        """Pass an event to the node, preceded by any clock jump, then run its I/O actions and set the timer."""
         ahead_s, self._step_s = self.clock.step_s - self._step_s, self.clock.step_s
         if ahead_s > STOOD_STILL_S:
             self._feed(e.ClockStoodStill(ahead_s))
@@ -235,17 +235,17 @@ class DdhcpHost(Host):
 
     @property
     def is_all_written(self) -> bool:
-        """Whether no commit is running or has failed."""
+        """Whether no lease store commit is running or has failed."""
         return not self._is_committing and not self._unwritten
 
     def tell(self, effect: f.Log) -> None:
-        """Write a log event to the trace."""
+        """Write a log event to the simulation trace."""
         if self.observer.trace.is_text:
             fields = " ".join(f"{key}={value}" for key, value in effect.fields.items())
             self.observer.trace.log(f"n{self.number} . {effect.event} {fields}")
 
     def node_stopped(self) -> None:
-        """Schedule the exit of the process."""
+        """Schedule the exit of the simulated process."""
         self.engine.at(self.engine.now, self._finish, self.incarnation)
 
     def _perform(self, effects: list[f.Effect]) -> None:
@@ -254,7 +254,7 @@ class DdhcpHost(Host):
             self._commit(self.incarnation)
 
     def _finish(self, incarnation: int) -> None:
-        """Exit once the last commit is complete."""
+        """Exit once the last lease store commit is complete."""
         if incarnation != self.incarnation:
             return
         if self._is_committing:
@@ -263,7 +263,7 @@ class DdhcpHost(Host):
         self.crash()
 
     def _commit(self, incarnation: int) -> None:
-        """Start the next commit unless one is running."""
+        """Start the next lease store commit unless one is running."""
         if incarnation != self.incarnation or self._outbox is None or self._is_committing:
             return
         batch = self._outbox.take_batch()
@@ -334,7 +334,7 @@ class DdhcpHost(Host):
             self.feed(event)
 
     def send(self, effect: f.Effect) -> None:
-        """Run a network effect."""
+        """Send a node's datagram or probe on the simulated network."""
         if isinstance(effect, f.SendDhcp):
             if not self.realm.send_to_server(self, effect):
                 self.reply(effect.payload)

@@ -36,7 +36,7 @@ class FaultInjector:
         self._snapshots: dict[int, Disk] = {}
 
     def schedule(self, faults: list[Fault]) -> None:
-        """Schedule the start of each fault."""
+        """Schedule the start of each simulated fault."""
         for fault in faults:
             self._number += 1
             self._simulation.engine.at(fault.at, self._begin, fault, self._number)
@@ -69,7 +69,7 @@ class FaultInjector:
         self._combine()
 
     def _combine(self) -> None:
-        """Apply the worst active impairment of each kind."""
+        """Apply the worst active network impairment of each kind, such as loss or delay."""
         network = self._simulation.network
 
         def worst(*kinds: str) -> float:
@@ -120,7 +120,7 @@ class FaultInjector:
     # --- machines -------------------------------------------------------------------------------
 
     def _crash(self, fault: Fault, number: int) -> None:
-        """Crash a node. ``value``: 0 at once, 0.25 before its next commit, 0.5 after it, 1 permanently."""
+        """Crash a simulated node. ``value``: 0 at once, 0.25 before its next commit, 0.5 after it, 1 permanently."""
         (node,) = fault.nodes
         simulation = self._simulation
         how = {0.25: "before", 0.5: "after"}.get(fault.value)
@@ -218,7 +218,7 @@ class FaultInjector:
         client.replace_device(self._still_there(host))
 
     def _move(self, fault: Fault, number: int) -> None:
-        """Move each client to one of the named nodes, or else to any."""
+        """Move each simulated client to one of the named nodes, or else to any."""
         for client in self._clients(fault):
             delay_s = self._rng.random() * (fault.until - fault.at)
             self._simulation.engine.after(delay_s, self._join, client, self._realm(fault))
@@ -231,7 +231,7 @@ class FaultInjector:
             client.go_off()
 
     def _clients(self, fault: Fault) -> list[Client]:
-        """Return the fault's clients that take part in this run."""
+        """Return the clients that a fault affects and that take part in this simulation run."""
         clients = self._simulation.clients
         return [clients[number] for number in fault.clients or clients if number in clients]
 
@@ -242,7 +242,7 @@ class FaultInjector:
         )
 
     def _still_there(self, host: Host) -> Host:
-        """Return the host, or another one if it has failed permanently."""
+        """Return the simulated host, or another one if it has failed permanently."""
         simulation = self._simulation
         return simulation.random_host(self._rng, None) if host.number in simulation.gone else host
 

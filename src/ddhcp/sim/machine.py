@@ -1,4 +1,4 @@
-"""The base class of simulated machines: clock, server link and failure state."""
+"""The base class of simulated machines: clock, inter-server link and failure state."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ SOCKET_QUEUE = 256  # datagrams queued for a paused process; the rest are droppe
 
 
 class Realm(Protocol):
-    """A host's interface to its client networks."""
+    """A simulated host's interface to its client networks."""
 
     def answer(self, host: Host, message: Message, granter: int) -> None:
-        """Deliver a reply to its client."""
+        """Deliver a DHCP reply to its client."""
 
     def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
         """Deliver a datagram on a client network if it is addressed to another server; return whether it is."""
@@ -30,11 +30,11 @@ class Realm(Protocol):
         """Return the hardware address that answers an ARP probe, if any."""
 
     def is_classic(self, number: int) -> bool:
-        """Return whether a node is a classic one."""
+        """Return whether a node is a classic (ddhcpd) one."""
 
 
 class Host:
-    """A machine with a node.
+    """A simulated machine with a node.
 
     ``mac`` and ``address`` are those of the server link. ``is_up``: the process exists, possibly paused.
     ``is_on_link``: it receives on the server link.
@@ -67,28 +67,28 @@ class Host:
     # --- control and input ------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Start the node."""
+        """Start the simulated node."""
         raise NotImplementedError
 
     def crash(self) -> None:
-        """Kill the node."""
+        """Kill the simulated node."""
         self.is_up = self.is_paused = False
         self.is_on_link = False
         self.incarnation += 1
         self._queue.clear()
 
     def stop(self) -> None:
-        """Stop the node cleanly, if it supports that."""
+        """Stop the simulated node cleanly, if it supports that."""
         self.crash()
 
     def pause(self, *, hears: bool) -> None:
-        """Pause the process. Datagrams are queued if ``hears`` is true, and otherwise lost."""
+        """Pause the simulated process. Datagrams are queued if ``hears`` is true, and otherwise lost."""
         if self.is_up:
             self.is_paused = True
             self.is_on_link = hears and self.link_is_up
 
     def resume(self) -> None:
-        """Resume the process and deliver the queued datagrams."""
+        """Resume the simulated process and deliver the queued datagrams."""
         if not self.is_up or not self.is_paused:
             return
         self.is_paused = False
@@ -99,7 +99,7 @@ class Host:
         self.after_resume()
 
     def thaw(self, seconds: float) -> None:
-        """Resume after the machine and its boot-time clock were frozen for ``seconds``."""
+        """Resume after the simulated machine and its boot-time clock were frozen for ``seconds``."""
         if self.is_paused:
             self.clock.stand_still(seconds)
             self.resume()
@@ -108,43 +108,43 @@ class Host:
         """Run the timers that expired during a pause."""
 
     def set_link(self, up: bool) -> None:
-        """Set the carrier state of the server link."""
+        """Set the carrier state of the inter-server link."""
         self.link_is_up = up
         self.is_on_link = self.is_up and up
 
     def set_disk_failing(self, fails: bool) -> None:
-        """Make commits fail, or succeed again."""
+        """Make lease store commits fail, or succeed again."""
         self.disk_fails = fails
 
     def step_wall_clock(self, seconds: float) -> None:
-        """Step the wall clock."""
+        """Step the simulated host's wall clock."""
         self.clock.step(seconds)
 
     def receive_swarm(self, event: e.SwarmReceived) -> None:
-        """Receive a datagram on the server link."""
+        """Receive a datagram on the inter-server link."""
         raise NotImplementedError
 
     def receive_dhcp(self, data: bytes, source: int, destination: int) -> None:
-        """Receive a datagram from a client."""
+        """Receive a datagram from a simulated client."""
         raise NotImplementedError
 
     def owned_blocks(self) -> set[int]:
-        """Return the blocks that the node regards as its own; none while it is down."""
+        """Return the address blocks that the node regards as its own; none while it is down."""
         raise NotImplementedError
 
     # --- output -----------------------------------------------------------------------------------
 
     def defer(self, action: Callable[[], None]) -> None:
-        """Queue an action until the process resumes."""
+        """Queue an action until the simulated process resumes."""
         if len(self._queue) < SOCKET_QUEUE:
             self._queue.append(action)
 
     def can_send(self) -> bool:
-        """Return whether sending on the server link succeeds."""
+        """Return whether sending on the inter-server link succeeds."""
         return self.link_is_up and not self.sends_fail
 
     def multicast(self, data: bytes, *, for_ddhcp: bool = False) -> None:
-        """Send to the swarm, or only to the ddhcp nodes of this version."""
+        """Multicast a datagram to all simulated nodes, or only to the ddhcp nodes of this version."""
         self.observer.swarm_sent(self.number, data, None, self.clock.rate)
         self.network.multicast(self.number, data, self.address, for_ddhcp=for_ddhcp)
 
@@ -155,12 +155,12 @@ class Host:
             self.network.unicast(self.number, data, self.address, destination, is_to_all=True)
 
     def unicast(self, data: bytes, destination: bytes) -> None:
-        """Send to one peer."""
+        """Send a datagram to one peer."""
         self.observer.swarm_sent(self.number, data, destination, self.clock.rate)
         self.network.unicast(self.number, data, self.address, destination)
 
     def reply(self, payload: bytes) -> None:
-        """Send to a client."""
+        """Send a datagram to a simulated client."""
         message = Message.decode(payload)
         granter = self.observer.dhcp_sent(self.number, message)
         self.realm.answer(self, message, granter)

@@ -42,7 +42,7 @@ _EXITS = (
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command; returns its exit status."""
+    """Run ``ddhcp-sim``; returns its exit status."""
     try:
         return _run(arguments)
     except KeyboardInterrupt:
@@ -86,7 +86,7 @@ def _open(stack: contextlib.ExitStack, path: str | None) -> TextIO | None:
 
 
 def _play(name: str) -> int:
-    """Run scripted scenarios with and without their remedies, and print the outcomes."""
+    """Run scripted scenarios with and without their safety mechanisms, and print the outcomes."""
     chosen = [scenario for scenario in SCENARIOS if name in ("all", scenario.name)]
     if not chosen:
         names = ", ".join(dict.fromkeys(scenario.name for scenario in SCENARIOS))
@@ -103,7 +103,7 @@ def _play(name: str) -> int:
 
 
 class _Runner:
-    """Runs a campaign and prints the results, to standard error if JSON or a trace goes to standard output."""
+    """Runs a batch of simulations and prints the results, to stderr if JSON or a trace goes to stdout."""
 
     def __init__(
         self,
@@ -124,7 +124,7 @@ class _Runner:
         self._out = sys.stderr if sys.stdout in (trace, lines) else sys.stdout
 
     def run(self) -> int:
-        """Run all seeds and return the exit status."""
+        """Run the simulation of every seed and return the exit status."""
         options, totals = self._options, self._totals
         is_same = True
         for report, same in self._results():
@@ -168,7 +168,7 @@ class _Runner:
         print("\n".join(lines), file=self._out, flush=True)
 
     def _describe(self, report: Report) -> None:
-        """Print a run's violations and the command that reproduces them."""
+        """Print a simulation run's violations and the command that reproduces them."""
         setup = report.setup
         older = f", older {','.join(map(str, report.older))}" if report.older else ""
         lines = [

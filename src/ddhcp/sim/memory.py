@@ -17,7 +17,7 @@ _TUNABLES = "GLIBC_TUNABLES"
 
 
 def use_large_pages() -> None:
-    """Re-execute the process with glibc's allocator and huge pages, unless an allocator is already configured."""
+    """Re-execute the process with glibc's malloc and huge pages, unless a memory allocator is configured."""
     if not sys.platform.startswith("linux") or _ALLOCATOR in os.environ or _TUNABLES in os.environ:
         return
     environment = {**os.environ, _ALLOCATOR: "malloc", _TUNABLES: "glibc.malloc.hugetlb=1"}

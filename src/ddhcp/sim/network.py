@@ -1,4 +1,4 @@
-"""Model the server link, with loss, delay, duplication and partitions.
+"""Model the inter-server link, with loss, delay, duplication and partitions.
 
 Multicast and unicast are impaired separately, and each receiver of a multicast independently.
 """
@@ -18,7 +18,7 @@ LINK_DELAY_S = 0.001
 
 
 class Receiver(Protocol):
-    """An interface on the server link."""
+    """An interface on the inter-server link."""
 
     number: int
     address: bytes
@@ -26,7 +26,7 @@ class Receiver(Protocol):
     joins_ddhcp_group: bool
 
     def receive_swarm(self, event: SwarmReceived) -> None:
-        """Receive a datagram."""
+        """Receive a datagram from the simulated inter-server link."""
 
 
 @dataclass(slots=True)
@@ -42,7 +42,7 @@ Cut = Callable[[int, int], bool]
 
 
 class Network:
-    """The server link.
+    """The inter-server link.
 
     ``cuts``: named predicates that block (sender, receiver) pairs. ``burst``: the probability that a multicast starts a
     loss burst at a receiver, and its mean length. ``deaf_until``: when each receiver's burst ends.
@@ -64,13 +64,13 @@ class Network:
         self.deliveries = 0
 
     def attach(self, receiver: Receiver) -> None:
-        """Add an interface, or update its group membership."""
+        """Add an interface to the simulated network, or update its multicast group membership."""
         self._receivers[receiver.number] = receiver
         self._by_address[receiver.address] = receiver
         self._others.clear()
 
     def is_cut(self, sender: int, receiver: int) -> bool:
-        """Return whether a partition blocks this direction."""
+        """Return whether a partition blocks this direction between two simulated nodes."""
         return any(cut(sender, receiver) for cut in self.cuts.values())
 
     def multicast(self, sender: int, data: bytes, source: bytes, *, for_ddhcp: bool = False) -> None:
@@ -86,7 +86,7 @@ class Network:
             self._engine.at(self._engine.now + LINK_DELAY_S, self._deliver_all, receivers, event)
 
     def unicast(self, sender: int, data: bytes, source: bytes, destination: bytes, *, is_to_all: bool = False) -> None:
-        """Send to one interface, if it exists. ``is_to_all`` marks an emulated multicast."""
+        """Send a datagram to one interface, if it exists. ``is_to_all`` marks an emulated multicast."""
         self.unicasts += 1
         receiver = self._by_address.get(destination)
         faults = self.unicast_faults
@@ -97,7 +97,7 @@ class Network:
         self._carry(receiver, SwarmReceived(data, source, is_to_all), faults)
 
     def inject(self, receiver: int, event: SwarmReceived) -> None:
-        """Deliver a datagram that no node sent."""
+        """Deliver, on the simulated network, a datagram that no node sent."""
         self._engine.at(self._engine.now + LINK_DELAY_S, self._deliver, self._receivers[receiver], event)
 
     def _survivors(self, sender: int, for_ddhcp: bool) -> list[Receiver]:

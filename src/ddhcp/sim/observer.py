@@ -1,4 +1,4 @@
-"""Observe all packets of a run and pass them to the checkers and the trace."""
+"""Observe all packets of a simulation run and pass them to the checkers and the trace."""
 
 from __future__ import annotations
 
@@ -53,12 +53,12 @@ class Violation:
     address: int | None = None
 
     def as_dict(self) -> dict[str, object]:
-        """Return the JSON representation."""
+        """Return the JSON representation of the invariant violation."""
         return {"invariant": self.invariant, "at": round(self.at, 3), "text": self.text, "context": self.context}
 
 
 class BlockHistory:
-    """The claims announced for one block.
+    """The claims announced for one address block.
 
     ``claims``: (announced at, expires at) per node, in virtual time. ``last_until``: the latest expiry ever announced;
     peers may have missed a release.
@@ -72,7 +72,7 @@ class BlockHistory:
         self.history: deque[tuple[float, int, int]] = deque(maxlen=_HISTORY)
 
     def claimants(self, now: float) -> list[int]:
-        """Return the nodes with an unexpired claim."""
+        """Return the nodes with an unexpired claim on this address block."""
         return [number for number, (_, until) in self.claims.items() if until > now]
 
 
@@ -106,7 +106,7 @@ class Observer:
     def violation(
         self, invariant: str, text: str, context: list[str] | None = None, *, address: int | None = None
     ) -> None:
-        """Record a violation, with the active faults and the latest ACKs for the address concerned."""
+        """Record an invariant violation, with the active faults and the latest ACKs for the address concerned."""
         self.trace.log(f"!!! {invariant} {text}")
         if sum(violation.invariant == invariant for violation in self.violations) >= MAX_VIOLATIONS:
             return
@@ -117,7 +117,7 @@ class Observer:
         self.violations.append(Violation(invariant, self.engine.now, text, lines, address))
 
     def block(self, index: int) -> BlockHistory:
-        """Return the claim history of a block."""
+        """Return the claim history of an address block."""
         record = self.blocks.get(index)
         if record is None:
             record = self.blocks[index] = BlockHistory()
@@ -195,7 +195,7 @@ class Observer:
     # --- to clients -----------------------------------------------------------------------------
 
     def dhcp_sent(self, number: int, message: Message) -> int:
-        """Record a reply to a client, and return the node that approved it."""
+        """Record a reply to a simulated client, and return the node that approved it."""
         self.trace.add(number, message.chaddr + message.yiaddr.to_bytes(4, "big") + bytes((message.message_type,)))
         granter = number
         kind = message.message_type
@@ -214,7 +214,7 @@ class Observer:
         return granter
 
     def client_sent(self, client: int, hosts: list[int], message: Message) -> None:
-        """Record a client's message."""
+        """Record a simulated client's message."""
         kind = message.message_type
         self.discovers += kind == c.DISCOVER
         self.trace.add(client, bytes((kind,)) + message.chaddr)
@@ -227,7 +227,7 @@ class Observer:
     # --- reports --------------------------------------------------------------------------------
 
     def claim_history(self, index: int) -> list[str]:
-        """Format the latest claims of a block."""
+        """Format the latest claims of an address block."""
         record = self.blocks.get(index)
         if record is None:
             return [f"block {index}: never claimed"]

@@ -33,7 +33,10 @@ class _Api:
             self.classes |= vars(importlib.import_module(f"{package}.core.{name}"))
 
     def convert(self, value: Any) -> Any:
-        """Return this release's equivalent of a value, or None if it has none. Unknown fields are dropped."""
+        """Return this ddhcp release's equivalent of another release's object, or None if it has none.
+
+        Unknown fields are dropped.
+        """
         if isinstance(value, (tuple, list, frozenset)):
             return type(value)(item for item in map(self.convert, value) if item is not None)
         if not isinstance(value, enum.Enum) and not dataclasses.is_dataclass(value):
@@ -69,7 +72,7 @@ class OlderRelease:
         self.joins_ddhcp_group = hasattr(self._api.classes["SendMulticast"](b""), "for_ddhcp")
 
     def node(self, config: NodeConfig, rng: random.Random) -> Any:
-        """Create a node of this release that takes current events and returns current effects."""
+        """Create a node of this release that takes current events and returns current effects (I/O actions)."""
         return _OlderNode(self._api.classes["Node"](self._api.convert(config), rng), self._api, self._current)
 
 

@@ -110,7 +110,7 @@ def _natural(text: str) -> int:
 
 
 def fixed_by(options: argparse.Namespace) -> dict[str, object]:
-    """Return the setup fields that the options override. Raises ValueError."""
+    """Return the simulation setup fields that the options override. Raises ValueError."""
     fixed: dict[str, Any] = {"classic": options.classic, "without": frozenset(options.without)}
     if options.older is not None:
         older_release(options.older)
@@ -136,7 +136,7 @@ def fixed_by(options: argparse.Namespace) -> dict[str, object]:
 
 
 def again(options: argparse.Namespace, seed: int) -> str:
-    """Return the command that traces one seed of a campaign."""
+    """Return the command that traces one seed of a batch of simulations."""
     words = ["ddhcp-sim"]
     for name in ("family", "nodes", "clients", "classic", "hours", "lease", "faults", "fault_length"):
         value = getattr(options, name)

@@ -1,4 +1,4 @@
-"""Order the effects of a simulated node.
+"""Order the effects (I/O actions) of a simulated node.
 
 This module is always compiled with the core, because an interpreted class cannot derive from a compiled one.
 """
@@ -12,13 +12,13 @@ from ..core.outbox import Outbox
 
 
 class Carrier(Protocol):
-    """The outbox's interface to its host."""
+    """The simulated host's methods through which a node's I/O actions are performed."""
 
     incarnation: int
 
     @property
     def is_all_written(self) -> bool:
-        """Whether all batches are committed."""
+        """Whether all lease store write batches are committed."""
 
     def send(self, effect: f.Effect) -> None:
         """Send a datagram, or probe an address."""
@@ -27,11 +27,11 @@ class Carrier(Protocol):
         """Record a log event."""
 
     def node_stopped(self) -> None:
-        """Handle the end of a clean stop."""
+        """Handle the end of a simulated node's clean shutdown."""
 
 
 class HostOutbox(Outbox):
-    """Runs the effects of one incarnation of a node, and drops them once it has crashed."""
+    """Runs the effects (I/O actions) of one process of a simulated node, and drops them once it has crashed."""
 
     def __init__(self, host: Carrier) -> None:
         super().__init__(True)

@@ -14,7 +14,7 @@ from .setup import Setup
 
 
 def draw_faults(setup: Setup, rng: random.Random, classic: frozenset[int] = frozenset()) -> list[Fault]:
-    """Draw the faults of a run, sorted by start time. ``classic`` nodes cannot help a peer to recover."""
+    """Randomly generate the faults of a run, sorted by start time. ``classic`` nodes cannot help a peer to recover."""
     if not setup.faults or setup.safety_s <= 0:
         return []
     count = max(1, round(setup.fault_rate * setup.safety_s / 3600 * rng.uniform(0.5, 1.5)))
@@ -27,7 +27,7 @@ def draw_faults(setup: Setup, rng: random.Random, classic: frozenset[int] = froz
 
 
 def _rushes(faults: list[Fault], setup: Setup, rng: random.Random) -> list[Fault]:
-    """Draw client bursts at the start or end of partitions, when conflicting claims are most likely."""
+    """Draw client bursts at the start or end of partitions, when conflicting address block claims are most likely."""
     silences = [fault for fault in faults if fault.kind in SILENCING and rng.random() < setup.rushes]
     return [_draw_rush(rng.choice((fault.at, fault.until)), setup, rng) for fault in silences]
 
@@ -65,7 +65,7 @@ def _spaced(faults: list[Fault], pause_s: float) -> list[Fault]:
 
 
 def _is_disk_loss(fault: Fault) -> bool:
-    """Return whether a machine restarts with an empty disk."""
+    """Return whether a simulated machine restarts with an empty disk."""
     return fault.kind == "wipe" and fault.value != PERMANENT
 
 
@@ -87,7 +87,7 @@ def _with_recoverable_disks(faults: list[Fault], setup: Setup, classic: frozense
 
 
 def _back_at(fault: Fault) -> float:
-    """Return when a fault is over and all its machines are up again."""
+    """Return when a simulated fault is over and all its machines are up again."""
     if fault.kind not in ENDING:
         return fault.until
     if fault.kind == "reboot-all":

@@ -1,4 +1,4 @@
-"""Model etcd as the block registry.
+"""Model etcd as the address block registry.
 
 The registry is always consistent. Requests and responses suffer the network's loss, delay and partitions.
 """
@@ -21,7 +21,7 @@ QUICKEST_S, USUAL_S = 0.002, 0.05
 
 
 class Requester(Protocol):
-    """A machine that uses the registry."""
+    """A simulated machine that uses the etcd registry."""
 
     number: int
     incarnation: int
@@ -30,15 +30,15 @@ class Requester(Protocol):
     is_paused: bool
 
     def defer(self, action: Callable[[], None]) -> None:
-        """Queue an action until the process resumes."""
+        """Queue an action until the simulated process resumes."""
 
     def feed(self, event: Event) -> None:
-        """Pass an event to the node."""
+        """Pass an event to the simulated node."""
 
 
 @dataclass(slots=True)
 class _Session:
-    """The etcd lease of one incarnation of a node; its entries expire together."""
+    """The etcd lease of one process of a simulated node; its entries expire together."""
 
     node_id: bytes
     address: bytes
@@ -46,7 +46,7 @@ class _Session:
 
 
 class Registry:
-    """Holds the owner of each block."""
+    """A simulated etcd that holds the owner of each address block."""
 
     def __init__(self, engine: Engine, network: Network, rng: random.Random) -> None:
         self._engine = engine
@@ -56,7 +56,7 @@ class Registry:
         self._sessions: dict[tuple[int, int], _Session] = {}  # by host and incarnation
 
     def ask(self, host: Requester, question: AskRegistry) -> None:
-        """Send a node's request to the registry."""
+        """Send a node's request to the etcd registry."""
         incarnation = host.incarnation
         failure = RegistryAnswered(question.number, "no answer in time")
         self._engine.after(GIVE_UP_S, self._answer, host, incarnation, failure)

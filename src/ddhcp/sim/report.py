@@ -1,4 +1,4 @@
-"""The result of a run."""
+"""The result of a simulation run."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .setup import Setup
 
 @dataclass
 class Report:
-    """The violations and measurements of one run."""
+    """The violations and measurements of one simulation run."""
 
     seed: int
     setup: Setup
@@ -41,15 +41,15 @@ class Report:
 
     @property
     def is_good(self) -> bool:
-        """Whether every invariant held."""
+        """Whether every invariant held in the simulation."""
         return not self.violations
 
     def invariants(self) -> list[str]:
-        """Return the names of the violated invariants."""
+        """Return the names of the violated invariants of a simulation."""
         return sorted({violation.invariant for violation in self.violations})
 
     def as_dict(self) -> dict[str, object]:
-        """Return the JSON representation."""
+        """Return the JSON representation of the simulation report."""
         latencies = sorted(self.latencies_s)
         return {
             "seed": self.seed,

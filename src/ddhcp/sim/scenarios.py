@@ -1,4 +1,4 @@
-"""Scripted failures of the classic protocol, each with the remedy that prevents it.
+"""Scripted failures of the classic (ddhcpd) protocol, each with the safety mechanism that prevents it.
 
 Remedies overlap, so a scenario disables the others that would help (``aside``) and runs with and without its own.
 """
@@ -30,7 +30,7 @@ SURVIVORS = (Remedy.QUARANTINE, Remedy.GUARDIAN, Remedy.MISSING_PEERS, Remedy.RE
 
 @dataclass(frozen=True)
 class Scenario:
-    """A script whose ``play`` returns whether the failure occurred."""
+    """A simulation script whose ``play`` returns whether the failure occurred."""
 
     name: str
     remedy: str
@@ -39,7 +39,7 @@ class Scenario:
     play: Callable[[Stage], bool]
 
     def fails(self, *, has_remedy: bool, seed: int = 1) -> bool:
-        """Run the script with or without the remedy, and return whether the failure occurred."""
+        """Run the script with or without the safety mechanism, and return whether the failure occurred."""
         without = {remedy.value for remedy in self.aside}
         if not has_remedy:
             without.add(self.remedy)
@@ -62,7 +62,7 @@ def _scenario(
 
 @_scenario("S1", Remedy.PROMISE, aside=SURVIVORS)
 def owner_dies(stage: Stage) -> bool:
-    """An owner dies; others take its block while its clients' leases run."""
+    """An owner dies; others take its address block while its clients' leases run."""
     stage.start(0, 1)
     stage.join(0, 2)
     stage.run(5)
@@ -74,7 +74,7 @@ def owner_dies(stage: Stage) -> bool:
 
 @_scenario("S1", Remedy.QUARANTINE, TINY.replaced(classic=0.5), aside=(Remedy.GUARDIAN, Remedy.MISSING_PEERS))
 def classic_owner_dies(stage: Stage) -> bool:
-    """A classic owner, whose claims are shorter than its leases, dies."""
+    """A classic (ddhcpd) owner, whose address block claims are shorter than its leases, dies."""
     (classic,) = (number for number in (0, 1) if stage.simulation.is_classic(number))
     stage.start(classic, 1 - classic)
     stage.join(classic, 2)
@@ -87,7 +87,7 @@ def classic_owner_dies(stage: Stage) -> bool:
 
 @_scenario("S2", DURABLE_STORE, TINY, aside=(Remedy.REPLICATION, Remedy.PROBING))
 def owner_reboots_without_memory(stage: Stage) -> bool:
-    """An owner restarts and has forgotten its leases while their clients stay."""
+    """An address block's owner restarts and has forgotten its leases while their clients stay."""
     stage.start(0)
     stage.join(0, 3)
     stage.run(5)
@@ -101,7 +101,7 @@ def owner_reboots_without_memory(stage: Stage) -> bool:
 
 @_scenario("S3", Remedy.PROMISE, aside=SURVIVORS)
 def partition(stage: Stage) -> bool:
-    """A partition outlasts the block timeout, and the far side takes the block."""
+    """A partition outlasts the block timeout, and the far side takes the address block."""
     stage.start(0, 1)
     stage.join(0, 2)
     stage.run(5)
@@ -143,7 +143,7 @@ def rush_in_a_partition(stage: Stage) -> bool:
 
 @_scenario("death in a partition", Remedy.MISSING_PEERS, TINY.replaced(nodes=3), aside=(Remedy.REPLICATION,))
 def death_in_a_partition(stage: Stage) -> bool:
-    """A dead owner's claim expires while the survivors are partitioned, and both sides adopt its block."""
+    """A dead owner's claim expires while the survivors are partitioned, and both sides adopt its address block."""
     stage.crash_owner_of(2)
     stage.run(stage.simulation.setup.claim_lifetime_s - 100)
     stage.split(1, 2)
@@ -155,7 +155,7 @@ def death_in_a_partition(stage: Stage) -> bool:
 
 @_scenario("restart in a partition", Remedy.CLAIM_MEMORY, aside=(Remedy.REPLICATION,))
 def restart_in_a_partition(stage: Stage) -> bool:
-    """A node restarts in a partition and does not know the other nodes' claims."""
+    """A node restarts in a partition and does not know the other nodes' address block claims."""
     stage.start(0, 1)
     stage.join(0, 2)
     stage.run(30)
@@ -189,7 +189,7 @@ def dispute_after_a_heal(stage: Stage) -> bool:
 
 @_scenario("S5", Remedy.CORRECT_OWNER, ROOMY, aside=(Remedy.REPLICATION,))
 def renewal_by_anybody(stage: Stage) -> bool:
-    """A client requests another client's address through a peer, and the owner acknowledges it."""
+    """A simulated client requests another client's address through a peer, and the owner acknowledges it."""
     stage.start(0, 1)
     (holder,) = stage.join(0)
     stage.run(5)
@@ -200,7 +200,7 @@ def renewal_by_anybody(stage: Stage) -> bool:
 
 @_scenario("S6", Remedy.SPACED_INQUIRIES, ONE_BLOCK)
 def simultaneous_claimants(stage: Stage) -> bool:
-    """Two nodes claim one block while a loss burst drops their inquiries."""
+    """Two nodes claim one address block while a loss burst drops their inquiries."""
     stage.simulation.start_all()
     stage.join(0, 2)
     stage.join(1, 2)
@@ -213,7 +213,7 @@ def simultaneous_claimants(stage: Stage) -> bool:
 
 @_scenario("S7", Remedy.STICKY_CLAIMS, TINY.replaced(nodes=4), aside=SURVIVORS)
 def inquiry_weakens_a_claim(stage: Stage) -> bool:
-    """A newcomer's INQUIRE makes a third node forget the claim of an unreachable owner."""
+    """A newcomer's intent to claim an address block makes a third node forget the claim of an unreachable owner."""
     simulation = stage.simulation
     stage.start(0, 2)
     stage.join(0, 2)
@@ -234,7 +234,7 @@ def inquiry_weakens_a_claim(stage: Stage) -> bool:
 
 @_scenario("S8", Remedy.FENCING, aside=SURVIVORS)
 def owner_without_link(stage: Stage) -> bool:
-    """An owner's link is down beyond claim expiry, and it keeps serving blocks that others have taken."""
+    """An owner's link is down beyond claim expiry, and it keeps serving address blocks that others have taken."""
     stage.start(0, 1)
     stage.join(0, 2)
     stage.run(5)
@@ -262,7 +262,7 @@ def clock_step(stage: Stage) -> bool:
 
 @_scenario("S10", Remedy.PROMISE, aside=SURVIVORS)
 def one_way_link(stage: Stage) -> bool:
-    """A node receives but cannot send, and its peer takes its block."""
+    """A node receives but cannot send, and its peer takes its address block."""
     stage.start(0, 1)
     stage.join(1, 2)
     stage.run(5)
@@ -276,7 +276,7 @@ def one_way_link(stage: Stage) -> bool:
 
 @_scenario("S11", Remedy.TIE_BREAK, ONE_BLOCK.replaced(same_ids=True), aside=(Remedy.MISSING_PEERS,))
 def equal_ids(stage: Stage) -> bool:
-    """Two nodes with the same id inquire the same block, and neither yields."""
+    """Two nodes with the same id try to claim the same address block, and neither yields."""
     stage.simulation.start_all()
     stage.join(0, 2)
     stage.join(1, 2)
@@ -289,7 +289,7 @@ def equal_ids(stage: Stage) -> bool:
     aside=(Remedy.SYNC, Remedy.MISSING_PEERS, Remedy.REPLICATION),
 )  # fmt: skip
 def newcomer_after_a_death(stage: Stage) -> bool:
-    """A new node claims a dead owner's block because no survivor objects."""
+    """A new node claims a dead owner's address block because no survivor objects."""
     stage.start(0, 1)
     stage.run(30)
     stage.join(0, 2)
@@ -304,7 +304,7 @@ def newcomer_after_a_death(stage: Stage) -> bool:
 
 @_scenario("S13", Remedy.FENCING, aside=SURVIVORS)
 def paused_owner(stage: Stage) -> bool:
-    """An owner is suspended beyond claim expiry, and serves before it receives any message."""
+    """An owner is suspended beyond address block claim expiry, and serves before it receives any message."""
     stage.start(0, 1)
     stage.join(0, 2)
     stage.run(5)
@@ -324,7 +324,7 @@ def paused_owner(stage: Stage) -> bool:
 
 @_scenario("S14", Remedy.ONE_ADDRESS, ROOMY)
 def one_client_two_addresses(stage: Stage) -> bool:
-    """A client that has lost its memory asks again and gets a second address."""
+    """A simulated client that has lost its memory asks again and gets a second address."""
     stage.start(0)
     (client,) = stage.join(0)
     stage.run(5)
@@ -336,7 +336,7 @@ def one_client_two_addresses(stage: Stage) -> bool:
 
 @_scenario("simultaneous start", Remedy.BLOCK_CHOICE, ROOMY.replaced(nodes=8, block_bits=1))
 def same_choice(stage: Stage) -> bool:
-    """Nodes that start in one second want the same blocks."""
+    """Nodes that start in one second want the same address blocks."""
     simulation = stage.simulation
     wanted: dict[int, set[int]] = {}
 
@@ -353,7 +353,7 @@ def same_choice(stage: Stage) -> bool:
 
 @_scenario("owner's death", Remedy.REPLICATION, ROOMY.replaced(nodes=3), aside=())
 def clients_of_a_dead_owner(stage: Stage) -> bool:
-    """An owner fails permanently, and its client renews at another node."""
+    """An address block's owner fails permanently, and its client renews at another node."""
     (client,), (address,) = stage.crash_owner_of(1)
     stage.run(30)
     stage.move(client, 1)
@@ -363,7 +363,7 @@ def clients_of_a_dead_owner(stage: Stage) -> bool:
 
 @_scenario("dead owner from afar", Remedy.REPLICATION, ROOMY.replaced(nodes=8), aside=())
 def clients_of_a_dead_owner_afar(stage: Stage) -> bool:
-    """A dead owner's clients roam to nodes that must first find a replica."""
+    """A dead address block owner's clients roam to nodes that must first find a replica."""
     clients, addresses = stage.crash_owner_of(2)
     failed = False
     for host in range(1, 8):
@@ -404,7 +404,7 @@ def lease_that_a_replica_prolonged(stage: Stage) -> bool:
 
 @_scenario("long after a death", Remedy.GUARDIAN, ROOMY.replaced(nodes=8))
 def clients_of_a_dead_owner_for_long(stage: Stage) -> bool:
-    """A dead owner's clients keep renewing long after its claim has expired."""
+    """A dead owner's clients keep renewing long after its address block claim has expired."""
     clients, addresses = stage.crash_owner_of(2)
     for client, host in zip(clients, (1, 5), strict=True):
         stage.move(client, host)
@@ -415,7 +415,7 @@ def clients_of_a_dead_owner_for_long(stage: Stage) -> bool:
 
 @_scenario("a squatter", Remedy.PROBING, ONE_BLOCK.replaced(nodes=1))
 def address_in_use(stage: Stage) -> bool:
-    """A client goes on using its address after its lease has ended, when all others are taken."""
+    """A simulated client goes on using its address after its lease has ended, when all others are taken."""
     simulation = stage.simulation
     stage.start(0)
     (squatter,) = stage.join(0)
@@ -431,7 +431,7 @@ def address_in_use(stage: Stage) -> bool:
 
 @_scenario("graceful stop", Remedy.HANDOVER, ROOMY.replaced(nodes=3), aside=(Remedy.REPLICATION,))
 def clients_of_a_stopped_owner(stage: Stage) -> bool:
-    """An owner stops cleanly, and its client renews at another node."""
+    """An address block's owner stops cleanly, and its client renews at another node."""
     stage.start(0, 1, 2)
     (client,) = stage.join(0)
     stage.run(30)
@@ -447,7 +447,7 @@ def clients_of_a_stopped_owner(stage: Stage) -> bool:
     "newcomer", Remedy.SYNC, ROOMY.replaced(nodes=5, learning=True), aside=(Remedy.MISSING_PEERS, Remedy.BLOCK_CHOICE)
 )
 def ignorant_newcomer(stage: Stage) -> bool:
-    """A node boots into a swarm whose next refresh is minutes away, and inquires blocks that are owned."""
+    """A node boots into a swarm whose next refresh is minutes away, and tries to claim blocks that are owned."""
     stage.start(0, 1, 2, 3)
     stage.run(40)
     for number in range(4):

@@ -1,4 +1,4 @@
-"""The parameters that, with a seed, determine a run."""
+"""The parameters that, with a seed, determine a simulation run."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ REMEDY_NAMES = (*(remedy.value for remedy in Remedy), *DRIVER_REMEDIES)
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """The nodes, clients, timers and faults of one run.
+    """The nodes, clients, timers and faults of one simulation run.
 
     Nodes. ``classic``: the share of classic nodes. ``older``: a checkout whose release ``older_share`` of the others
     run. ``foreign_nodes``: nodes of another swarm on the link. ``same_ids``: all have the same node id. ``drift``: the
@@ -93,7 +93,7 @@ class Setup:
 
     @property
     def classic_count(self) -> int:
-        """How many nodes are classic ones."""
+        """How many nodes are classic (ddhcpd) ones."""
         return round(self.nodes * self.classic)
 
     @property
@@ -103,18 +103,18 @@ class Setup:
 
     @property
     def settled_s(self) -> float:
-        """The time by which all nodes have booted and announced their first claims."""
+        """The time by which all nodes have booted and announced their first address block claims."""
         learning_s = self.block_timeout_s if self.learning else 0
         return self.boot_spread_s + learning_s + 2 * self.tentative_timeout_s + self.block_timeout_s / 2
 
     @property
     def claim_lifetime_s(self) -> int:
-        """The claim lifetime of a block with leases."""
+        """The claim lifetime of an address block with leases."""
         return max(self.block_timeout_s, 2 * self.lease_s + 100)
 
     @property
     def refresh_s(self) -> float:
-        """The longest interval between two announcements of a block with leases."""
+        """The longest interval between two announcements of an address block with leases."""
         return (self.claim_lifetime_s - self.lease_s) / 3
 
     @property
@@ -141,5 +141,5 @@ class Setup:
         )
 
     def replaced(self, **changes: object) -> Setup:
-        """Return a copy with some fields changed."""
+        """Return a copy of the simulation setup with some fields changed."""
         return dataclasses.replace(self, **changes)  # type: ignore[arg-type]

@@ -1,4 +1,4 @@
-"""Minimise a failing run by removing faults and clients."""
+"""Minimise a failing simulation run by removing faults and clients."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 @dataclass
 class Shrunk:
-    """The smallest failing run found so far."""
+    """The smallest failing simulation run found so far."""
 
     setup: Setup
     faults: list[Fault]
@@ -27,7 +27,7 @@ class Shrunk:
 
 
 class Shrinker:
-    """Minimises a seed's violation of ``invariant``. ``tell`` receives progress messages."""
+    """Minimises a simulation that violates ``invariant``. ``tell`` receives progress messages."""
 
     def __init__(self, setup: Setup, seed: int, invariant: str, tell: Callable[[str], None]) -> None:
         self._seed = seed
@@ -38,7 +38,7 @@ class Shrinker:
         self._best = Shrunk(setup, simulation.faults, sorted(simulation.clients), simulation.report(), 0)
 
     def shrink(self) -> Shrunk | None:
-        """Return the smallest failing run found, or None if the original passes."""
+        """Return the smallest failing simulation run found, or None if the original passes."""
         best = self._best
         if not self._try(best.setup, best.faults, best.clients):
             return None
@@ -56,7 +56,7 @@ class Shrinker:
         return self._try(self._best.setup, self._best.faults, clients)
 
     def _try(self, setup: Setup, faults: list[Fault], clients: list[int]) -> bool:
-        """Run a candidate, and keep it if it still fails."""
+        """Run a reduced simulation, and keep it if it still fails."""
         if self._runs >= MAX_RUNS:
             return False
         self._runs += 1
@@ -68,7 +68,7 @@ class Shrinker:
         return True
 
     def _shorten(self) -> None:
-        """Drop the faults that begin after the violation."""
+        """Drop the faults that begin after the invariant violation."""
         at = min(v.at for v in self._best.report.violations if v.invariant == self._invariant)
         earlier = [fault for fault in self._best.faults if fault.at <= at]
         if len(earlier) < len(self._best.faults):
@@ -93,7 +93,7 @@ class Shrinker:
 
 
 def describe(shrunk: Shrunk) -> Sequence[str]:
-    """Format a minimised run."""
+    """Format a minimised simulation run."""
     first = shrunk.report.violations[0]
     return [
         f"shrunk in {shrunk.runs} runs to {len(shrunk.faults)} faults and clients "

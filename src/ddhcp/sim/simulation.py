@@ -31,7 +31,7 @@ Progress = Callable[[str, float, float], None]
 
 
 class Simulation(World):
-    """A mesh: every node has its own realm, and a client reaches only the node of the realm that it is in."""
+    """A mesh: every node has its own realm, and a simulated client reaches only the node of the realm that it is in."""
 
     def __init__(
         self,
@@ -100,7 +100,7 @@ def run(simulation: World, *, progress: Progress | None = None, stop_at_violatio
     simulation.schedule()
 
     def advance(phase: str, end: float) -> bool:
-        """Run until ``end``; return false to stop early."""
+        """Simulate until ``end``; return false to stop early."""
         step_s = max(10.0, (end - simulation.now) / 20)
         while simulation.now < end:
             simulation.engine.run_until(min(end, simulation.now + step_s))
@@ -125,7 +125,7 @@ class Liveness:
         self._advance = advance
 
     def run(self) -> None:
-        """Check convergence, idle traffic and leaked blocks."""
+        """Check convergence, idle traffic and leaked address blocks."""
         simulation = self._simulation
         setup = simulation.setup
         self._heal()
@@ -194,7 +194,7 @@ class Liveness:
         simulation.engine.after(max(1.0, (now - began_at) / 100), self._watch_convergence, began_at)
 
     def _disputed(self, since: float) -> bool:
-        """Return whether two nodes have recently claimed one block after ``since``."""
+        """Return whether two nodes have recently claimed one address block after ``since``."""
         simulation = self._simulation
         for record in simulation.observer.blocks.values():
             if len(record.claims) < 2:

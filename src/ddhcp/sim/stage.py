@@ -17,18 +17,18 @@ class Stage:
         self._joined = 0
 
     def start(self, *numbers: int) -> None:
-        """Boot these nodes a second apart, and wait for their first claims."""
+        """Boot these nodes a second apart, and wait for their first address block claims."""
         for number in numbers:
             self.simulation.hosts[number].start()
             self.run(1.0)
         self.run(self.simulation.setup.tentative_timeout_s + 1.0)
 
     def run(self, seconds: float) -> None:
-        """Advance virtual time."""
+        """Advance the simulation's virtual time."""
         self.simulation.run_for(seconds)
 
     def join(self, host: int, count: int = 1, *, old_address: int = 0, behaviour: Behaviour = ORDERLY) -> list[Client]:
-        """Add clients to a node's realm. ``old_address`` is the address that they request."""
+        """Add clients to a node's realm (client network). ``old_address`` is the address that they request."""
         simulation = self.simulation
         clients = []
         for _ in range(count):
@@ -42,7 +42,7 @@ class Stage:
         return clients
 
     def move(self, client: Client, host: int) -> None:
-        """Move a client to another realm."""
+        """Move a simulated client to another realm (one node's client network)."""
         client.join(self.simulation.hosts[host])
 
     def crash_owner_of(self, count: int) -> tuple[list[Client], list[int]]:
@@ -67,21 +67,21 @@ class Stage:
         self.cut(*((node, other) for other in others), *((other, node) for other in others))
 
     def known_to(self, number: int) -> set[int]:
-        """Return the blocks that a ddhcp node regards as owned."""
+        """Return the address blocks that a ddhcp node regards as owned."""
         host = self.simulation.hosts[number]
         if not isinstance(host, DdhcpHost) or host.node is None:
             return set()
         return {view.index for view in host.node.block_views(host.now()) if view.state in (2, NODE_STATE_OURS)}
 
     def has_two_owners(self) -> bool:
-        """Return whether two nodes have unexpired claims for one block."""
+        """Return whether two nodes have unexpired claims for one address block."""
         now = self.simulation.now
         return any(len(record.claimants(now)) > 1 for record in self.simulation.observer.blocks.values())
 
     def duplicate_seconds(self) -> float:
-        """Return the total duration of duplicates so far."""
+        """Return the total duration of duplicate leases so far."""
         return self.simulation.addresses.duplicate_seconds
 
     def invariants(self) -> list[str]:
-        """Return the invariants violated so far."""
+        """Return the invariants violated so far in the simulation."""
         return sorted({violation.invariant for violation in self.simulation.observer.violations})

@@ -36,15 +36,15 @@ class Segment:
 
     @property
     def interface(self) -> str:
-        """The interface on which servers receive this segment's requests."""
+        """The interface on which servers receive this network segment's requests."""
         return UPLINK if self.is_relayed else f"lan{self.prefix >> 8 & 255}"
 
     def server_address(self, number: int) -> int:
-        """Return a server's address on that interface."""
+        """Return a simulated server's address on the interface of this network segment."""
         return (UPLINK_PREFIX if self.is_relayed else self.prefix) + FIRST_SERVER + number
 
     def subnet(self) -> Subnet:
-        """Return the servers' configuration for this segment."""
+        """Return the servers' configuration for this network segment."""
         return Subnet(
             Network(self.prefix, PREFIX_LEN),
             ranges=(AddressRange(self.addresses[0], self.addresses[-1]),),

@@ -1,4 +1,4 @@
-"""Summarise runs, and compare them with earlier runs of the same seeds."""
+"""Summarise simulation runs, and compare them with earlier runs of the same seeds."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _SAME = ("family", "seed", "nodes", "clients", "classic", "lease_s")  # must mat
 
 @dataclass
 class Totals:
-    """The sums over some runs."""
+    """The sums over some simulation runs."""
 
     runs: int = 0
     violations: Counter[str] = field(default_factory=Counter)  # failing runs per invariant
@@ -29,7 +29,7 @@ class Totals:
     leases: int = 0
 
     def add(self, row: Row) -> None:
-        """Count one run."""
+        """Add one simulation run to the totals."""
         self.runs += 1
         self.violations.update({violation["invariant"] for violation in row["violations"]})
         self.duplicate_s += row["duplicate_address_seconds"]
@@ -43,7 +43,7 @@ class Totals:
         self.leases += figures["leases"]
 
     def violated(self) -> str:
-        """Format the number of failing runs per invariant."""
+        """Format the number of failing simulation runs per invariant."""
         return ", ".join(f"{name} in {count}" for name, count in sorted(self.violations.items())) or "none"
 
     def _lines(self) -> dict[str, str]:
@@ -82,7 +82,7 @@ class Comparison:
     """Compares runs with those of the same seeds and sizes in a JSON Lines file."""
 
     def __init__(self, path: str) -> None:
-        """Read the earlier runs. Raises OSError or ValueError."""
+        """Read the earlier simulation runs. Raises OSError or ValueError."""
         self.before = Totals()
         self.now = Totals()
         self._earlier: dict[tuple[object, ...], Row] = {}
@@ -95,13 +95,13 @@ class Comparison:
                 raise ValueError(f"{path}, line {number}, is not what ddhcp-sim --json writes") from None
 
     def add(self, row: Row) -> None:
-        """Count a run, if there is an earlier one."""
+        """Add a simulation run to the comparison, if there is an earlier one with its seed."""
         if (earlier := self._earlier.get(_key(row))) is not None:
             self.before.add(earlier)
             self.now.add(row)
 
     def lines(self) -> Sequence[str]:
-        """Format the comparison."""
+        """Format the comparison of current and earlier simulation runs."""
         if not self.now.runs:
             return ["none of these runs is in the earlier file: other seeds, another family or other sizes"]
         return [f"{self.now.runs} runs that are in both:", *table({"before": self.before, "now": self.now})]

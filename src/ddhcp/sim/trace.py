@@ -1,4 +1,4 @@
-"""Record a run: always as a hash, and on request as text."""
+"""Record a simulation run: always as a hash, and on request as text."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ class Sink(Protocol):
     """Receives the text of a trace, one line per call."""
 
     def write(self, line: str, /) -> object:
-        """Write one line."""
+        """Write one simulation trace line."""
 
 
 class Trace:
-    """A hash over all packets of a run, and a line for each event if there is a sink."""
+    """A hash over all packets of a simulation run, and a line for each event if there is a sink."""
 
     def __init__(self, engine: Engine, sink: Sink | None) -> None:
         self._engine = engine
@@ -35,16 +35,16 @@ class Trace:
         self.is_text = sink is not None
 
     def add(self, number: int, data: bytes) -> None:
-        """Hash a packet that a node or client sent."""
+        """Add a packet that a node or client sent to the simulation's trace hash."""
         self._hash.update(_STAMP.pack(self._engine.now, number & 0xFFFF) + data)
 
     def log(self, text: str) -> None:
-        """Write one line with the virtual time."""
+        """Write one simulation trace line with the virtual time."""
         if self._sink is not None:
             self._sink.write(f"{self._engine.now:12.3f} {text}\n")
 
     def digest(self) -> str:
-        """Return the hash so far, in hexadecimal."""
+        """Return the hash of all simulated packets so far, in hexadecimal."""
         return self._hash.hexdigest()
 
 
@@ -56,7 +56,7 @@ class AddressFilter:
         self._address = re.compile(rf"\b{re.escape(address)}\b")
 
     def write(self, line: str, /) -> None:
-        """Write the line if it matches, without the records of other addresses."""
+        """Write the simulation trace line if it matches, without the records of other addresses."""
         if self._address.search(line) or " ### " in line or " . peer-" in line:
             self._sink.write(re.sub(r"\w+\(address=\d[^()]*\) ?", self._own_record, line))
 

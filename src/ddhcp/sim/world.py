@@ -1,4 +1,4 @@
-"""The machines, clients and server link of a run, whatever its topology."""
+"""The machines, clients and inter-server link of a simulation run, whatever its topology."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ Advance = Callable[[str, float], bool]  # runs a named phase up to an instant; f
 
 
 class World:
-    """The state of one run, determined by its setup and seed. Subclasses add the topology and its checks.
+    """The state of one simulation run, determined by its setup and seed. Subclasses add the topology and its checks.
 
     ``faults`` replaces the scripted or drawn faults. ``client_numbers`` selects a subset of the clients.
     """
@@ -88,11 +88,11 @@ class World:
             self.add_client(number, rng, setup.behaviour or drawn)
 
     def schedule(self) -> None:
-        """Schedule the boots, client arrivals and faults."""
+        """Schedule the simulation's boots, client arrivals and faults."""
         raise NotImplementedError
 
     def recover(self, advance: Advance) -> None:
-        """Run the phase without faults and its checks."""
+        """Run the simulation phase without faults and its checks."""
         raise NotImplementedError
 
     def stream(self, purpose: str) -> random.Random:
@@ -142,17 +142,17 @@ class World:
             self.network.attach(host)
 
     def is_classic(self, number: int) -> bool:
-        """Return whether a node is a classic one."""
+        """Return whether a node is a classic (ddhcpd) one."""
         return number in self._classic
 
     def add_client(self, number: int, rng: random.Random, behaviour: Behaviour) -> Client:
-        """Create a client that is not yet connected."""
+        """Create a simulated client that is not yet connected."""
         client = self.clients[number] = Client(self, number, rng, behaviour)
         self._by_chaddr[client.chaddr] = client
         return client
 
     def rename(self, client: Client, chaddr: bytes) -> None:
-        """Change a client's hardware address."""
+        """Change a simulated client's hardware address."""
         self._by_chaddr.pop(client.chaddr, None)
         client.chaddr = chaddr
         self._by_chaddr[chaddr] = client
@@ -162,14 +162,14 @@ class World:
         return [host for host in self.hosts.values() if isinstance(host, DdhcpHost) and host.number < self.setup.nodes]
 
     def random_host(self, rng: random.Random, other_than: Host | None) -> Host:
-        """Choose a host that has not failed permanently, other than the given one if possible."""
+        """Choose a simulated host that has not failed permanently, other than the given one if possible."""
         choice = [number for number in range(self.setup.nodes) if number not in self.gone]
         if other_than is not None and len(choice) > 1 and other_than.number in choice:
             choice.remove(other_than.number)
         return self.hosts[rng.choice(choice or range(self.setup.nodes))]
 
     def who_has(self, host: Host, address: int) -> bytes | None:
-        """Return the hardware address that answers a host's ARP probe, if any."""
+        """Return the hardware address that answers a simulated host's ARP probe, if any."""
         for binding in self.addresses.holders(address):
             client = self.clients[binding.client]
             if self.reaches(client, host) and client.state is not ClientState.OFF:
@@ -179,11 +179,11 @@ class World:
     # --- client traffic and events ----------------------------------------------------------------
 
     def transmit(self, client: Client, message: Message, destination: int) -> None:
-        """Deliver a client's message to the servers that it reaches."""
+        """Deliver a simulated client's message to the servers that it reaches."""
         raise NotImplementedError
 
     def reaches(self, client: Client, host: Host) -> bool:
-        """Return whether a client and a server can exchange packets."""
+        """Return whether a simulated client and a server can exchange packets."""
         raise NotImplementedError
 
     def send_to_server(self, host: Host, datagram: SendDhcp) -> bool:
@@ -194,17 +194,17 @@ class World:
         """Record that the lease of a running client expired."""
 
     def answer(self, host: Host, message: Message, granter: int) -> None:
-        """Deliver a reply to its client."""
+        """Deliver a DHCP reply to its client."""
         client = self._by_chaddr.get(message.chaddr)
         if client is not None:
             self.engine.after(0.001, client.answer, host, message, granter)
 
     def moved(self, client: Client) -> None:
-        """Record that a client with a lease roamed."""
+        """Record that a simulated client with a lease roamed."""
         self.recorder.came(client.number, client.address)
 
     def offered(self, client: Client) -> None:
-        """Record an OFFER."""
+        """Record an OFFER for the simulation's checks."""
 
     def acknowledged(self, client: Client, host: Host, granter: int, why: str) -> None:
         """Record an ACK that ``host`` sent and ``granter`` approved. ``why`` is the client's previous state."""
@@ -215,14 +215,14 @@ class World:
             self.recorder.served(client, client.waiting_since)
 
     def gave_up(self, client: Client) -> None:
-        """Record that a client stopped using its address."""
+        """Record that a simulated client stopped using its address."""
         self.addresses.unbound(client.number, client.address)
 
     def declined(self, client: Client) -> None:
-        """Record a DECLINE."""
+        """Record a DECLINE for the simulation's checks."""
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
-        """Record a NAK. ``is_valid`` is true if the lease had not expired."""
+        """Record a NAK for the simulation's checks. ``is_valid`` is true if the lease had not expired."""
         self.observer.trace.log(f"c{client.number} . NAK for {dotted(address)} from n{host.number}")
         self.naks += is_valid
 
@@ -239,7 +239,7 @@ class World:
         self.connectivity_changed()
 
     def crash(self, number: int, *, wipe: bool = False) -> None:
-        """Kill a node, and optionally erase its disk."""
+        """Kill a simulated node, and optionally erase its disk."""
         host = self.hosts[number]
         host.crash()
         self.connectivity_changed()
@@ -247,17 +247,17 @@ class World:
             self.replace_disk(number, Disk())
 
     def replace_disk(self, number: int, disk: Disk) -> None:
-        """Give a machine that is down an empty disk or a snapshot."""
+        """Give a simulated machine that is down an empty disk or a snapshot."""
         host = self.hosts[number]
         if isinstance(host, DdhcpHost):
             host.disk = disk
         self.disk_lost(number)
 
     def disk_lost(self, number: int) -> None:
-        """Notify the checks that a machine lost committed data."""
+        """Notify the checks that a simulated machine lost committed data."""
 
     def connectivity_changed(self) -> None:
-        """Notify the checks that a machine or link may have failed or returned."""
+        """Notify the checks that a simulated machine or link may have failed or returned."""
 
     def declare_down(self, number: int) -> None:
         """Run the operator's peer-down command for a node on all others."""
@@ -266,7 +266,7 @@ class World:
                 host.feed(DeclarePeerDown(self.hosts[number].address))
 
     def kill_at_commit(self, number: int, how: str) -> None:
-        """Kill a node ``"before"`` or ``"after"`` its next commit."""
+        """Kill a simulated node ``"before"`` or ``"after"`` its next lease store commit."""
         host = self.hosts[number]
         if isinstance(host, DdhcpHost):
             host.kill_at_commit = how
@@ -274,11 +274,11 @@ class World:
             host.crash()
 
     def stop(self, number: int) -> None:
-        """Stop a node cleanly."""
+        """Stop a simulated node cleanly."""
         self.hosts[number].stop()
 
     def restart(self, number: int) -> None:
-        """Start a node unless it has failed permanently."""
+        """Start a simulated node unless it has failed permanently."""
         host = self.hosts[number]
         if isinstance(host, DdhcpHost):
             host.kill_at_commit = None
@@ -308,11 +308,11 @@ class World:
         return self.engine.now
 
     def run_for(self, seconds: float) -> None:
-        """Advance virtual time."""
+        """Advance the simulation's virtual time."""
         self.engine.run_until(self.engine.now + seconds)
 
     def report(self) -> Report:
-        """Return the results so far."""
+        """Return the simulation's results so far."""
         addresses = self.addresses
         total = addresses.duplicate_seconds
         by_classic = sum(duplicate.seconds for duplicate in addresses.duplicates if duplicate.is_by_classic)

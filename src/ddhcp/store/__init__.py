@@ -1,1 +1,1 @@
-"""Persistent storage: the SQLite database of leases and blocks, and its writer process."""
+"""Persistent storage: the SQLite database of leases and address blocks, and its writer process."""

@@ -1,4 +1,4 @@
-"""Group commit: collect rows while a commit runs, and release the effects that waited for it."""
+"""Group commit: collect rows while a commit runs, and release the effects (I/O actions) that waited for it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ CLOSE_WITHIN_S = 5.0  # for the final commit; a hung disk must not block shutdow
 
 @dataclass(slots=True)
 class Batch:
-    """The latest row per key, and the effects that wait for their commit.
+    """The latest change of each lease store row, and the effects (I/O actions) that wait for their commit.
 
     A completed batch includes the rows of earlier failed ones. ``error``: why the commit failed; ``waiting`` must then
     be dropped. ``is_first``: the store was recreated, so all earlier rows must be saved again.
@@ -33,7 +33,7 @@ class Batch:
 
 
 class Committer:
-    """Commits one batch at a time while collecting the next.
+    """Commits one batch of lease store changes at a time while collecting the next.
 
     A durable store is handed over to ``writer`` (by default a new process) and must not be used elsewhere. ``fileno()``
     is readable when :meth:`take_done` has results. Rows of a failed commit are retried. ``durations``: of successful
@@ -57,26 +57,26 @@ class Committer:
         self._event = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)  # signals commits without a writer
 
     def fileno(self) -> int:
-        """Return the descriptor to poll."""
+        """Return the descriptor to poll for the results of lease store commits."""
         return self._event if self._writer is None else self._writer.fileno()
 
     @property
     def is_idle(self) -> bool:
-        """Whether every batch has completed, successfully or not."""
+        """Whether every lease store write batch has completed, successfully or not."""
         return self._in_flight is None and not (self._pending.rows or self._pending.waiting)
 
     @property
     def is_clean(self) -> bool:
-        """Whether every submitted row is on disk."""
+        """Whether every submitted lease store row is on disk."""
         return self.is_idle and not self._unwritten
 
     @property
     def is_stalled(self) -> bool:
-        """Whether the current commit has been running for more than ``STALLED_AFTER_S``."""
+        """Whether the current lease store commit has been running for more than ``STALLED_AFTER_S``."""
         return self._in_flight is not None and time.monotonic() - self._began_at > STALLED_AFTER_S
 
     def put(self, rows: Iterable[StoreEffect], waiting: Iterable[Effect]) -> None:
-        """Queue rows for commit; ``waiting`` is returned with the completed batch."""
+        """Queue lease store rows for commit; ``waiting`` is returned with the completed batch."""
         pending = self._pending
         for row in rows:
             pending.rows[key_of(row)] = row
@@ -88,13 +88,13 @@ class Committer:
         self._begin()
 
     def take_done(self) -> list[Batch]:
-        """Return the completed batches in order."""
+        """Return the completed lease store write batches in order."""
         if self._writer is None:
             return self._commit_inline()
         return self._take_results(0.0)
 
     def close(self) -> None:
-        """Commit the remaining rows within ``CLOSE_WITHIN_S``, stop the writer and close the store."""
+        """Commit the remaining rows within ``CLOSE_WITHIN_S``, stop the writer and close the lease store."""
         deadline = time.monotonic() + CLOSE_WITHIN_S
         if self._writer is None:
             self._commit_inline()
@@ -107,7 +107,7 @@ class Committer:
         os.close(self._event)
 
     def _begin(self) -> None:
-        """Start committing the collected batch unless a commit is in flight."""
+        """Start committing the collected batch of lease store changes unless a commit is in flight."""
         if self._in_flight is not None or self.failure or not (self._pending.rows or self._pending.waiting):
             return
         self._in_flight, self._pending = self._pending, Batch()
@@ -144,7 +144,7 @@ class Committer:
         return batch
 
     def _commit_inline(self) -> list[Batch]:
-        """Commit synchronously, for a store without a disk."""
+        """Commit synchronously, for a lease store without a disk."""
         with contextlib.suppress(BlockingIOError):
             os.eventfd_read(self._event)
         done: list[Batch] = []

@@ -48,19 +48,19 @@ class Store(Protocol):
         """The database path, or None for an in-memory store."""
 
     def load(self) -> StoreContents:
-        """Return the contents at opening time. Call once, before the first commit."""
+        """Return the lease store contents at opening time. Call once, before the first commit."""
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
-        """Write a batch atomically and durably. Raises sqlite3.Error or OSError.
+        """Write a batch of store changes atomically and durably. Raises sqlite3.Error or OSError.
 
         Returns True if the store was recreated: earlier commits are lost and must be repeated.
         """
 
     def hand_over(self) -> Handover | None:
-        """Release the file to the writer, or return None if commits are made in the caller's thread."""
+        """Release the database file to the store writer, or return None if the caller's thread commits."""
 
     def close(self) -> None:
-        """Close the store."""
+        """Close the lease store."""
 
 
 class MemoryStore:
@@ -70,18 +70,18 @@ class MemoryStore:
     path = None
 
     def load(self) -> StoreContents:
-        """Return empty contents."""
+        """Return empty lease store contents."""
         return StoreContents()
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
-        """Discard the batch."""
+        """Discard the batch of lease store changes."""
         return False
 
     def hand_over(self) -> None:
-        """Return None: no writer is needed."""
+        """Return None: no store writer is needed."""
 
     def close(self) -> None:
-        """Do nothing."""
+        """Do nothing: an in-memory lease store has no file to close."""
 
 
 class _CorruptError(Exception):
@@ -132,13 +132,13 @@ class SqliteStore:
         self._wall_minus_boot, self._is_clock_saved = wall_minus_boot, is_clock_saved
 
     def hand_over(self) -> Handover:
-        """Close the file so that the writer can open it. This process keeps the lock."""
+        """Close the database file so that the store writer can open it. This process keeps the lock."""
         self.disconnect()
         return str(self.path), self._pool, self._wall_minus_boot, self._is_clock_saved
 
     @classmethod
     def taken_over(cls, handover: Handover) -> SqliteStore:
-        """Return the writer's side of a handover. The first commit opens the file."""
+        """Return the lease store as its writer process or thread uses it. The first commit opens the file."""
         path, pool, wall_minus_boot, is_clock_saved = handover
         store = cls.__new__(cls)
         store._lock = None
@@ -146,12 +146,12 @@ class SqliteStore:
         return store
 
     def load(self) -> StoreContents:
-        """Return the contents at opening time."""
+        """Return the lease store contents at opening time."""
         contents, self._contents = self._contents, StoreContents()
         return contents
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
-        """Write a batch in one transaction with full sync; True if the file had gone or was corrupt."""
+        """Write store changes in one transaction with full sync; True if the file had gone or was corrupt."""
         if self._db is not None and self._inode != _inode(self.path):
             self.disconnect()
         clock = self._wall_minus_boot, self._is_clock_saved
@@ -172,7 +172,7 @@ class SqliteStore:
         return is_new
 
     def close(self) -> None:
-        """Close the file and release the lock."""
+        """Close the database file and release the lock."""
         self.disconnect()
         if self._lock is not None:
             os.close(self._lock)
@@ -180,7 +180,7 @@ class SqliteStore:
     # --- opening --------------------------------------------------------------------------------
 
     def _take_lock(self) -> tuple[int, bool]:
-        """Return the lock, and whether the lock file existed, which marks even a corrupt database as ours."""
+        """Lock the store; return the lock and whether its file existed, which marks even a corrupt store as ours."""
         path = Path(f"{self.path}.lock")
         try:
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -285,7 +285,7 @@ class SqliteStore:
         return aside
 
     def _migrate(self, db: sqlite3.Connection) -> bool:
-        """Bring the schema up to date; True if there was none."""
+        """Bring the database schema up to date; True if there was none."""
         (version,) = db.execute("pragma user_version").fetchone()
         (application,) = db.execute("pragma application_id").fetchone()
         (objects,) = db.execute("select count(*) from sqlite_schema").fetchone()
@@ -306,7 +306,7 @@ class SqliteStore:
     # --- time -----------------------------------------------------------------------------------
 
     def _translate_clock(self, db: sqlite3.Connection, written_at: float | None) -> None:
-        """Determine the offset between the file's timestamps and boot time."""
+        """Determine the offset between the database file's timestamps and boot time."""
         clock = read_clock(db)
         this_boot = boot_id()
         if clock is not None and this_boot and clock[0] == this_boot:
@@ -320,13 +320,13 @@ class SqliteStore:
             self._wall_minus_boot += written_at - now
 
     def _has_clock_stepped(self) -> bool:
-        """Return whether the wall clock has stepped since the file's timestamps were last adjusted."""
+        """Return whether the wall clock has stepped since the database file's timestamps were last adjusted."""
         offset = wall_minus_boot()
         step = offset - self._wall_minus_boot
         return abs(step) > MAX_CLOCK_ERROR_S and boot_time() + offset >= EARLIEST_PLAUSIBLE_S
 
     def _follow_wall_clock(self, db: sqlite3.Connection) -> None:
-        """Shift all timestamps after a wall-clock step, and record the offset for this boot."""
+        """Shift all stored timestamps after a wall-clock step, and record the offset for this boot."""
         has_stepped = self._has_clock_stepped()
         if self._is_clock_saved and not has_stepped:
             return
@@ -345,7 +345,7 @@ class SqliteStore:
     # --- rows -----------------------------------------------------------------------------------
 
     def _commit(self, db: sqlite3.Connection, changes: Changes) -> None:
-        """Write the changes in one transaction.
+        """Write the lease store changes in one transaction.
 
         Each statement has to reacquire the GIL, so the common batch of a few leases is one autocommitted statement.
         """

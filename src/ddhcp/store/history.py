@@ -36,7 +36,7 @@ class HistoryRow:
 
 
 def write_history(db: sqlite3.Connection, changes: Iterable[SavePast]) -> None:
-    """Record history entries and prune old ones, within the caller's transaction."""
+    """Record lease history entries and prune old ones, within the caller's transaction."""
     kept_since = 0.0
     for change in changes:
         past, kept_since = change.past, change.kept_since
@@ -51,7 +51,7 @@ def write_history(db: sqlite3.Connection, changes: Iterable[SavePast]) -> None:
 
 
 def read_past(path: Path, subject: int | bytes, at: float | None) -> list[HistoryRow]:
-    """Return the history of an IPv4 or MAC address, newest first, optionally at one time only. Raises OSError."""
+    """Return the lease history of an IPv4 or MAC address, newest first, optionally at one time only. Raises OSError."""
     column = "address" if isinstance(subject, int) else "mac"
     try:
         with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True)) as db:

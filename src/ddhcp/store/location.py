@@ -12,7 +12,7 @@ from ..core.pool import Pool
 
 
 def find_store(directory: Path, name: str, pool: Pool | None) -> Path:
-    """Return the store of the swarm ``name``: ``name.sqlite``, unless only stores of earlier versions exist.
+    """Return the lease store of the swarm ``name``: ``name.sqlite``, unless only stores of earlier versions exist.
 
     Of those, the one for ``pool`` is preferred, then the most recently written.
     """
@@ -43,7 +43,7 @@ def pin_store(path: Path, name: str) -> None:
 
 
 def stored_pool(path: Path) -> Pool | None:
-    """The home prefix and block size of the previous run; None if they cannot be read."""
+    """The home (primary) prefix and address block size of the previous run; None if they cannot be read."""
     try:
         with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True)) as db:
             return Pool(*db.execute("select prefix, prefix_len, block_size from pool").fetchone())

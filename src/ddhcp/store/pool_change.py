@@ -1,4 +1,4 @@
-"""Adapt stored blocks to a pool that was reconfigured while the daemon was stopped.
+"""Adapt stored address blocks to a pool that was reconfigured while the daemon was stopped.
 
 Blocks are keyed by first address, so only a new block size rewrites them. A store without a pool row (formats up to 5)
 is keyed by block index until it is first opened with a pool.
@@ -22,7 +22,7 @@ _MAX_ADDRESS: Final = 0xFFFFFFFF
 
 
 class BlockKeys:
-    """Converts between the core's block indices and the store's keys."""
+    """Converts between the core's address block indices and the lease store's primary keys."""
 
     def __init__(self, pool: PoolRow | None) -> None:
         self._prefix, _, self._size = pool or (0, 0, 1)
@@ -46,17 +46,17 @@ class _Coverage:
 
 
 def row_of(pool: Pool) -> PoolRow:
-    """Return the stored form of a pool."""
+    """Return the stored form of an address pool."""
     return pool.prefix, pool.prefix_len, pool.block_size
 
 
 def save_pool(db: sqlite3.Connection, row: PoolRow) -> None:
-    """Record the pool that the blocks belong to."""
+    """Record the address pool that the blocks belong to."""
     db.execute("insert or replace into pool values (1, ?, ?, ?)", row)
 
 
 def read_pool(db: sqlite3.Connection) -> PoolRow | None:
-    """Return the recorded pool, or None if the row is missing or invalid."""
+    """Return the recorded address pool, or None if the row is missing or invalid."""
     try:
         return row_of(Pool(*db.execute("select prefix, prefix_len, block_size from pool").fetchone()))
     except (PoolError, TypeError):
@@ -64,7 +64,7 @@ def read_pool(db: sqlite3.Connection) -> PoolRow | None:
 
 
 def follow_pool(db: sqlite3.Connection, pool: Pool) -> None:
-    """Make the stored blocks match ``pool``. Those outside it are kept, since subnets can be added later."""
+    """Make the stored address blocks match ``pool``. Those outside it are kept, since subnets can be added later."""
     former = read_pool(db)
     if former == row_of(pool):
         return
@@ -87,7 +87,7 @@ def _key_by_address(db: sqlite3.Connection, pool: Pool) -> None:
 
 
 def _resize(db: sqlite3.Connection, old_size: int, pool: Pool) -> None:
-    """Regroup the claims into blocks of the new size.
+    """Regroup the claims into address blocks of the new size.
 
     A block keeps its owner only if that node owned all of it. Otherwise no node knows all its leases, so it is closed
     until they have expired.
@@ -111,7 +111,7 @@ def _resize(db: sqlite3.Connection, old_size: int, pool: Pool) -> None:
 
 
 def _coverage(rows: Iterable[tuple[int, object, bytes, bytes]], old_size: int, pool: Pool) -> dict[int, _Coverage]:
-    """Return how much of each block of ``pool`` is covered by ``rows``, which are blocks of ``old_size``."""
+    """Return how much of each address block of ``pool`` is covered by ``rows``, which are blocks of ``old_size``."""
     found: dict[int, _Coverage] = {}
     step = min(old_size, pool.block_size)
     for first, until, owner_id, owner in rows:

@@ -1,4 +1,4 @@
-"""Encode and decode the common header and the messages of the classic protocol."""
+"""Encode and decode the common header and the messages of the classic (ddhcpd) protocol."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class SwarmCodec:
         self._head = node_id + self._swarm
 
     def update_claim(self, claims: Sequence[tuple[int, int]]) -> bytes:
-        """Encode an UPDATECLAIM of at most ``MAX_CLAIMS_PER_PACKET`` (block index, timeout in s) pairs."""
+        """Encode a claim announcement of up to ``MAX_CLAIMS_PER_PACKET`` (address block index, timeout in s) pairs."""
         if len(claims) > c.MAX_CLAIMS_PER_PACKET:
             raise ValueError(f"{len(claims)} claims do not fit into one packet ({c.MAX_CLAIMS_PER_PACKET})")
         parts = [self._head, _HEADER_TAIL.pack(c.UPDATECLAIM, len(claims))]
@@ -49,13 +49,13 @@ class SwarmCodec:
         return b"".join(parts)
 
     def inquire(self, indices: Sequence[int]) -> bytes:
-        """Encode an INQUIRE for zero to ``MAX_INQUIRIES_PER_PACKET`` blocks."""
+        """Encode a claim inquiry (INQUIRE) for zero to ``MAX_INQUIRIES_PER_PACKET`` address blocks."""
         if len(indices) > c.MAX_INQUIRIES_PER_PACKET:
             raise ValueError(f"{len(indices)} inquiries do not fit into one packet ({c.MAX_INQUIRIES_PER_PACKET})")
         return self._head + _HEADER_TAIL.pack(c.INQUIRE, len(indices)) + struct.pack(f"!{len(indices)}I", *indices)
 
     def lease_message(self, command: int, address_field: bytes, xid: int, lease_time_s: int, chaddr: bytes) -> bytes:
-        """Encode a RENEWLEASE, LEASEACK, LEASENAK or RELEASE, with count 0 as ddhcpd sends it."""
+        """Encode a forwarded renewal or release, or the reply to a renewal, with count 0 as ddhcpd sends it."""
         return (
             self._head
             + _HEADER_TAIL.pack(command, 0)
@@ -63,7 +63,7 @@ class SwarmCodec:
         )
 
     def extension(self, command: int, payload: bytes, count: int = 0) -> bytes:
-        """Encode an extension command (32..48) with at most ``MAX_EXTENSION_PAYLOAD`` bytes of payload."""
+        """Encode a ddhcp-only peer command (32..48) with at most ``MAX_EXTENSION_PAYLOAD`` bytes of payload."""
         if not c.FIRST_EXTENSION <= command <= c.LAST_EXTENSION:
             raise ValueError(f"command {command} is not an extension")
         if len(payload) > c.MAX_EXTENSION_PAYLOAD:
@@ -71,7 +71,7 @@ class SwarmCodec:
         return self._head + _HEADER_TAIL.pack(command, count) + payload
 
     def write(self, message: ExtensionMessage) -> bytes:
-        """Encode an extension message. Raises ValueError or struct.error if it does not fit."""
+        """Encode a ddhcp-only peer message. Raises ValueError or struct.error if it does not fit."""
         command, count, payload = write_extension(message)
         return self.extension(command, payload, count)
 
@@ -93,7 +93,7 @@ def decode(data: bytes) -> tuple[Header, Message]:
 
 
 def encode(header: Header, message: Message) -> bytes:
-    """Encode a header and a message, without checking the header's count. The inverse of :func:`decode`."""
+    """Encode a header and a peer message, without checking the header's count. The inverse of :func:`decode`."""
     head = _HEADER.pack(
         header.node_id, header.prefix, header.prefix_len, header.block_size, header.command, header.count
     )
@@ -117,7 +117,7 @@ def _check_size(data: bytes) -> None:
 
 
 def _decode_body(command: int, count: int, body: bytes) -> Message:
-    """Decode a message body. Raises :class:`DecodeError` unless its length matches exactly."""
+    """Decode a peer message body. Raises :class:`DecodeError` unless its length matches exactly."""
     if command == c.UPDATECLAIM:
         _check_length(body, count * _CLAIM.size)
         return _update_claim(body)

@@ -86,7 +86,7 @@ _SERVED_LINK: Final = struct.Struct("!IB8s")
 
 
 def write_extension(message: ExtensionMessage) -> tuple[int, int, bytes]:
-    """Encode a message as ``(command, count, payload)``. Raises ValueError or struct.error if it does not fit."""
+    """Encode a peer message as ``(command, count, payload)``. Raises ValueError or struct.error if it does not fit."""
     command, flags, fixed, fields = _WRITERS[type(message)](message)
     parts = [_HEAD.pack(VERSION, flags), fixed]
     count = 0
@@ -99,7 +99,7 @@ def write_extension(message: ExtensionMessage) -> tuple[int, int, bytes]:
 
 
 def read_extension(extension: Extension) -> ExtensionMessage:
-    """Decode the payload of an extension message. Raises :class:`DecodeError`."""
+    """Decode the payload of a ddhcp-only peer message. Raises :class:`DecodeError`."""
     if extension.command == c.LOCATE or extension.command == c.HELLO:
         return _read_again(extension.command, extension.count, extension.payload)
     return _read(extension.command, extension.count, extension.payload)
@@ -107,7 +107,10 @@ def read_extension(extension: Extension) -> ExtensionMessage:
 
 @lru_cache(maxsize=REMEMBERED)
 def _read_again(command: int, count: int, payload: bytes) -> ExtensionMessage:
-    """Decode a multicast extension through a cache, which simulated nodes share. The results are immutable."""
+    """Decode a multicast ddhcp-only peer message through a cache, which simulated nodes share.
+
+    The results are immutable.
+    """
     return _read(command, count, payload)
 
 
@@ -132,7 +135,7 @@ def _read(command: int, count: int, payload: bytes) -> ExtensionMessage:
 
 
 def client_size(client: WantedClient) -> int:
-    """Return the encoded size of one client in a LOCATE, including the field header."""
+    """Return the encoded size of one client in a peer lease query (LOCATE), including the field header."""
     return FIELD_HEAD.size + _ASKED_CLIENT.size + len(client.identity)
 
 

@@ -1,4 +1,4 @@
-"""Parse the type-length-value fields of extension messages."""
+"""Parse the type-length-value fields of ddhcp-only peer messages."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Encoded = tuple[int, int, bytes, Fields]
 
 
 def read_fields(data: bytes, position: int, count: int) -> list[tuple[int, bytes]]:
-    """Parse ``count`` fields that must exactly fill ``data`` from ``position`` on."""
+    """Parse ``count`` peer message TLV fields that must exactly fill ``data`` from ``position`` on."""
     fields = []
     for _ in range(count):
         if position + FIELD_HEAD.size > len(data):
@@ -33,7 +33,7 @@ def read_fields(data: bytes, position: int, count: int) -> list[tuple[int, bytes
 
 
 def one_field(fields: Fields, kind: int) -> bytes:
-    """Return the value of a field that must occur exactly once."""
+    """Return the value of a peer message TLV field that must occur exactly once."""
     values = [value for found, value in fields if found == kind]
     if len(values) != 1:
         raise DecodeError("extension-malformed")

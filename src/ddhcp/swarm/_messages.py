@@ -1,4 +1,4 @@
-"""The message types of the classic protocol."""
+"""The message types of the classic (ddhcpd) protocol."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Header:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Claim:
-    """A block's index and claim lifetime in seconds (up to 65535; 0 releases the block)."""
+    """An address block's index and claim lifetime in seconds (up to 65535; 0 releases the block)."""
 
     index: int
     timeout_s: int
@@ -32,24 +32,24 @@ class Claim:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class UpdateClaim:
-    """UPDATECLAIM: announces or releases the sender's blocks."""
+    """UPDATECLAIM: announces or releases the sender's address blocks."""
 
     claims: tuple[Claim, ...]
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Inquire:
-    """INQUIRE: declares the intent to claim blocks. An empty one asks ddhcp nodes to announce their claims."""
+    """INQUIRE: declares the intent to claim address blocks. An empty one asks ddhcp nodes to announce their claims."""
 
     indices: tuple[int, ...]
 
 
 @dataclass(slots=True, init=False)
 class LeaseMessage:
-    """A RENEWLEASE, LEASEACK, LEASENAK or RELEASE, as given by ``command``.
+    """A forwarded renewal (RENEWLEASE), its reply (LEASEACK, LEASENAK) or a RELEASE, according to ``command``.
 
     ``address_field``: 4 bytes in the sender's byte order; see :func:`ddhcp.swarm.read_address`. ``xid`` and ``chaddr``
-    (16 bytes) come from the client's message. Classic nodes send a ``lease_time_s`` of 0.
+    (16 bytes) come from the client's message. Classic (ddhcpd) nodes send a ``lease_time_s`` of 0.
     """
 
     command: int

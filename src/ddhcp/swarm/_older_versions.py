@@ -36,7 +36,7 @@ SECTION_OVERHEAD = FIELD_HEAD.size + _BLOCK.size + 1  # bytes of a section besid
 
 @dataclass(slots=True)
 class LeaseRecord:
-    """A binding in a HANDOVER or REPLICATE message.
+    """A binding in a replication message of ddhcp 0.1 or 0.2 (HANDOVER, REPLICATE).
 
     ``state``: a ``LEASE_…`` constant. ``remaining_s``: until the lease or probation ends. ``age_s``: since the binding
     began, 0 if unknown. ``kept_s``: the grace period after expiry. ``chaddr`` has 16 bytes, ``identity`` at most 256
@@ -55,7 +55,7 @@ class LeaseRecord:
 
 @dataclass(frozen=True, slots=True)
 class HandoverMessage:
-    """HANDOVER (version 0.1): one part of the leases of block ``index``, whose claim has ``promised_s`` left.
+    """HANDOVER (version 0.1): one part of the leases of address block ``index``, whose claim has ``promised_s`` left.
 
     ``is_gift``: ownership is transferred too; otherwise the receiver has won the block in a dispute.
     """
@@ -70,14 +70,14 @@ class HandoverMessage:
 
 @dataclass(frozen=True, slots=True)
 class HandoverAck:
-    """HANDOVER-ACK: confirms that the leases of block ``index`` are persisted."""
+    """HANDOVER-ACK: confirms that the leases of address block ``index`` are persisted."""
 
     index: int
 
 
 @dataclass(slots=True)
 class Section:
-    """The changes to one block in a REPLICATE message.
+    """The lease changes to one address block in a replication message of ddhcp 0.2 (REPLICATE).
 
     ``stream``: a random id, new after each reset. ``sequence``: counts the stream's sections from 1.
     ``is_reset``: the receiver first discards its replica. ``has_more``: the replica is still incomplete.
@@ -105,7 +105,7 @@ class Replicate:
 
 @dataclass(slots=True)
 class Progress:
-    """A replica's position in the REPLICATE stream of one block.
+    """A replica's position in the lease replication stream (ddhcp 0.2) of one address block.
 
     ``is_unknown``: it needs a reset. ``is_refused``: it will not store the block. ``has_prolonged``: it has renewed a
     lease that was reported as ended.
@@ -121,7 +121,7 @@ class Progress:
 
 @dataclass(slots=True)
 class ReplicateAck:
-    """REPLICATE-ACK: the answer to one REPLICATE."""
+    """REPLICATE-ACK: the answer to one replication message of ddhcp 0.2."""
 
     blocks: tuple[Progress, ...]
 

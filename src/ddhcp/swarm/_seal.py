@@ -41,7 +41,7 @@ class Key:
 
     @classmethod
     def derive(cls, material: bytes) -> Key:
-        """Derive a key from the contents of a key file. Raises ValueError if they are too short."""
+        """Derive a peer authentication key from a key file's contents. Raises ValueError if they are too short."""
         if len(material) < MIN_KEY_BYTES:
             raise ValueError(f"{len(material)} bytes are too few for a key; give {MIN_KEY_BYTES} or more")
         secret = blake2b(material, digest_size=_SECRET_SIZE, person=b"ddhcp-key").digest()
@@ -50,7 +50,10 @@ class Key:
 
 @dataclass(frozen=True, slots=True)
 class KeyRing:
-    """The ``signing`` key and all ``accepted`` keys. ``is_mixed`` also allows unauthenticated messages."""
+    """The ``signing`` key and all ``accepted`` keys for peer authentication.
+
+    ``is_mixed`` also allows unauthenticated messages.
+    """
 
     signing: Key
     accepted: tuple[Key, ...]
@@ -65,7 +68,7 @@ class KeyRing:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Opened:
-    """A verified inner datagram, with its sender's epoch, sequence number and timestamp (0 for none)."""
+    """An authenticated, unwrapped peer datagram, with its sender's run id, sequence number and timestamp (or 0)."""
 
     data: bytes
     epoch: bytes
@@ -88,7 +91,7 @@ class Sealer:
         self._by_id = {key.key_id: key for key in ring.accepted}
 
     def renew(self, ring: KeyRing) -> None:
-        """Switch to a new key ring."""
+        """Switch to new peer authentication keys."""
         self.ring = ring
         self._by_id = {key.key_id: key for key in ring.accepted}
 
@@ -122,14 +125,14 @@ class Sealer:
         return Opened(data[:_COMMAND_AT] + inside, epoch, number, data[_COUNT_AT] << 8 | stamp)
 
     def nonce(self) -> bytes:
-        """Return a unique 16-byte nonce that cannot be predicted without the key."""
+        """Return a unique 16-byte nonce that cannot be predicted without the peer authentication key."""
         self.number += 1
         seed = self.epoch + self.number.to_bytes(8, "big")
         return blake2b(seed, digest_size=NONCE_SIZE, key=self.ring.signing.secret, person=b"ddhcp-nonce").digest()
 
 
 def command_of(data: bytes) -> int | None:
-    """Return the command of a datagram, None if it is too short to have one."""
+    """Return the command code of a peer datagram, None if it is too short to have one."""
     return data[_COMMAND_AT] if len(data) >= c.HEADER_SIZE else None
 
 

@@ -83,7 +83,7 @@ def _unpack_subnet(value: bytes) -> SubnetEntry:
 
 
 def write_subnets(message: Subnets) -> tuple[int, int, bytes, Iterable[tuple[int, bytes]]]:
-    """Encode a SUBNETS message as command, flags, fixed part and fields."""
+    """Encode a subnet list message (SUBNETS) as command, flags, fixed part and fields."""
     fields = [(_ENTRY_FIELD, pack_subnet(entry)) for entry in message.entries]
     fields += [(_USAGE_FIELD, _USAGE.pack(address, used)) for address, used in message.usage]
     fixed = SUBNETS_FIXED.pack(message.digest, message.seen, message.offset, message.total)
@@ -91,7 +91,7 @@ def write_subnets(message: Subnets) -> tuple[int, int, bytes, Iterable[tuple[int
 
 
 def read_subnets(flags: int, fixed: tuple[bytes, bytes, int, int], fields: list[tuple[int, bytes]]) -> Subnets:
-    """Decode a SUBNETS message from its flags, fixed part and fields."""
+    """Decode a subnet list message (SUBNETS) from its flags, fixed part and fields."""
     digest, seen, offset, total = fixed
     entries = tuple(_unpack_subnet(value) for kind, value in fields if kind == _ENTRY_FIELD)
     usage = tuple(_USAGE.unpack_from(value) for kind, value in fields if kind == _USAGE_FIELD)

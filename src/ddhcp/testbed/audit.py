@@ -108,7 +108,7 @@ def crowd_records(changes: Iterable[Change]) -> list[Noted]:
 
 
 def client_holdings(clients: Clients) -> list[Holding]:
-    """Return the holdings of all client namespaces, from their hook events and lease files."""
+    """Return the periods in which each test client held an address, from their hook events and lease files."""
     held = []
     for number in clients.numbers():
         directory = clients.directory(number)

@@ -1,4 +1,4 @@
-"""Client hosts: namespaces that run a DHCP client and can move between realms."""
+"""Client hosts: namespaces that run a DHCP client and can move between realms (per-node client networks)."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class LeaseEvent:
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """A snapshot of a client host: its realm, interface address and running DHCP clients."""
+    """A snapshot of a client host: its realm (client network), interface address and running DHCP clients."""
 
     number: int
     realm: int | None
@@ -60,12 +60,12 @@ class Clients:
         self._network = network
 
     def numbers(self) -> list[int]:
-        """The clients that exist, in ascending order."""
+        """The test clients that exist, in ascending order."""
         clients = (layout.client_of_namespace(name) for name in self._network.namespaces.names())
         return sorted(client for client in clients if client is not None)
 
     def on_realm(self, realm: int) -> list[int]:
-        """The clients that are plugged into the realm."""
+        """The clients that are plugged into the realm (one node's client network)."""
         with Netlink() as main:
             links = main.links()
         bridge = links.get(layout.realm_bridge(realm))
@@ -114,7 +114,7 @@ class Clients:
         return [LeaseEvent(**json.loads(line)) for line in lines]
 
     def leased(self, client: int, since: int = 0) -> str | None:
-        """Return the latest address granted after the first ``since`` events, once it :meth:`is_settled`."""
+        """Return the latest address granted after the first ``since`` events, once configured and persisted."""
         granted = [event for event in self.events(client)[since:] if event.address]
         return granted[-1].address if granted and self.is_settled(client, granted[-1]) else None
 
@@ -128,7 +128,7 @@ class Clients:
     # -- creation and removal --
 
     def add(self, realm: int) -> int:
-        """Create a client host in the realm, without a DHCP client, and return its number."""
+        """Create a client host in the realm (client network), without a DHCP client, and return its number."""
         self._network.require_realm(realm)
         with self._network.locked(), Netlink() as main:
             taken = set(self.numbers())
@@ -232,7 +232,7 @@ class Clients:
         processes.terminate(p for p in self._network.processes(layout.client_namespace(client)) if p.ours)
 
     def _carrier_losses(self, client: int) -> int:
-        """Count the carrier losses reported to the hook."""
+        """Count the carrier losses reported to the DHCP client's hook script."""
         return sum(event.reason == "NOCARRIER" for event in self.events(client))
 
     def _followers(self, client: int) -> int:
@@ -240,7 +240,7 @@ class Clients:
         return sum(program.follows_carrier for program, _ in self._running(client))
 
     def roam(self, client: int, realm: int) -> None:
-        """Move the client to another realm.
+        """Move the client to another realm (one node's client network).
 
         The carrier stays down until the kernel and every program that monitors it have noticed, and is up on return.
         """

@@ -1,4 +1,4 @@
-"""``network-test demo``: show a client keeping its address while it roams through three realms.
+"""``network-test demo``: show a client keeping its address while it roams through three realms (client networks).
 
 The demo runs in private namespaces. Each step is verified on the client's interface and from its hook events.
 """
@@ -78,7 +78,7 @@ class Story:
             self._program = programs.BUILTIN
 
     def tell(self) -> None:
-        """Run all steps. Raises :class:`DemoFailed` at the first failure."""
+        """Run all steps of the demo. Raises :class:`DemoFailed` at the first failure."""
         self._make_mesh()
         self._start_nodes()
         address = self._first_lease()
@@ -176,7 +176,7 @@ class Story:
         return address
 
     def _lease(self, since: int = 0) -> LeaseEvent | None:
-        """Return the latest grant after the first ``since`` events, if the interface has its address."""
+        """Return the latest lease after the first ``since`` events, if the interface has its address."""
         assert self._client is not None
         granted = [event for event in self._clients.events(self._client)[since:] if event.address]
         if not granted or self._clients.address(self._client) != granted[-1].address:

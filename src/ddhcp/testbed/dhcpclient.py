@@ -111,11 +111,11 @@ class DhcpClient(LeaseClient[Answer]):
             self.changes.append(Change(now, "RELEASE", address))
 
     def deadline(self) -> float | None:
-        """Return the time of the next timer, or None."""
+        """Return the time of the DHCP client's next timer, or None."""
         return self._wake_at if self._wake_at < math.inf else None
 
     def poll(self, now: float) -> None:
-        """Run the timer if it is due."""
+        """Run the DHCP client's timer if it is due."""
         if now >= self._wake_at:
             self._wake_at = math.inf
             self.wake(now)
@@ -186,7 +186,7 @@ class Crowd:
         self._socket.close()
 
     def fileno(self) -> int:
-        """The socket, for :mod:`select`."""
+        """The descriptor of the test clients' raw socket, for :mod:`select`."""
         return self._socket.fileno()
 
     def run(self, done: Callable[[], bool], timeout_s: float) -> bool:
@@ -222,7 +222,7 @@ class Crowd:
             self.flush(client)
 
     def flush(self, client: DhcpClient) -> None:
-        """Send what the client has queued."""
+        """Send the frames that the DHCP client has queued."""
         for frame in client.outbox:
             with contextlib.suppress(OSError):  # no carrier: lost, as on a cable
                 self._socket.send(frame)

@@ -49,7 +49,7 @@ def one_way(senders: Iterable[int], receivers: Iterable[int]) -> contextlib.Abst
 
 
 def partition(side: Iterable[int], other: Iterable[int]) -> contextlib.AbstractContextManager[None]:
-    """Drop all frames between two groups of realms."""
+    """Drop all frames between two groups of realms (per-node client networks)."""
     one, two = tuple(side), tuple(other)
     return _at_the_bridge([*_deaf(one, two), *_deaf(two, one)])
 

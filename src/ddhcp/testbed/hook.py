@@ -40,7 +40,7 @@ def _seconds(text: str | None) -> int | None:
 
 
 def main(arguments: list[str], environment: dict[str, str]) -> int:
-    """Handle one event and return the exit status."""
+    """Handle one lease event of a DHCP client and return the exit status."""
     directory, program, *rest = arguments
     if program == "udhcpc":
         reason = rest[0].upper() if rest else ""

@@ -61,7 +61,7 @@ class Lan:
             (main.set_down if is_out else main.set_up)(port)
 
     def switch_on(self, clients: Iterable[DhcpClient]) -> None:
-        """Attach and start clients."""
+        """Attach and start DHCP clients on the test LAN."""
         for client in clients:
             self.crowd.clients[client.mac] = client
             client.start(time.monotonic())

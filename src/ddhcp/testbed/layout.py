@@ -44,7 +44,7 @@ _CLIENT_NAMESPACE = re.compile(r"ddhcpc(0|[1-9][0-9]*)")
 
 
 def node_namespace(realm: int) -> str:
-    """The network namespace in which the realm's node runs."""
+    """The network namespace in which one test node runs."""
     return f"ddhcpd{realm}"
 
 
@@ -54,7 +54,7 @@ def client_namespace(client: int) -> str:
 
 
 def server_port(realm: int) -> str:
-    """The main namespace's end of the realm's server link."""
+    """The main namespace's end of the realm's inter-server link."""
     return f"srv{realm}"
 
 
@@ -69,7 +69,7 @@ def realm_uplink(realm: int) -> str:
 
 
 def realm_of_namespace(name: str) -> int | None:
-    """The realm whose node lives in the namespace ``name``, ``None`` for any other name."""
+    """The realm (one node's client network) whose node lives in the namespace ``name``, ``None`` for any other name."""
     match = _NODE_NAMESPACE.fullmatch(name)
     return int(match[1]) if match else None
 
@@ -90,7 +90,7 @@ SHARED_SERVER_MAC = _mac(5, 0)  # for nodes that should have equal node IDs
 
 
 def server_mac(realm: int) -> str:
-    """Hardware address of server0 in a realm; the node takes its id from it."""
+    """Hardware address of server0 in a realm (one node's client network); the node takes its id from it."""
     return _mac(2, realm)
 
 
@@ -100,5 +100,5 @@ def realm_bridge_mac(realm: int) -> str:
 
 
 def client_mac(client: int) -> str:
-    """Hardware address of a client, the same in every realm."""
+    """Hardware address of a client, the same in every realm (one node's client network)."""
     return _mac(4, client)

@@ -44,7 +44,7 @@ _FILTER = (
 
 @dataclass(frozen=True, slots=True)
 class Sent:
-    """A captured peer packet: monotonic time, sender's realm and frame size."""
+    """A captured peer packet: monotonic time, sender's realm (one node's client network) and frame size."""
 
     at: float
     realm: int
@@ -88,7 +88,7 @@ class Tap:
         self._socket.settimeout(_POLL_S)
 
     def listen(self, seconds: float, progress: Callable[[float], None] = lambda left_s: None) -> list[Sent]:
-        """Capture for ``seconds`` and return the packets."""
+        """Capture peer traffic for ``seconds`` and return the packets."""
         sent = []
         end = time.monotonic() + seconds
         while (now := time.monotonic()) < end:
@@ -101,7 +101,7 @@ class Tap:
         return sent
 
     def close(self) -> None:
-        """Stop listening."""
+        """Stop capturing peer traffic."""
         self._socket.close()
 
 
@@ -114,7 +114,7 @@ class Usage:
 
 
 def usage(pids: Iterable[int]) -> Usage:
-    """Sum the usage of all threads of these processes, ignoring those that have exited."""
+    """Sum the CPU usage of all threads of these processes, ignoring those that have exited."""
     cpu_ns = sleeps = 0
     for pid in pids:
         with contextlib.suppress(OSError):
@@ -148,7 +148,7 @@ def measure(network: Network, seconds: float, progress: Callable[[float], None] 
 
 
 def _predictions(socket_path: Path) -> tuple[float, float] | None:
-    """Return both predicted packet rates for a node, or None if it does not respond."""
+    """Return a node's idle packet rates as predicted for ddhcp and ddhcpd, or None if it does not respond."""
     try:
         table = parse_blocks(b"".join(ask(socket_path, Request(Command.SHOW_BLOCKS))).decode())
         options = parse_options(b"".join(ask(socket_path, Request(Command.SHOW_OPTIONS))).decode())
@@ -166,7 +166,7 @@ def _predictions(socket_path: Path) -> tuple[float, float] | None:
 
 
 def summarise(sent: Sequence[Sent], nodes: int, seconds: float) -> LifeCycle:
-    """Compute the statistics of a capture."""
+    """Compute the statistics of a capture of peer traffic."""
     size = sum(packet.size for packet in sent)
     return LifeCycle(
         nodes=nodes,
@@ -205,12 +205,12 @@ def predicted_per_s(block_timeout_s: int, lease_time_s: int, blocks: int, *, cro
 
 
 def classic_per_s(block_timeout_s: int, blocks: int) -> float:
-    """Predict the idle packet rate of a classic node with ``blocks`` blocks."""
+    """Predict the idle packet rate of a classic (ddhcpd) node with ``blocks`` blocks."""
     return -(-blocks // CLASSIC_CLAIMS_PER_PACKET) * CLASSIC_PERIODS_IN_T / block_timeout_s
 
 
 def describe(found: LifeCycle) -> str:
-    """Format the result for the terminal."""
+    """Format the idle traffic measurement for the terminal."""
     lines = [
         f"{found.nodes} nodes in {found.seconds:.1f} s: {found.packets} packets, {found.bytes} bytes, "
         f"at most {found.peak} within {WINDOW_S * 1000:.0f} ms",

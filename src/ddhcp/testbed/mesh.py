@@ -1,4 +1,4 @@
-"""A running mesh of realms, nodes and clients, for tests and the soak run."""
+"""A running mesh of realms (per-node client networks), nodes and clients, for tests and the soak run."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _CAPTURE_BUFFER = 8 << 20
 
 
 class Mesh:
-    """Realms with nodes and clients in the current network namespace (see :func:`kernel.isolate`).
+    """Realms (client networks) with nodes and clients in the current network namespace (see :func:`kernel.isolate`).
 
     As a context manager it tears everything down on exit.
     """
@@ -44,18 +44,18 @@ class Mesh:
         self.close()
 
     def close(self) -> None:
-        """Stop all processes and remove the network."""
+        """Stop all processes and remove the test network."""
         self.network.stop()
         for node in self.nodes.values():
             node.process.wait()
 
     def start(self, realm: int, *arguments: str, environment: Mapping[str, str] | None = None, setup: str = "") -> Node:
-        """Start a node in the realm with these arguments (see :class:`Node`)."""
+        """Start a node in the realm (one node's client network) with these arguments (see :class:`Node`)."""
         self.nodes[realm] = Node(self.network, realm, arguments, environment, setup)
         return self.nodes[realm]
 
     def wait_for_blocks(self, timeout_s: float) -> None:
-        """Wait until every running node owns a block. Raises :class:`TestbedError` if one ends meanwhile."""
+        """Wait until every running node owns an address block. Raises :class:`TestbedError` if one ends meanwhile."""
         nodes = [node for node in self.nodes.values() if node.running]
 
         def all_own_one() -> bool:
@@ -67,13 +67,13 @@ class Mesh:
         wait_until(all_own_one, timeout_s, "a block for every node")
 
     def join(self, realm: int, program: Program) -> int:
-        """Add a client that runs ``program`` to the realm, and return its number."""
+        """Add a client that runs ``program`` to the realm (one node's client network), and return its number."""
         client = self.clients.add(realm)
         self.clients.start(client, program, tied=True)
         return client
 
     def event(self, client: int, reasons: Collection[str] = GRANTED, since: int = 0) -> LeaseEvent | None:
-        """The first of the client's events, from number ``since`` on, with one of the reasons."""
+        """The first of the client's lease events, from number ``since`` on, with one of the reasons."""
         return next((e for e in self.clients.events(client)[since:] if e.reason in reasons), None)
 
     def wait_for_lease(self, client: int, timeout_s: float, since: int = 0) -> str:
@@ -86,7 +86,7 @@ class Mesh:
         return wait_until(leased, timeout_s, f"a lease for client {client}") or ""
 
     def wait_for_event(self, client: int, reasons: Collection[str], timeout_s: float, since: int = 0) -> LeaseEvent:
-        """Wait for the first of the client's events, from number ``since`` on, with one of the reasons."""
+        """Wait for the first of the client's lease events, from number ``since`` on, with one of the reasons."""
         found = wait_until(
             lambda: self.event(client, reasons, since), timeout_s, f"{' or '.join(reasons)} at client {client}"
         )
@@ -98,7 +98,7 @@ class Mesh:
         return Capture(self.clients.namespace(client), layout.HOST_INTERFACE)
 
     def capture_at_node(self, realm: int, interface: str) -> Capture:
-        """Record what ``server0`` or ``client0`` of the realm's node sends and receives from now on."""
+        """Record what ``server0`` or ``client0`` of one test node sends and receives from now on."""
         return Capture(self.network.require_realm(realm), interface)
 
 
@@ -114,12 +114,12 @@ class Capture:
         self._frames: list[bytes] = []
 
     def frames(self) -> list[bytes]:
-        """All frames so far, in both directions."""
+        """All captured Ethernet frames so far, in both directions."""
         with contextlib.suppress(BlockingIOError):
             while True:
                 self._frames.append(self._socket.recv(_FRAME_SIZE))
         return self._frames
 
     def close(self) -> None:
-        """Stop recording."""
+        """Stop capturing Ethernet frames."""
         self._socket.close()

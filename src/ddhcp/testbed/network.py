@@ -1,4 +1,4 @@
-"""Create, inspect and remove realms.
+"""Create, inspect and remove realms (per-node client networks).
 
 The kernel holds all state. Our interfaces are recognized by their group and our namespaces by their mount directory.
 Both marks are set at creation, so an interrupted run leaves nothing unaccounted for.
@@ -33,7 +33,7 @@ class TestbedError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Realm:
-    """A snapshot of a realm. ``complete``: all its interfaces and addresses exist."""
+    """A snapshot of a realm (one node's client network). ``complete``: all its interfaces and addresses exist."""
 
     number: int
     complete: bool
@@ -48,15 +48,15 @@ class Namespaces:
         self._own = state / "netns"
 
     def path(self, name: str) -> Path:
-        """The file that the namespace ``name`` is bound to."""
+        """The file that the network namespace ``name`` is bound to."""
         return self._own / name
 
     def names(self) -> list[str]:
-        """Return the names of our namespaces, including partly created ones."""
+        """Return the names of our network namespaces, including partly created ones."""
         return sorted(p.name for p in self._own.iterdir()) if self._own.is_dir() else []
 
     def inode(self, name: str) -> int | None:
-        """Return the namespace's inode, or None if it does not exist."""
+        """Return the network namespace's inode, or None if it does not exist."""
         return kernel.namespace_inode(self.path(name))
 
     def is_foreign(self, name: str) -> bool:
@@ -68,7 +68,7 @@ class Namespaces:
         return bound is not None and bound != self.inode(name)
 
     def ensure(self, name: str) -> Path:
-        """Create the namespace if necessary and return its path."""
+        """Create the network namespace if necessary and return its path."""
         own, public = self.path(name), NETNS_DIRECTORY / name
         self._own.mkdir(mode=0o700, exist_ok=True)
         if kernel.namespace_inode(own) is None:
@@ -83,7 +83,7 @@ class Namespaces:
         return own
 
     def remove(self, name: str) -> None:
-        """Unbind the namespace. It persists anonymously while processes run in it."""
+        """Unbind the network namespace. It persists anonymously while processes run in it."""
         own, public = self.path(name), NETNS_DIRECTORY / name
         if not self.is_foreign(name) and public.exists():
             while kernel.namespace_inode(public) is not None:
@@ -103,7 +103,7 @@ class Network:
 
     @contextlib.contextmanager
     def locked(self) -> Iterator[None]:
-        """Lock the network against other commands, creating the state directory if necessary.
+        """Lock the test network against other commands, creating the state directory if necessary.
 
         Raises :class:`TestbedError` if other users can write to that directory.
         """
@@ -124,23 +124,23 @@ class Network:
                 os.close(fd)
 
     def realm_numbers(self) -> list[int]:
-        """The realms that exist, in ascending order."""
+        """The realms (per-node client networks) that exist, in ascending order."""
         realms = (layout.realm_of_namespace(name) for name in self.namespaces.names())
         return sorted(realm for realm in realms if realm is not None)
 
     def require_realm(self, realm: int) -> Path:
-        """The path of the namespace of the realm's node. Raises :class:`TestbedError` if there is none."""
+        """The path of the namespace of one test node. Raises :class:`TestbedError` if there is none."""
         path = self.namespaces.path(layout.node_namespace(realm))
         if kernel.namespace_inode(path) is None:
             raise TestbedError(f"there is no realm {realm}; `./network-test net-init {realm + 1}` makes it")
         return path
 
     def runtime_directory(self, realm: int) -> Path:
-        """Where the realm's node keeps its control socket."""
+        """Where one test node keeps its control socket."""
         return self.state / f"node{realm}"
 
     def node_environment(self, realm: int) -> dict[str, str]:
-        """The environment of commands for the realm's node; makes the directory that it names."""
+        """The environment of commands for one test node; makes the directory that it names."""
         directory = self.runtime_directory(realm)
         directory.mkdir(mode=0o700, exist_ok=True)
         return {**os.environ, processes.MARK: layout.node_namespace(realm), RUNTIME_DIR_VARIABLE: str(directory)}
@@ -148,7 +148,7 @@ class Network:
     # -- creation --
 
     def ensure(self, count: int, *, progress: Callable[[str], None] = lambda line: None) -> None:
-        """Create or remove realms so that ``count`` exist. Complete realms are left running.
+        """Create or remove realms (per-node client networks) so that ``count`` exist. Complete realms are left running.
 
         Raises :class:`TestbedError`, before any change, if a name belongs to something else.
         """
@@ -191,7 +191,7 @@ class Network:
         return bridge
 
     def _ensure_realm(self, main: Netlink, realm: int) -> bool:
-        """Create the missing parts of a realm; return whether there were any."""
+        """Create the missing parts of a realm (one node's client network); return whether there were any."""
         if self._is_complete(main, realm):
             return False
         namespace = self.namespaces.ensure(layout.node_namespace(realm))
@@ -230,7 +230,7 @@ class Network:
     # -- inspection --
 
     def realm(self, realm: int) -> Realm:
-        """Return a snapshot of the realm. Raises :class:`TestbedError` if it does not exist."""
+        """Return a snapshot of the realm (client network). Raises :class:`TestbedError` if it does not exist."""
         namespace = self.require_realm(realm)
         with Netlink() as main, Netlink(namespace) as inside:
             server = inside.links().get(layout.SERVER_INTERFACE)
@@ -249,7 +249,7 @@ class Network:
     # -- removal --
 
     def stop(self) -> list[Process]:
-        """Remove the network and stop the processes that it started.
+        """Remove the test network and stop the processes that it started.
 
         Returns the other processes in its namespaces, which keep running.
         """

@@ -23,7 +23,7 @@ _PACKAGE_ROOT = str(Path(__file__).resolve().parents[2])
 
 
 class Node:
-    """A ddhcp that runs in a realm of the test network and dies with the calling process.
+    """A ddhcp that runs in a realm (one node's client network) of the test network and dies with the calling process.
 
     ``arguments``: its command line. ``environment``: variables added to that of the calling process. ``setup``: Python
     that is run first, for constants that no setting changes. Its log is in the file ``log``.
@@ -54,11 +54,11 @@ class Node:
 
     @property
     def running(self) -> bool:
-        """Whether the process is running."""
+        """Whether the daemon's process is running."""
         return self.process.poll() is None
 
     def ask(self, command: Command) -> str:
-        """The daemon's answer to a request without arguments. Raises :class:`ddhcp.ctl.connection.CtlError`."""
+        """The daemon's answer to a control request without arguments. Raises :class:`ddhcp.ctl.connection.CtlError`."""
         return b"".join(ask(self.socket, Request(command))).decode()
 
     def is_responding(self) -> bool:
@@ -74,7 +74,7 @@ class Node:
         return [row for row in rows if row["state"] == OURS]
 
     def blocks(self) -> list[int]:
-        """The indices of the blocks that the node owns; none while it is not up."""
+        """The indices of the address blocks that the node owns; none while it is not up."""
         try:
             return [row["index"] for row in self._own_rows()]
         except (CtlError, ValueError):
@@ -90,7 +90,7 @@ class Node:
         return {name: value for name, value in found.items() if isinstance(value, int)}
 
     def stop(self, number: signal.Signals = signal.SIGTERM, timeout_s: float = 10.0) -> int:
-        """Send a signal and return the exit status, which is negative if a signal killed the process.
+        """Send the daemon a signal and return the exit status, which is negative if a signal killed the process.
 
         Raises :class:`subprocess.TimeoutExpired` after ``timeout_s`` seconds.
         """

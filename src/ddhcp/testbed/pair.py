@@ -65,11 +65,11 @@ class Pair:
             kernel.mount("tmpfs", str(self.disk(server)), "tmpfs", 0, f"size={DISK_BYTES}")
 
     def launch(self, server: int) -> Popen[bytes]:
-        """Start the server program."""
+        """Start the DHCP server under test."""
         raise NotImplementedError
 
     def is_synchronized(self, server: int) -> bool:
-        """Return whether the server reports normal operation with its partner."""
+        """Return whether the server reports normal operation with its failover partner."""
         raise NotImplementedError
 
     def can_offer(self, server: int) -> bool:
@@ -227,7 +227,7 @@ class DdhcpPair(Pair):
             return {}
 
     def is_synchronized(self, server: int) -> bool:
-        """Return whether the partner is up and has acknowledged every lease."""
+        """Return whether the failover partner is up and has acknowledged every lease."""
         status = self.status(server)
         if not status or status["waits"] or status["statistics"]["swarm.replication_lag"]:
             return False
@@ -239,7 +239,7 @@ class DdhcpPair(Pair):
         return bool(self.status(server).get("leases", {}).get("free"))
 
     def declare_down(self, server: int) -> bool:
-        """Send ``peer-down`` for a server to its partner; return whether that was accepted."""
+        """Send ``peer-down`` for a server to its failover partner; return whether that was accepted."""
         try:
             Daemon(self.lan.mesh.nodes[1 - server].socket).ask("peer-down", node=self.lan.addresses[server])
         except CtlError:

@@ -41,7 +41,7 @@ def _start_time(pid: int) -> str | None:
 
 
 def _holder() -> int | None:
-    """Return the PID of the process that holds the namespaces, or None."""
+    """Return the PID of the process that holds the rootless test network's namespaces, or None."""
     try:
         pid, started = (_directory() / _HOLDER_FILE).read_text().split()
     except (FileNotFoundError, ValueError):
@@ -50,7 +50,10 @@ def _holder() -> int | None:
 
 
 def start() -> None:
-    """Start the holder unless there is one. Raises :class:`TestbedError` where the system refuses user namespaces."""
+    """Start the namespace holder process unless there is one.
+
+    Raises :class:`TestbedError` where the system refuses user namespaces.
+    """
     directory = _directory()
     if _holder() is not None:
         return
@@ -87,7 +90,7 @@ def _hold(read_end: int, write_end: int) -> None:
 
 
 def enter() -> None:
-    """Move this process into the holder's namespaces. Raises :class:`TestbedError` if there is no holder."""
+    """Move this process into the rootless test network's namespaces. Raises :class:`TestbedError` if there are none."""
     pid = _holder()
     if pid is None:
         raise TestbedError("there is no test network; `./network-test net-init 3` makes one")
@@ -102,7 +105,7 @@ def enter() -> None:
 
 
 class Holder:
-    """Handle on the holder that works from inside its namespaces too, for the end of ``net-stop``."""
+    """Handle on the namespace holder process that works from inside its namespaces too, for the end of ``net-stop``."""
 
     def __init__(self) -> None:
         pid = _holder()
@@ -111,11 +114,11 @@ class Holder:
 
     @property
     def exists(self) -> bool:
-        """Whether there was a living holder when this handle was made."""
+        """Whether there was a living namespace holder process when this handle was made."""
         return self._pidfd is not None
 
     def end(self) -> None:
-        """Terminate the holder, if there is one."""
+        """Terminate the namespace holder process, if there is one."""
         if self._pidfd is not None:
             syscalls.pidfd_send_signal(self._pidfd, signal.SIGTERM)
             os.close(self._pidfd)

@@ -16,7 +16,7 @@ def _ip(*words: str) -> None:
 
 
 class Sites:
-    """Realms whose server links are routed instead of bridged.
+    """Realms (per-node client networks) whose server links are routed instead of bridged.
 
     ``place``: a directory for files. ``net``: the common IPv4 or IPv6 prefix. ``members``: the realms that run etcd.
     """

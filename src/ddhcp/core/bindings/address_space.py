@@ -1,4 +1,4 @@
-"""Apply changes of the address plan and of excluded addresses to the tables."""
+"""Apply changes of the address plan and of excluded addresses to the block and lease tables."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ MAX_ON_HOLD: Final = 4096  # addresses on hold; larger exclusions belong in the 
 
 
 class AddressSpace(Component):
-    """Controls which addresses can be leased. ``held``: the addresses that the operator has put on hold."""
+    """Controls which addresses can be leased. ``held``: the addresses that the operator has excluded."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self.held: dict[int, None] = {}
 
     def replan(self, networks: tuple[Network, ...]) -> bool:
-        """Rebuild the address plan for these link networks. Returns whether the zones changed."""
+        """Rebuild the address plan for these link networks. Returns whether the address ranges changed."""
         context, config = self._context, self._context.config
         own = [each.span for each in networks if not config.policy.serves_prefix or config.pool.prefix not in each]
         context.pool = context.pool.including([*config.pool.spans, *config.policy.spans(), *own])
@@ -42,7 +42,7 @@ class AddressSpace(Component):
                 self._table.block_out(index)
 
     def on_hold_address(self, event: HoldAddress, now: float) -> None:
-        """Put an address on hold for the operator, or lift the hold."""
+        """Exclude an address from allocation at the operator's request, or end that exclusion."""
         if event.held:
             if not self._leases.is_reserved(event.address) and len(self.held) < MAX_ON_HOLD:
                 self.held[event.address] = None

@@ -40,7 +40,7 @@ class Granting(Component):
         self._usage = usage
 
     def offer(self, address: int, key: bytes, chaddr: bytes, name: bytes, now: float) -> None:
-        """Hold an address for a client until its REQUEST, which may not repeat the host ``name``."""
+        """Set aside an offered address for a client until its REQUEST, which may not repeat the host ``name``."""
         lease = self._leases.at(address)
         if lease is None or lease.state not in ASSIGNED:
             longest_s = self.longest_s(address, key, chaddr, now)
@@ -53,7 +53,7 @@ class Granting(Component):
             lease.hostname, lease.held_until = name, 0.0  # the next renewal must be persisted
 
     def lend(self, address: int, key: bytes, chaddr: bytes, now: float) -> None:
-        """Hold a free address that another node will offer to a client."""
+        """Set aside a free address that another node will offer to a client."""
         self._leases.bind(address, key, chaddr, OFFERED, now + OFFER_LIFETIME_S)
 
     def withdraw_offer(self, lease: Lease) -> None:
@@ -124,7 +124,7 @@ class Granting(Component):
         return granted_s
 
     def _record(self, lease: Lease, granted_s: int, step: int, at: bytes, now: float) -> None:
-        """Store and replicate a grant. ``step``: by which the generation grows, 0 for a renewal."""
+        """Store and replicate a granted lease. ``step``: the increase of its record's version, 0 for a renewal."""
         address, has_moved = lease.address, lease.place != at
         if has_moved:
             self._publisher.report_place(lease, at, now)
@@ -145,7 +145,7 @@ class Granting(Component):
             self._publisher.send_renewal(lease, now)
 
     def must_wait(self, address: int) -> bool:
-        """Return whether the reply about a lease just bound has to go through :meth:`wait`."""
+        """Return whether the reply about a lease just bound must wait for replication (:meth:`wait`)."""
         lease = self._leases.at(address)
         return lease is not None and lease.is_pending and self._ack_gate.can_wait(address)
 
@@ -154,8 +154,10 @@ class Granting(Component):
         self._ack_gate.wait(address, granted_s, reply, now)
 
     def longest_s(self, address: int, key: bytes, chaddr: bytes, now: float) -> float:
-        """For how many seconds a client may have ``address`` at first, if it is new here and few others are free:
-        hardware addresses are as easily made up as client identifiers. Infinity if nothing speaks against any time."""
+        """Return the limit in seconds on a new client's first lease while few addresses are free, else infinity.
+
+        Hardware addresses are as easy to forge as client identifiers.
+        """
         lease = self._leases.at(address)
         if lease is not None and self._leases.belongs(lease, key, chaddr):
             is_repeated = lease.granted_s == FIRST_LEASE_S and now - (lease.since or -math.inf) < REPEATED_S
@@ -165,12 +167,12 @@ class Granting(Component):
         return FIRST_LEASE_S if self._usage.is_scarce(self._leases.plan.zone_at(address) or 0, now) else math.inf
 
     def is_crowded(self, chaddr: bytes, zone: int) -> bool:
-        """Whether as many clients as may have addresses behind this hardware address."""
+        """Return whether this hardware address has reached its limit of client identifiers with an address."""
         most = self._context.config.policy.limits.identities_per_mac
         return 0 < most <= self._leases.taken_by(chaddr, zone)
 
     def _leave(self, other: Lease, now: float) -> None:
-        """One client, one address in a subnet (RFC 2131 2.1): it has chosen another one than this."""
+        """End a client's binding because it chose another address in the same subnet (RFC 2131 2.1)."""
         if other.state is OFFERED:
             self._leases.forget(other)
         elif other.state is LEASED:

@@ -38,7 +38,7 @@ DECLINED_WITHIN_S: Final = 30.0
 
 
 class Termination(Component):
-    """Ends bindings."""
+    """Ends address bindings on release, decline, expiry or conflict."""
 
     def __init__(self, state: State, authority: Authority, publisher: Publisher, agreement: Agreement) -> None:
         super().__init__(state)
@@ -49,7 +49,7 @@ class Termination(Component):
         self.configure()
 
     def configure(self) -> None:
-        """Take a changed policy."""
+        """Apply a changed DHCP policy to the handling of DECLINEs."""
         self._conflicts = self._context.config.policy.conflicts
         declines = self._conflicts.declines_per_client
         self._decline_rate = RateLimiter(declines / self._conflicts.probation_s, declines)
@@ -71,15 +71,18 @@ class Termination(Component):
     # --- in use by somebody else ------------------------------------------------------------------
 
     def may_decline(self, address: int, identity: bytes, chaddr: bytes, now: float) -> bool:
-        """Whether a client may say that ``address`` is in use: it found that out when it got the address, not later."""
+        """Return whether to accept a DECLINE of ``address``, which is valid only soon after the client got it."""
         lease = self._leases.at(address)
         if lease is None or lease.state not in ACTIVE or not is_held_by(lease, identity, chaddr):
             return False
         return lease.state is OFFERED or now - lease.renewed_at <= DECLINED_WITHIN_S
 
     def decline(self, address: int, now: float, *, is_relayed: bool = False) -> None:
-        """Its client found ``address``, offered or leased here, in use: nobody gets it for a while. Past the caps it is
-        given back instead, and probed before it is offered to anybody else. ``is_relayed``: as for a release."""
+        """Quarantine an offered or leased ``address`` that its client declined.
+
+        Beyond the DECLINE limits it is released instead, and probed before its next offer. ``is_relayed``: as for a
+        release.
+        """
         lease = self._leases.at(address)
         if lease is None or lease.state not in ACTIVE:
             return
@@ -101,8 +104,10 @@ class Termination(Component):
         )  # fmt: skip
 
     def take_out(self, address: int, user: bytes, now: float) -> None:
-        """The device with hardware address ``user`` uses ``address``, of an own block, without a lease. Nobody else
-        gets it for a while, nor before the lease ends that somebody may have of it."""
+        """Quarantine ``address``, which the device with MAC ``user`` uses without a lease.
+
+        The quarantine lasts at least until any lease of the address ends.
+        """
         if self._authority.node_for(address, now) != SELF:
             return  # it was passed on since the probe
         lease, client, until = self._leases.at(address), _NO_CHADDR, now
@@ -121,20 +126,20 @@ class Termination(Component):
         )  # fmt: skip
 
     def _put_on_probation(self, address: int, identity: bytes, chaddr: bytes, until: float, now: float) -> None:
-        """Nobody else gets an address for a while, nor before ``until``."""
+        """Withhold an address from other clients for the probation period, and at least until ``until``."""
         probation_ends = max(until, now + self._conflicts.probation_s)
         self._leases.bind(address, identity, chaddr, DECLINED, probation_ends)
         self._publisher.publish(address, REASSIGN, now)
         self._leases.extend_quarantine(address, until)
 
     def put_back(self, address: int, user: bytes, now: float) -> None:
-        """What the device ``user`` answered for ``address`` says nothing about it."""
+        """End the quarantine of ``address``, because the ARP reply from MAC ``user`` proved no conflict."""
         lease = self._leases.at(address)
         if lease is not None and is_used_by(lease, user):
             self.abandon(lease, now)
 
     def abandon(self, lease: Lease, now: float) -> None:
-        """End a binding whose address a probe found unused."""
+        """End a binding whose address a conflict probe found unused."""
         if lease.released_at is None:
             self._agreement.suspend(lease, "released")
             self._end_early(lease, now, now)
@@ -157,7 +162,7 @@ class Termination(Component):
         return leases.declined_count >= max(1, int(stored * self._conflicts.max_declined_share))
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to expire offers and bindings, infinity if never."""
         at, expiry = self._agreement.deadline(), self._leases.next_expiry_at()
         return at if expiry is None else min(at, expiry)
 

@@ -63,7 +63,7 @@ class Exchange:
 
 
 class Exchanges(Component):
-    """Resumes exchanges that waited for a probe, a peer or a block, under the policy that applies by then."""
+    """Resumes client requests that waited for a probe, a peer or a block, under the policy that applies by then."""
 
     def __init__(self, state: State, orphans: Orphans, policies: PolicyResolver) -> None:
         super().__init__(state)
@@ -73,7 +73,7 @@ class Exchanges(Component):
         self._awaiting_count = 0
 
     def await_owner(self, index: int, exchange: Exchange) -> None:
-        """Suspend an exchange until block ``index`` has an owner."""
+        """Suspend a client request until address block ``index`` has an owner."""
         waiting = self._awaiting.setdefault(index, {})
         if exchange.key not in waiting:
             if self._awaiting_count >= MAX_AWAITING:
@@ -82,20 +82,23 @@ class Exchanges(Component):
         waiting[exchange.key] = exchange
 
     def await_adoption(self, index: int, exchange: Exchange, now: float) -> bool:
-        """Suspend an exchange if block ``index`` is an orphan that is about to be adopted. Returns whether it is."""
+        """Suspend a client request if address block ``index`` has lost its owner and is about to get one.
+
+        Returns whether it is.
+        """
         is_orphan = self._orphans.await_owner(index, now)
         if is_orphan:
             self.await_owner(index, exchange)
         return is_orphan
 
     def take_awaiting(self, index: int) -> list[Exchange]:
-        """Remove and return the exchanges that waited for block ``index``."""
+        """Remove and return the client requests that waited for address block ``index``."""
         waiting = self._awaiting.pop(index, {})
         self._awaiting_count -= len(waiting)
         return [current for exchange in waiting.values() if (current := self.refreshed(exchange)) is not None]
 
     def refreshed(self, exchange: Exchange) -> Exchange | None:
-        """Return an exchange under the current policy, or None if its link or subnet is gone."""
+        """Return a client request under the current policy, or None if its link or subnet is gone."""
         link = self._policies.links.get(exchange.link)
         policy = self._policies.resolve(exchange.request, link) if link is not None else None
         if policy is None:
@@ -107,7 +110,7 @@ class Exchanges(Component):
         )
 
     def continuation(self, exchange: Exchange, step: Callable[[Exchange, float], None]) -> Callable[[float], None]:
-        """Return a callback that resumes an exchange at ``step``, unless its link is gone or the node is stopping."""
+        """Return a callback that resumes a client request at ``step``, unless its link is gone or the node stops."""
         return partial(self._continue, exchange, step)
 
     def _continue(self, exchange: Exchange, step: Callable[[Exchange, float], None], now: float) -> None:
@@ -116,7 +119,7 @@ class Exchanges(Component):
             step(current, now)
 
     def resumed(self, request: Message, link_name: str) -> Exchange | None:
-        """Rebuild the exchange for a message that waited for a peer; None if its link or subnet is gone."""
+        """Rebuild the context of a client message that waited for a peer; None if its link or subnet is gone."""
         link = self._policies.links.get(link_name)
         policy = self._policies.resolve(request, link) if link is not None else None
         if policy is None:

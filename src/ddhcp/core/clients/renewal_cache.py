@@ -71,10 +71,10 @@ class RenewalCache:
         return len(self._known)
 
     def find(self, data: bytes) -> CachedRenewal | None:
-        """Return the cache entry that matches a datagram, if any."""
+        """Return the renewal cache entry that matches a datagram, if any."""
         return self._known.get(data[:_XID_AT] + data[_FLAGS_AT:])
 
     def remember(self, data: bytes, renewal: CachedRenewal) -> None:
-        """Cache a renewal, unless its datagram is too large."""
+        """Cache a parsed renewal REQUEST, unless its datagram is too large."""
         if len(data) <= MAX_SIZE:
             remember(self._known, data[:_XID_AT] + data[_FLAGS_AT:], renewal, MAX_RENEWALS)

@@ -181,7 +181,7 @@ class Server(Component):
             self._requests.reserved_located(exchange, event, now)
 
     def block_settled(self, index: int, now: float) -> None:
-        """Resume the exchanges that waited for block ``index`` to get an owner."""
+        """Resume the client requests that waited for address block ``index`` to get an owner."""
         for exchange in self._exchanges.take_awaiting(index):
             if self._context.stopping:
                 return
@@ -191,7 +191,7 @@ class Server(Component):
                 self._requests.handle(exchange, now)
 
     def configure(self) -> None:
-        """Apply a changed policy."""
+        """Apply a changed DHCP policy to the processing of client messages."""
         self._renewals = RenewalCache()
         self._admission.configure()
         self._replies.configure()

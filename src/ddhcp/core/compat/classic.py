@@ -25,14 +25,17 @@ CLASSIC_COUNTERS = (
 
 
 class ClassicPresence:
-    """Tracks whether the swarm may contain classic nodes. ``seen_at``: when one last sent a message."""
+    """Tracks whether the swarm may contain classic (ddhcpd) nodes. ``seen_at``: when one last sent a message."""
 
     def __init__(self) -> None:
         self.seen_at = -math.inf
         self._unidentified: dict[bytes, float] = {}  # time of the last message by address, the latest last
 
     def note_message(self, address: bytes, is_classic: bool, now: float) -> None:
-        """Record a message from a peer that has sent no HELLO. ``is_classic``: it has ignored all requests for one."""
+        """Record a message from a peer that has sent no peer discovery message (HELLO).
+
+        ``is_classic``: it has ignored all requests for one.
+        """
         self._unidentified.pop(address, None)
         if is_classic:
             self.seen_at = now
@@ -40,11 +43,11 @@ class ClassicPresence:
             self._unidentified[address] = now
 
     def forget(self, address: bytes) -> None:
-        """Stop counting a peer as unidentified."""
+        """Stop counting a peer as one that may run the C daemon ddhcpd."""
         self._unidentified.pop(address, None)
 
     def is_present(self, now: float) -> bool:
-        """Return whether a classic or unidentified peer was seen recently."""
+        """Return whether a classic (ddhcpd) or unidentified peer was seen recently."""
         unidentified_at = next(reversed(self._unidentified.values()), -math.inf)
         return now - self.seen_at < CLASSIC_COUNTS_S or now - unidentified_at < UNKNOWN_COUNTS_S
 
@@ -59,5 +62,5 @@ def guess_byte_order(address: int, pool: Pool, attempt: int) -> AddressOrder:
 
 
 def classic_lease_s(requested_s: int, default_s: int) -> int:
-    """Return the lease time that a classic owner's LEASEACK covers; the message merely echoes the requested time."""
+    """Return the lease time covered by a ddhcpd peer's renewal approval (LEASEACK), which only echoes the request."""
     return min(requested_s, default_s, CLASSIC_LEASE_S)

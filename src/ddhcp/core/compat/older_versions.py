@@ -1,7 +1,7 @@
 """Accommodate peers that run ddhcp 0.1 or 0.2.
 
-These share the home prefix and forward renewals, but join no replica set. Version 0.1 also lacks keepers and
-registrars: it needs multicasts on the classic group, and must consent to every claim.
+These share the home prefix and forward renewals, but join no replica set. Version 0.1 also lacks arbiters and
+registrars: it needs multicasts on the classic (ddhcpd) group, and must consent to every claim.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Pass free addresses to other members, so that each server of a subnet can serve new clients alone."""
+"""Pass free addresses to other replica set members, so that each server of a subnet can serve new clients alone."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ PLENTY: Final = 2048  # unless it has this many
 
 
 class AddressBalancer(Component):
-    """Evens out the free addresses of partners. Unclaimed blocks count for the node that can claim them alone."""
+    """Evens out the free addresses of failover partners.
+
+    Unclaimed blocks count for the node that can claim them alone.
+    """
 
     def __init__(
         self, state: State, placement: Placement, inquirer: Inquirer, publisher: Publisher, takeover: Takeover
@@ -40,12 +43,12 @@ class AddressBalancer(Component):
         self._balanced: dict[tuple[int, bytes], int] = {}  # by zone and partner, the free addresses of all at that time
 
     def reset(self) -> None:
-        """Have all zones balanced again, as the partners or the subnets have changed."""
+        """Schedule a rebalancing of all free addresses, as the failover partners or the subnets have changed."""
         self._balanced.clear()
         self._leases.changed_zones.update(dict.fromkeys(range(self._leases.plan.zone_count)))
 
     def return_unneeded(self, replicas: ReplicaSet, now: float) -> None:
-        """Pass on the free addresses that another member can use and this node cannot."""
+        """Pass on the free addresses that another replica set member can use and this node cannot."""
         leases, index = self._leases, replicas.index
         if not leases.is_open(index):
             return
@@ -64,12 +67,12 @@ class AddressBalancer(Component):
         return self._takeover.allocates_from(replicas, peer.address) <= now
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to balance free addresses between failover partners, infinity if never."""
         is_due = self._peers.partners and self._leases.changed_zones
         return max(self._not_before, self._context.started_at) if is_due else self._retry_at
 
     def run(self, now: float) -> None:
-        """Balance the zones whose free addresses have changed."""
+        """Rebalance free addresses between failover partners in the address ranges where they have changed."""
         if now < self.deadline():
             return
         changed = self._leases.changed_zones
@@ -111,7 +114,7 @@ class AddressBalancer(Component):
         return all(self._can_allocate(x, peer, now) for x in self._replica_sets.shared_with(peer.address))
 
     def _pass(self, zone: int, peer: Peer, count: int, now: float) -> int:
-        """Pass up to ``count`` addresses to a partner, those that would be used last. Returns how many."""
+        """Pass up to ``count`` addresses to a failover partner, those that would be used last. Returns how many."""
         passed = 0
         for index in reversed(self._leases.blocks_with_free(zone)):
             replicas = self._replica_sets.get(index)
@@ -125,7 +128,7 @@ class AddressBalancer(Component):
         return passed
 
     def _unclaimed(self, zone: int, now: float) -> tuple[dict[bytes, int], list[int]]:
-        """Estimate the addresses in each node's unclaimed blocks of a zone, and return some of this node's blocks."""
+        """Estimate the addresses in each node's unclaimed blocks of a range group; also return some of this node's."""
         plan = self._leases.plan
         extents = plan.blocks_of(zone)
         weight = 1 + sum(map(len, extents)) // SAMPLED_BLOCKS

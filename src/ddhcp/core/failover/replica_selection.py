@@ -21,7 +21,7 @@ SMALLEST_SUBNET: Final = 4
 
 
 class ReplicaSelector(Component):
-    """Keeps each block on ``replicas`` other nodes, preferring those that serve its subnet."""
+    """Keeps each address block on ``replicas`` other nodes, preferring those that serve its subnet."""
 
     def __init__(self, state: State, placement: Placement, detector: FailureDetector, channels: Channels) -> None:
         super().__init__(state)
@@ -30,7 +30,7 @@ class ReplicaSelector(Component):
         self._channels = channels
 
     def remove_down(self, replicas: ReplicaSet, now: float) -> float:
-        """Mark the members that count as down. Returns when the next one will."""
+        """Mark the replica set members that count as down. Returns when the next one will."""
         next_at = math.inf
         for peer in replicas.peers:
             if peer.is_unreachable or peer.is_down:
@@ -43,7 +43,7 @@ class ReplicaSelector(Component):
         return next_at
 
     def admit_rival(self, replicas: ReplicaSet) -> None:
-        """Add a non-member that announces the block, so that both sides merge their leases."""
+        """Add a node that also claims the address block to its replica set, so that both sides merge their leases."""
         block = self._table.get(replicas.index)
         is_claimed = block is not None and block.state is BlockState.CLAIMED
         rival = self._peers.get(block.owner_address if block is not None and is_claimed else replicas.contender)
@@ -51,7 +51,7 @@ class ReplicaSelector(Component):
             self._add(replicas, rival)
 
     def staff(self, replicas: ReplicaSet, now: float) -> float:
-        """Add and dismiss members. Returns when to look again."""
+        """Add and dismiss replica set members. Returns when to look again."""
         index = replicas.index
         is_needed = replicas.peers or self._peers.partners or self._leases.plan.reserved_in(index)
         if not is_needed and not self._leases.has_bindings(index):
@@ -69,7 +69,7 @@ class ReplicaSelector(Component):
         return min(restarting, default=math.inf)
 
     def _wanted(self, replicas: ReplicaSet, now: float) -> list[Peer]:
-        """Return who should store a block: partners, present members, then the next nodes on the ring."""
+        """Return a block's ideal replica set: failover partners, present members, then the next on the hash ring."""
         context, index = self._context, replicas.index
         count = context.config.replicas if context.is_replicated else 0
         if context.stopping and context.has(Remedy.HANDOVER):

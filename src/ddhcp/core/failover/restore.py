@@ -1,4 +1,4 @@
-"""Rebuild blocks, replica sets and leases from the store when the node starts."""
+"""Rebuild address blocks, replica sets and leases from the store when the node starts."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _STATES: Final = {state.value: state for state in LeaseState}
 
 
 class Restorer(Component):
-    """Loads one :class:`~ddhcp.core.events.Start` event."""
+    """Restores address blocks and leases from one :class:`~ddhcp.core.events.Start` event."""
 
     def __init__(self, state: State, own_blocks: OwnBlocks, publisher: Publisher) -> None:
         super().__init__(state)
@@ -31,7 +31,7 @@ class Restorer(Component):
         self._publisher = publisher
 
     def restore(self, event: Start, now: float) -> None:
-        """Load all blocks of the pool. Rows outside it stay in the store, in case their subnet returns."""
+        """Load all address blocks of the pool. Rows outside it stay in the store, in case their subnet returns."""
         pool = self._context.pool
         rows: dict[int, list[StoredLease]] = {}
         for row in event.leases:
@@ -92,7 +92,7 @@ class Restorer(Component):
         return lease
 
     def change_address(self, former: bytes, now: float) -> None:
-        """Rejoin the shared replica sets under a new server link address; the former one counts as down."""
+        """Rejoin the shared replica sets under a new inter-server link address; the former one counts as down."""
         sets, leases = self._replica_sets, self._leases
         for replicas in sets.all():
             if not replicas.peers:

@@ -1,7 +1,7 @@
-"""Count the used and free addresses of each zone in the whole swarm.
+"""Count the used and free addresses of each zone (group of address ranges) in the whole swarm.
 
 In a small swarm every node stores every lease. In a larger one each node multicasts the counts of the blocks that it
-announces. Classic and older nodes report nothing, so no address in their blocks counts as free.
+announces. Classic (ddhcpd) and older nodes report nothing, so no address in their blocks counts as free.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ MAX_REPORTED: Final = 1 << 18  # counts held for all peers together
 
 
 class AddressUsage(Component):
-    """Counts dynamic addresses only; reserved ones are neither used nor free."""
+    """Counts used and free dynamic addresses across all nodes; reserved ones are neither used nor free."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -38,7 +38,7 @@ class AddressUsage(Component):
         self._sent_version = 0
 
     def count(self, zone: int, now: float) -> tuple[int, int, int]:
-        """Return the size of a zone, and how many of its addresses are used and free."""
+        """Return the size of a zone (group of address ranges), and how many of its addresses are used and free."""
         leases = self._leases
         if self._plan is not leases.plan or now >= self._counted_at + RECOUNT_S:
             self._recount(now)
@@ -47,7 +47,7 @@ class AddressUsage(Component):
         return size, used, max(leases.free_in_zone(zone), size - used - self._opaque.get(zone, 0))
 
     def is_scarce(self, zone: int, now: float) -> bool:
-        """Return whether few addresses of a zone are neither used nor offered."""
+        """Return whether few addresses of a zone (group of address ranges) are neither used nor offered."""
         size, _, free = self.count(zone, now)
         return (free - self._leases.offered_in_zone(zone)) * FEW_FREE < size
 
@@ -98,12 +98,12 @@ class AddressUsage(Component):
         self._report_size += len(report)
 
     def repeat(self) -> None:
-        """Send a full report soon, because a peer is new."""
+        """Send a full address usage report soon, because a peer is new."""
         if self._sent:
             self._full_at, self._sent_version = -math.inf, -1
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to report address usage to peers, infinity if never."""
         context = self._context
         if len(self._peers) <= context.config.replicas or not context.link_up:
             return math.inf
@@ -113,7 +113,7 @@ class AddressUsage(Component):
         return self._full_at if self._sent else math.inf
 
     def run(self, now: float) -> None:
-        """Report the counts that changed, or all of them."""
+        """Send peers the address usage counts that changed, or all of them."""
         if now < self.deadline():
             return
         leases, is_full = self._leases, now >= self._full_at

@@ -1,4 +1,4 @@
-"""Request all peers' claims at startup and after a partition.
+"""Request all peers' address block claims at startup and after a partition.
 
 The request is an empty INQUIRE, which classic nodes ignore. Replies are multicast, so a node that sees another's
 request skips one of its own. N starting nodes thus cause about N replies rather than N x N.
@@ -22,7 +22,7 @@ RETURNING_SHARE = 50  # provided that they are more than one in this many peers
 
 
 class ClaimSync(Component):
-    """Multicasts requests that make all peers announce their claims."""
+    """Multicasts requests that make all peers announce their address block claims."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -34,16 +34,16 @@ class ClaimSync(Component):
         self._returned: dict[bytes, float] = {}  # when owners with expired claims reappeared
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to request the peers' address block claims, infinity if never."""
         return self._ask_at
 
     @property
     def is_syncing(self) -> bool:
-        """Whether a round of requests is in progress, so that some claims may still be unknown."""
+        """Whether this node is still requesting its peers' address block claims, so that some may be unknown."""
         return self._requests_left > 0
 
     def ask(self, now: float) -> None:
-        """Start a round of claim requests, unless one is running or has just ended."""
+        """Start a round of requests for the peers' address block claims, unless one is running or has just ended."""
         if self._requests_left or now - self._asked_at < ASK_PAUSE_S or not self._context.has(Remedy.SYNC):
             return
         self._requests_left = REQUESTS_PER_ROUND
@@ -51,13 +51,13 @@ class ClaimSync(Component):
         self._ask_at = now + self._context.rng.random() * (ASK_WITHIN_S + spread_s(self._peers))
 
     def restart(self, now: float) -> None:
-        """Start a new round of claim requests after the server link has come up."""
+        """Start a new round of requests for the peers' address block claims after the inter-server link has come up."""
         self._requests_left, self._is_first = 0, True
         self._asked_at = -math.inf
         self.ask(now)
 
     def on_return(self, peer: Peer, now: float) -> None:
-        """Record that an owner with expired claims is back, and request all claims if several are."""
+        """Record that an owner with expired address block claims is back, and request all claims if several are."""
         since = now - max(RETURNS_WITHIN_S, peer.expected_s)
         self._returned = {address: at for address, at in self._returned.items() if at > since}
         self._returned[peer.address] = now
@@ -65,7 +65,7 @@ class ClaimSync(Component):
             self.ask(now)
 
     def run(self, now: float) -> None:
-        """Send the next claim request if it is due. The server link must be up."""
+        """Send the next request for the peers' address block claims if it is due. The server link must be up."""
         if now >= self._ask_at:
             # Version 0.1 joins only the classic group, and at startup the peers' versions are unknown.
             for_ddhcp = not self._is_first and not self._peers.without_keepers(now)
@@ -74,7 +74,7 @@ class ClaimSync(Component):
             self._asked(now)
 
     def _asked(self, now: float) -> None:
-        """Count a claim request from any node towards the current round."""
+        """Count any node's request for all address block claims towards this node's current round of such requests."""
         self._asked_at = now
         if self._requests_left:
             self._requests_left -= 1
@@ -83,7 +83,7 @@ class ClaimSync(Component):
             self._wait_s *= 2
 
     def on_asked(self, now: float) -> None:
-        """Record a peer's request for all claims, which replaces one of this node's."""
+        """Record a peer's request for all address block claims, which replaces one of this node's."""
         self._context.count("swarm.recv_sync")
         if now - self._asked_at > ASK_WITHIN_S:
             self._asked(now)

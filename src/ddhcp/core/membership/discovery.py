@@ -47,7 +47,7 @@ CAPABILITIES = (
 
 
 class PeerDiscovery(Component):
-    """Sends this node's HELLO messages, and records those of its peers."""
+    """Sends this node's peer discovery messages (HELLO), and records those of its peers."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -60,7 +60,7 @@ class PeerDiscovery(Component):
         self._named_at = -math.inf
 
     def _hello(self, *, wants_answer: bool) -> Hello:
-        """Build a HELLO that describes this node."""
+        """Build a peer discovery message (HELLO) that describes this node."""
         context = self._context
         return Hello(
             wants_answer, CAPABILITIES, context.incarnation, context.config.software, plan=self._leases.plan.digest,
@@ -71,21 +71,21 @@ class PeerDiscovery(Component):
         self._context.multicast_extension(hello, for_ddhcp=not self._peers.without_keepers(now))
 
     def discover_peers(self, now: float) -> None:
-        """Multicast a HELLO that asks all ddhcp peers to reply."""
+        """Multicast a peer discovery message (HELLO) that asks all ddhcp peers to reply."""
         self._asked_at = now
         self._multicast(self._hello(wants_answer=True), now)
 
     def send_keepalive(self, now: float) -> None:
-        """Multicast the keepalive HELLO of a node without blocks."""
+        """Multicast the keepalive message (HELLO) of a node without address blocks."""
         self._multicast(replace(self._hello(wants_answer=False), owns_nothing=True), now)
 
     def announce_shutdown(self, now: float) -> None:
-        """Multicast a HELLO that announces this node's shutdown."""
+        """Multicast a peer discovery message (HELLO) that announces this node's shutdown."""
         if self._context.link_up:
             self._multicast(replace(self._hello(wants_answer=False), is_leaving=True), now)
 
     def identify(self, peer: Peer, now: float) -> None:
-        """Request a HELLO from a peer that is still unidentified, with exponential backoff."""
+        """Ask an unidentified peer to identify itself (HELLO), with exponential backoff."""
         if not self._is_due(peer, now):
             return
         if peer.hello_count == HELLO_ATTEMPTS:  # multicasts may not reach it
@@ -95,7 +95,7 @@ class PeerDiscovery(Component):
             self._ask_at = min(self._ask_at, max(now + TOGETHER_S, self._named_at + HELLO_INTERVAL_S))
 
     def _is_due(self, peer: Peer, now: float) -> bool:
-        """Return whether to request a HELLO from a peer now, and if so count the attempt."""
+        """Return whether to ask a peer to identify itself (HELLO) now, and if so count the attempt."""
         if now < max(self._due_at(peer), self._asked_at + ANSWERED_WITHIN_S) or self._context.stopping:
             return False
         peer.hello_count += 1
@@ -104,20 +104,20 @@ class PeerDiscovery(Component):
 
     @staticmethod
     def _due_at(peer: Peer) -> float:
-        """Return the earliest time of the next HELLO request to a peer; infinity once it is identified."""
+        """Return when a peer may next be asked to identify itself (HELLO); infinity once it is identified."""
         if peer.is_ddhcp:
             return math.inf
         doublings = min(max(0, peer.hello_count - HELLO_ATTEMPTS + 1), MOST_DOUBLINGS)
         return peer.hello_at + HELLO_INTERVAL_S * 2.0**doublings
 
     def identify_by_unicast(self, peer: Peer, now: float) -> None:
-        """Request a HELLO by unicast from an unidentified peer that has sent an extension message."""
+        """Ask an unidentified peer that has sent a ddhcp-only message to identify itself, by unicast HELLO."""
         peer.hello_count = min(peer.hello_count, HELLO_ATTEMPTS - 1)
         if self._is_due(peer, now):
             self.probe(peer.address)
 
     def probe(self, address: bytes, blocks: tuple[int, ...] = (), *, are_owned: bool = False) -> None:
-        """Unicast a HELLO that requests a reply, and consent to this node's claims of ``blocks``."""
+        """Unicast a peer discovery message that requests a reply, and consent to this node's claims of ``blocks``."""
         self._context.send_extension(
             address, replace(self._hello(wants_answer=True), blocks=blocks, are_owned=are_owned)
         )
@@ -127,11 +127,11 @@ class PeerDiscovery(Component):
         self._context.send_extension(address, replace(self._hello(wants_answer=True), blocks=blocks, are_doubted=True))
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to send peer discovery messages, infinity if never."""
         return min(self._answer_at, self._ask_at) if self._context.link_up else math.inf
 
     def run(self, now: float) -> None:
-        """Send the batched HELLO requests and replies that are due."""
+        """Send the batched peer discovery (HELLO) requests and replies that are due."""
         if self._context.link_up and now >= self._ask_at:
             self._ask_for_wanted(now)
         if self._context.link_up and now >= self._answer_at:
@@ -163,7 +163,9 @@ class PeerDiscovery(Component):
     def on_hello(
         self, message: Hello, peer: Peer, now: float, consents: tuple[int, ...] = (), *, is_multicast: bool = False
     ) -> bool:
-        """Record a peer's HELLO and reply if asked. Returns whether the peer is new or has restarted.
+        """Record a peer's discovery message (HELLO) and reply if asked.
+
+        Returns whether the peer is new or has restarted.
 
         ``consents``: the blocks to list in the reply.
         """
@@ -205,7 +207,7 @@ class PeerDiscovery(Component):
         self.advertise(now)
 
     def advertise(self, now: float) -> None:
-        """Multicast a HELLO with this node's current description."""
+        """Multicast a peer discovery message (HELLO) with this node's current description."""
         if self._context.link_up:
             self._multicast(self._hello(wants_answer=False), now)
 

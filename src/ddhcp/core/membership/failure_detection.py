@@ -41,7 +41,7 @@ class FailureDetector(Component):
         self._check_at = math.inf
 
     def set_links(self, links: dict[str, ClientLink], now: float) -> None:
-        """Take note of changed client links, or of a changed server link."""
+        """Update peer failure detection after a client interface or the inter-server interface has changed."""
         self._links = links
         context = self._context
         can_hear = context.has_carrier or (context.link_up and bool(links))
@@ -52,7 +52,7 @@ class FailureDetector(Component):
                 self.on_hello(peer, served, now)
 
     def on_hello(self, peer: Peer, served: tuple[ServedLink, ...], now: float) -> None:
-        """Make a peer a partner if it serves the same clients."""
+        """Make a peer a failover partner if it serves the same clients."""
         if not peer.can(CAN_SYNC):
             self._set_partner(peer, 0)
             return
@@ -77,7 +77,7 @@ class FailureDetector(Component):
         return any(theirs.overlaps(first, last) for first, last in context.served_addresses.spans)
 
     def on_subnets(self, peer: Peer, now: float) -> None:
-        """Reconsider a peer whose subnet list has arrived."""
+        """Reconsider whether a peer is a failover partner, now that its subnet list has arrived."""
         self.on_hello(peer, self._served.get(peer.address, ()), now)
 
     def _set_partner(self, peer: Peer, address: int) -> None:
@@ -119,7 +119,7 @@ class FailureDetector(Component):
         self._context.internal_events.append(PeerChanged(peer))
 
     def on_beacon(self, data: bytes, now: float) -> None:
-        """Note that a partner is alive on a client link."""
+        """Note that a failover partner is alive on a client link."""
         peer = self._peers.partners.get(data[len(BEACON) :])
         if peer is None:
             return
@@ -136,15 +136,15 @@ class FailureDetector(Component):
             self._context.effects.append(SendDhcp(route[0], beacon, route[1], peer.partner_address, SERVER_PORT, None))
 
     def watch(self, now: float) -> None:
-        """Begin to send beacons, as a partner may have become unreachable."""
+        """Begin to send liveness beacons on the client link, as a failover partner may have become unreachable."""
         self._check_at = now
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to send liveness beacons or declare peers down, infinity if never."""
         return self._check_at
 
     def run(self, now: float) -> None:
-        """Send beacons to unreachable partners, and declare those down whose timer has expired."""
+        """Send liveness beacons to unreachable failover partners, and declare those down whose timer has expired."""
         if now < self._check_at:
             return
         context = self._context

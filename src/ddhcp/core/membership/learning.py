@@ -1,4 +1,4 @@
-"""The learning phase: a node that starts listens for a while before it claims a block."""
+"""The learning phase: a node that starts listens for a while before it claims an address block."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ QUIET_S: Final = 1.0  # learning ends after this long without a new peer or clai
 
 
 class Learning(Component):
-    """Times the learning phase. ``until``: its latest end; infinity before the link is up, None afterwards."""
+    """Times the startup phase in which the node learns its peers' address block claims.
+
+    ``until``: its latest end; infinity before the link is up, None afterwards.
+    """
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -25,11 +28,11 @@ class Learning(Component):
 
     @property
     def is_running(self) -> bool:
-        """Whether the learning phase is still in progress."""
+        """Whether the starting node is still learning which address blocks its peers own."""
         return self.until is not None
 
     def link_up(self, now: float) -> None:
-        """Start the learning phase when the server link first comes up."""
+        """Start learning the peers' address block claims when the inter-server link first comes up."""
         if self.until != math.inf:
             return
         self.until = now + self._context.config.block_timeout_s
@@ -38,7 +41,7 @@ class Learning(Component):
             self._look_at = now + LISTENED_S - QUIET_S
 
     def left_s(self, now: float) -> float:
-        """Estimate the remaining seconds of the learning phase."""
+        """Estimate the remaining seconds of the startup phase in which the node learns its peers' block claims."""
         if self.until is None:
             return 0.0
         is_settled = self._known == (len(self._peers), len(self._table.known))
@@ -46,11 +49,14 @@ class Learning(Component):
         return max(0.0, min(self.until, soon) - now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to end the startup wait for the peers' block claims, infinity if never."""
         return math.inf if self.until is None else min(self.until, self._look_at)
 
     def run(self, now: float) -> None:
-        """End the learning phase when due. Classic peers ignore claim requests, so they take a block timeout."""
+        """End the startup wait for the peers' address block claims when due.
+
+        Classic peers ignore claim requests, so they take a block timeout.
+        """
         if self.until is None:
             return
         if now >= self._look_at:

@@ -30,7 +30,7 @@ class PeerLog(Component):
             self._log("peer-up", peer)
 
     def on_foreign_swarm(self, pool: Pool, now: float) -> None:
-        """Record a message from a swarm with another prefix or block size, and warn the first time."""
+        """Record a message from a swarm with another prefix or address block size, and warn the first time."""
         swarm = _parameters(pool)
         if swarm not in self._others:
             if len(self._others) >= MAX_OTHERS:
@@ -41,7 +41,7 @@ class PeerLog(Component):
         self._others[swarm] = now
 
     def other_swarms(self, now: float) -> list[str]:
-        """Return the prefix and block size of each recently seen foreign swarm."""
+        """Return the prefix and address block size of each recently seen foreign swarm."""
         return [swarm for swarm, at in self._others.items() if now - at <= OTHERS_COUNT_S]
 
     def run(self, now: float) -> None:
@@ -66,5 +66,5 @@ class PeerLog(Component):
 
 
 def _parameters(pool: Pool) -> str:
-    """Format the prefix and block size that identify a swarm."""
+    """Format the prefix and address block size that identify a swarm."""
     return f"{pool} in blocks of {pool.block_size}"

@@ -1,4 +1,4 @@
-"""Persist other nodes' claims, so that a node that restarts in a partition does not take their blocks for free.
+"""Persist other nodes' claims, so that a node that restarts in a partition does not take their address blocks for free.
 
 A row expires later than its claim, so most refreshes need no write. Rows that are nearly due are written in the same
 commit, which makes the commit rate independent of the number of nodes.
@@ -23,7 +23,7 @@ MAX_REMEMBERED = 65536  # rows in the store, about 5 MB; further claims are not 
 
 
 class PersistedClaims(Component):
-    """Writes the claims of peers to the store in batches."""
+    """Writes the address block claims of peers to the lease store in batches."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -33,7 +33,7 @@ class PersistedClaims(Component):
         self._saved_at = -math.inf
 
     def rows(self) -> list[StoredClaim]:
-        """Return the persisted claims that are still in force."""
+        """Return the persisted address block claims that are still in force."""
         claimed = ((self._table.get(index), until) for index, (_, until) in self._rows.items())
         return [
             StoredClaim(block.index, block.owner_id, block.owner_address, until)
@@ -42,11 +42,11 @@ class PersistedClaims(Component):
         ]
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to persist the peers' address block claims, infinity if never."""
         return self._save_at
 
     def restored(self, claim: StoredClaim) -> None:
-        """Record that the store contains this claim."""
+        """Record that the lease store contains a peer's address block claim."""
         self._rows[claim.index] = (claim.owner, claim.closed_until)
 
     def forget(self, index: int, now: float, *, is_free: bool = False) -> None:
@@ -56,14 +56,14 @@ class PersistedClaims(Component):
             self._save_by(now + (SAVE_AFTER_S if is_free else self._context.longest_lease_s))
 
     def save_possible_owner(self, claim: StoredClaim) -> None:
-        """Persist at once that a peer may own a block, by this node's consent or as its former owner."""
+        """Persist at once that a peer may own an address block, by this node's consent or as its former owner."""
         if self._context.has(Remedy.CLAIM_MEMORY) and self._rows.get(claim.index) != (claim.owner, claim.closed_until):
             self._stale.pop(claim.index, None)
             self.restored(claim)
             self._context.effects.append(SaveClaim(claim))
 
     def _slack_s(self, block: Block) -> int:
-        """Return by how long a row outlasts its claim. Relayed claims already include slack."""
+        """Return by how long a stored row outlasts a peer's block claim. Relayed claims already include slack."""
         return 0 if block.is_relayed else self._context.silence_s
 
     def on_claim(self, block: Block, now: float) -> None:
@@ -83,7 +83,7 @@ class PersistedClaims(Component):
         self._save_at = min(self._save_at, max(at, self._saved_at + SAVE_PAUSE_S))
 
     def run(self, now: float) -> None:
-        """Write a batch of outdated claims when one is due."""
+        """Write a batch of changed address block claims of peers to the lease store when one is due."""
         if now < self._save_at:
             return
         self._saved_at, self._save_at = now, math.inf
@@ -92,7 +92,7 @@ class PersistedClaims(Component):
             self._save_by(now)
 
     def save_all(self) -> None:
-        """Write all outdated claims at shutdown."""
+        """Write all changed address block claims of peers to the lease store at shutdown."""
         self._save_some(len(self._stale))
 
     def _save_some(self, count: int) -> None:

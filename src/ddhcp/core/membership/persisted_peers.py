@@ -20,7 +20,7 @@ MAX_ROWS = 1024  # further peers are not persisted
 
 
 class PersistedPeers(Component):
-    """Writes the known ddhcp peers to the store, and restores them at startup."""
+    """Writes the known ddhcp peers to the lease store, and restores them at startup."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -37,7 +37,7 @@ class PersistedPeers(Component):
         return [_row(peer, until) for peer, until in known if peer is not None]
 
     def deadline(self) -> float:
-        """Return when new peers must be written. Periodic refreshes need no wakeup of their own."""
+        """Return when new peers must be persisted. Periodic refreshes need no wakeup of their own."""
         return self._save_new_at
 
     def restore(self, row: StoredPeer, now: float) -> None:
@@ -60,7 +60,7 @@ class PersistedPeers(Component):
             peer.awaited_until = now + self._silence_s
 
     def changed(self, peer: Peer) -> None:
-        """Persist at once that a peer is a partner, is down, or is neither any longer."""
+        """Persist at once that a peer is a failover partner, is down, or is neither any longer."""
         state = (peer.partner_address, peer.is_down)
         if self._states.get(peer.address, (0, False)) == state:
             return
@@ -76,7 +76,7 @@ class PersistedPeers(Component):
             self._save_new_at = min(self._save_new_at, max(now + SAVE_AFTER_S, self._saved_at + SAVE_PAUSE_S))
 
     def run(self, now: float) -> None:
-        """Write new peers, or refresh and expire all rows, when due."""
+        """Persist new peers, or refresh and expire all stored peers, when due."""
         if now >= self._save_new_at:
             new, self._new, self._save_new_at = self._new, {}, math.inf
             for address in new:

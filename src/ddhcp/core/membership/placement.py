@@ -30,7 +30,7 @@ class Placement(Component):
         self.version = 0
 
     def refresh(self, now: float) -> None:
-        """Add new peers to the ring and remove expired ones."""
+        """Add new peers to the hash ring and remove expired ones."""
         if self._peers.expire_ring_members(now) or self._context.address != self._shared_by:
             self._shared_by = self._context.address
             sharing = [peer for peer in self._peers if peer.has_share]
@@ -48,12 +48,12 @@ class Placement(Component):
     def first_before(
         self, place: int, count: int, is_eligible: Callable[[bytes], bool], now: float
     ) -> tuple[bytes, ...]:
-        """Return the first ``count`` ddhcp nodes at or before a ring position that satisfy ``is_eligible``."""
+        """Return the first ``count`` ddhcp nodes at or before a hash ring position that satisfy ``is_eligible``."""
         self.refresh(now)
         return self._ddhcp_nodes.before(place, count, is_eligible)
 
     def keepers(self, index: int, count: int, is_eligible: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
-        """Return the first ``count`` eligible nodes that arbitrate the claims of block ``index``."""
+        """Return the first ``count`` eligible nodes that arbitrate the claims of address block ``index``."""
         return self.first_before(self._place(index), count, self._among_sharers(index, is_eligible), now)
 
     def replica_candidates(
@@ -64,7 +64,7 @@ class Placement(Component):
         return self.first_before(place, count, self._among_sharers(index, is_eligible), now)
 
     def _has_common_index(self, index: int) -> bool:
-        """Return whether all nodes that share the block have it in the same home prefix."""
+        """Return whether all nodes that share the address block have it in the same home (primary) prefix."""
         pool = self._context.pool
         first = pool.first_address(index)
         return pool.is_home(index) and not any(peer.knows(first) for peer in self._peers.other_homes.values())
@@ -76,7 +76,7 @@ class Placement(Component):
         return pool.first_address(index) // pool.block_size * _SPREAD % RING
 
     def _among_sharers(self, index: int, is_eligible: Callable[[bytes], bool]) -> Callable[[bytes], bool]:
-        """Restrict ``is_eligible`` to the nodes that have the block in their pool, or may have added it unnoticed."""
+        """Restrict ``is_eligible`` to nodes that have the block in their pool, or may have added it unnoticed."""
         first = self._context.pool.first_address(index)
 
         def counts(address: bytes) -> bool:
@@ -86,7 +86,7 @@ class Placement(Component):
         return counts
 
     def likely_replicas(self, index: int, owner: bytes, now: float, count: int = REPLICAS_ASKED) -> tuple[bytes, ...]:
-        """Return the likely replicas of block ``index`` other than ``owner``, the most likely first."""
+        """Return the likely replicas of address block ``index`` other than ``owner``, the most likely first."""
 
         def may_keep(address: bytes) -> bool:
             peer = self._peers.get(address)
@@ -95,7 +95,7 @@ class Placement(Component):
         return self.replica_candidates(index, count, may_keep, now)
 
     def is_own_share(self, index: int, now: float) -> bool:
-        """Return whether the ring assigns block ``index`` to this node's share."""
+        """Return whether the hash ring assigns address block ``index`` to this node, which may claim it first."""
         self.refresh(now)
         first = self._context.pool.first_address(index)
         if any(peer.knows(first) and peer.is_unaware_of(first) for peer in self._peers.unconfirmed.values()):
@@ -104,7 +104,7 @@ class Placement(Component):
         return self._ring.before(self._place(index), 1, sharers) == (self._shared_by,)
 
     def between(self, first: int, last: int) -> list[range]:
-        """Return this node's share of the home blocks from ``first`` to ``last``."""
+        """Return the primary prefix's blocks from ``first`` to ``last`` that the hash ring assigns to this node."""
         assert self._shared_by is not None
         found: list[range] = []
         if not self._has_common_index(first):

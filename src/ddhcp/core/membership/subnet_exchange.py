@@ -37,7 +37,7 @@ class _Request:
 
 
 class SubnetExchange(Component):
-    """Maintains ``pool``, ``served``, ``differences`` and ``confirmed`` of each peer."""
+    """Tracks each peer's subnets, in its fields ``pool``, ``served``, ``differences`` and ``confirmed``."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -50,7 +50,7 @@ class SubnetExchange(Component):
         self.update(frozenset(), 0.0)
 
     def update(self, served: frozenset[int], now: float) -> bool:
-        """Rebuild this node's list and return whether it changed. ``served``: the subnets with clients."""
+        """Rebuild this node's subnet list and return whether it changed. ``served``: the subnets with clients."""
         context, before = self._context, self._own
         source = (self._leases.plan, served, context.lease_time_s)
         if source == self._source:
@@ -70,7 +70,7 @@ class SubnetExchange(Component):
         return True
 
     def on_hello(self, message: Hello, peer: Peer, now: float) -> None:
-        """Take note of the subnets that a HELLO implies."""
+        """Take note of the subnets that a peer discovery message (HELLO) implies."""
         if not peer.can(CAN_SUBNETS):
             peer.pool, peer.subnets_digest, peer.differences = AddressSet(self._context.pool.spans[:1]), b"", ()
             peer.served = AddressSet([network_of(link.address, link.prefix_len).span for link in message.served])
@@ -83,7 +83,7 @@ class SubnetExchange(Component):
             self._apply(peer, now)
 
     def on_message(self, message: Subnets, peer: Peer, now: float) -> None:
-        """Answer a request, or take a page of the peer's list."""
+        """Answer a peer's request for this node's subnet list, or store a page of the peer's list."""
         own = self._own
         self._note_digest(peer, message.digest, now)
         if message.seen == own.digest:
@@ -114,7 +114,7 @@ class SubnetExchange(Component):
             self._send(request, now)
 
     def _keep(self, subnets: SubnetList) -> None:
-        """Store a list, and drop those that no node has any more."""
+        """Store a subnet list, and drop those that no node has any more."""
         used = {self._own.digest, *(peer.subnets_digest for peer in self._peers)}
         self._lists[subnets.digest] = subnets
         self._lists = {digest: each for digest, each in self._lists.items() if digest in used}
@@ -126,7 +126,7 @@ class SubnetExchange(Component):
             self._apply(peer, now)
 
     def _apply(self, peer: Peer, now: float) -> None:
-        """Update a peer from its list, and request what is still missing."""
+        """Update a peer from its subnet list, and request what is still missing."""
         theirs = self._lists.get(peer.subnets_digest)
         peer.pool = theirs.pool if theirs is not None else None
         if not self._requests and not self._warn_at:
@@ -154,11 +154,11 @@ class SubnetExchange(Component):
         self._due_at = min(self._due_at, request.due_at)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to repeat requests for the peers' subnet lists, infinity if never."""
         return self._due_at if self._requests or self._warn_at else math.inf
 
     def run(self, now: float) -> None:
-        """Repeat unanswered requests, and log differences that last."""
+        """Repeat unanswered requests for the peers' subnet lists, and log subnet differences that persist."""
         if now < self._due_at:
             return
         for address, request in list(self._requests.items()):

@@ -34,7 +34,10 @@ class SubnetList:
 
 
 def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_time_s: int) -> SubnetList:
-    """List the subnets of a plan. ``served``: the zones of those with clients. ``lease_time_s``: the default."""
+    """List the subnets of an address plan.
+
+    ``served``: the zones of those with clients. ``lease_time_s``: the default.
+    """
     entries: dict[int, SubnetEntry] = {}
     for number in plan.subnet_zones():
         network, subnet = plan.network_of(number), plan.subnet(number)

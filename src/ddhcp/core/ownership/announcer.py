@@ -1,4 +1,4 @@
-"""Announce this node's block claims (UPDATECLAIM), and track when they expire.
+"""Announce this node's address block claims (UPDATECLAIM), and track when they expire.
 
 One jittered timer refreshes all claims together, and replies to contested claims are rate limited. Other nodes stay out
 of a block until its announced claim expires.
@@ -52,7 +52,7 @@ _AT_ONCE: Final = 1 << 62  # greater than the number of any multicast
 
 
 class _Extension(NamedTuple):
-    """An extension of a claim's expiry from ``before``, to be undone if durable multicast ``number`` fails."""
+    """An extension of a block claim's expiry from ``before``, to be undone if claim multicast ``number`` fails."""
 
     block: Block
     number: int
@@ -61,7 +61,7 @@ class _Extension(NamedTuple):
 
 
 def send_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> None:
-    """Send claims to one peer in HEARSAY messages, if it supports them."""
+    """Send address block claims to one peer in claim relay messages (HEARSAY), if it supports them."""
     told = [claim for claim in claims if claim.closed_s > 0]
     if peer.can(CAN_HEARSAY) and not context.stopping:
         for start in range(0, len(told), CLAIMS_PER_MESSAGE):
@@ -69,7 +69,7 @@ def send_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> N
 
 
 class Announcer(Component):
-    """Sends and refreshes this node's claims. ``refresh_at``: when the next full announcement is due."""
+    """Sends and refreshes this node's address block claims. ``refresh_at``: when the next full announcement is due."""
 
     def __init__(self, state: State, discovery: PeerDiscovery, registry: Registry) -> None:
         super().__init__(state)
@@ -88,13 +88,13 @@ class Announcer(Component):
     # --- claim lifetimes --------------------------------------------------------------------------
 
     def timeout_s(self, block: Block) -> int:
-        """Return the claim lifetime to announce for an own block."""
+        """Return the claim lifetime to announce for an own address block."""
         if self._is_empty(block) or not self._context.has(PROMISE):
             return empty_timeout_s(self._context, len(self._table.free))
         return full_timeout_s(self._context)
 
     def _is_empty(self, block: Block) -> bool:
-        """Return whether no node can have a lease in a block."""
+        """Return whether no node can have a lease in an address block."""
         return (
             block is not self._leasing
             and self._leases.is_unused(block.index)
@@ -102,7 +102,7 @@ class Announcer(Component):
         )
 
     def cover_lease(self, block: Block, lease_s: int, now: float) -> int:
-        """Return how many of ``lease_s`` seconds a block's claim covers, extending the claim first if needed."""
+        """Return how many of ``lease_s`` seconds the claim on a block covers, extending the claim first if needed."""
         if not self._context.has(PROMISE):
             return lease_s
         # A claim cannot outlast its registry entry.
@@ -119,16 +119,16 @@ class Announcer(Component):
         return self._context.link_up and not self._has_just_failed(now)
 
     def _announced_s(self, block: Block, now: float) -> int:
-        """Return a block's claim lifetime, capped by its registry entry; 0 while that is unconfirmed."""
+        """Return an address block's claim lifetime, capped by its etcd registry entry; 0 while that is unconfirmed."""
         wanted_s, left_s = self.timeout_s(block), self._registry.left_s(block.index, now)
         return wanted_s if left_s >= wanted_s else max(0, int(left_s / 2) * 2)  # an even lifetime signals leases
 
     def margin_s(self, block: Block, now: float) -> float:
-        """Return the margin between lease and claim expiry, which includes clock drift while sending fails."""
+        """Return the margin between lease and block claim expiry, which includes clock drift while sending fails."""
         return CLAIM_MARGIN_S + (0.0 if self._can_send(now) else DRIFT * block.timeout_s)
 
     def counts_on(self, index: int, lease_s: int, now: float) -> int:
-        """Return the number of the pending durable multicast that must precede the ACK of a lease, or 0."""
+        """Return the number of the pending address block claim multicast that must precede the ACK of a lease, or 0."""
         if now >= self._waits_until or index not in self._extensions:
             return 0
         until = now + lease_s + CLAIM_MARGIN_S
@@ -136,11 +136,11 @@ class Announcer(Component):
         return numbers[-1] if numbers else 0
 
     def forget_extensions(self) -> None:
-        """Discard the record of claim extensions that may not have been sent."""
+        """Discard the record of address block claim extensions that may not have been sent."""
         self._extensions.clear()
 
     def announce_all(self, now: float) -> None:
-        """Announce all own blocks, or send a keepalive HELLO if there are none, and restart the refresh timer."""
+        """Announce all own address blocks, or send a keepalive if there are none, and restart the refresh timer."""
         blocks = list(self._table.ours.values())
         if blocks:
             self._announce(blocks, now)
@@ -150,14 +150,14 @@ class Announcer(Component):
         self.refresh_at = now + self._period_s(blocks, now)
 
     def refresh_soon(self, now: float) -> None:
-        """Bring the next full announcement forward, with jitter, so that one answers several requests."""
+        """Announce all block claims sooner, with jitter, so that one announcement answers several requests."""
         within_s = spread_s(self._peers)
         if self.refresh_at > now + within_s:
             answer_at = max(now + within_s * self._context.rng.random(), self._refreshed_at + REPEAT_S)
             self.refresh_at = min(self.refresh_at, answer_at)
 
     def announce(self, blocks: list[Block], now: float) -> None:
-        """Announce these blocks, together with all others if this node owns few."""
+        """Announce the claims on these address blocks, together with all others if this node owns few."""
         if len(self._table.ours) <= ALL_AT_ONCE:
             self.announce_all(now)
         else:
@@ -194,7 +194,7 @@ class Announcer(Component):
         self._extensions[index] = [*(x for x in earlier if x.block is latest.block and x.sent_at >= since), latest]
 
     def _send(self, claims: Sequence[tuple[int, int]], *, durable: bool = True) -> None:
-        """Multicast (block index, timeout in s) pairs in as many packets as needed.
+        """Multicast (address block index, timeout in s) pairs in as many packets as needed.
 
         Ownership changes are ``durable``. Refreshes are not, so that claims survive a failing disk.
         """
@@ -206,7 +206,7 @@ class Announcer(Component):
                 context.multicast(data, "updateclaim", durable, for_ddhcp=not is_home)
 
     def _period_s(self, blocks: list[Block], now: float) -> float:
-        """Return the jittered refresh interval, short enough for claims to cover their leases despite packet loss."""
+        """Return the jittered interval of block claim refreshes, short enough to cover leases despite packet loss."""
         context = self._context
         jitter = 1 - REFRESH_JITTER * context.rng.random()
         if not blocks:
@@ -231,14 +231,17 @@ class Announcer(Component):
             send_claims(context, peer, [HeardClaim(x, s, context.node_id, context.address) for x, s in promised])
 
     def may_answer(self, block: Block, now: float) -> bool:
-        """Return whether the rate limit allows a reply to an INQUIRE for ``block``."""
+        """Return whether the rate limit allows a reply to a claim inquiry (INQUIRE) for ``block``."""
         may_answer = self._answers.allows(block.index, now)
         if not may_answer:
             self._context.count("swarm.replies_suppressed")
         return may_answer
 
     def may_object(self, block: Block, now: float) -> bool:
-        """Return whether to object to a weaker claim now. Backs off exponentially, as the link may be one-way."""
+        """Return whether to object to a lower-ranked peer's address block claim now.
+
+        Backs off exponentially, as the link may be one-way.
+        """
         since_s = now - block.objected_at
         if since_s < block.objection_wait_s:
             self._context.count("swarm.replies_suppressed")
@@ -252,19 +255,19 @@ class Announcer(Component):
     # --- server link ------------------------------------------------------------------------------
 
     def link_up(self, now: float) -> None:
-        """Announce all own blocks twice, since a link that has just come up often loses the first packet."""
+        """Announce all own address blocks twice, since a link that has just come up often loses the first packet."""
         if self._table.ours:
             self.announce_twice(now)
         else:  # a HELLO has just been sent
             self.refresh_at = now + self._period_s([], now)
 
     def announce_twice(self, now: float) -> None:
-        """Announce all own blocks now and again after ``REPEAT_S``."""
+        """Announce all own address blocks now and again after ``REPEAT_S``."""
         self.announce_all(now)
         self.refresh_at = min(self.refresh_at, now + REPEAT_S)
 
     def send_failed(self, left: int, now: float) -> float:
-        """Undo the claim extensions after the first ``left`` durable multicasts. Returns the retry delay."""
+        """Undo the block claim extensions after the first ``left`` claim multicasts. Returns the retry delay."""
         # A later failure concerns some other packet.
         is_recent = now <= max(self._last_sent_at + FAILURE_REPORTED_S, self._waits_until)
         for raises in self._extensions.values() if is_recent else ():
@@ -288,12 +291,12 @@ class Announcer(Component):
     # --- releasing blocks -------------------------------------------------------------------------
 
     def give_up(self, indices: Sequence[int]) -> None:
-        """Announce that this node has released these blocks."""
+        """Announce that this node has released these address blocks."""
         if self._context.link_up:
             self._send([(index, 0) for index in indices])
 
     def announce_last(self, now: float) -> None:
-        """Announce each block at shutdown for as long as its longest lease runs.
+        """Announce each address block at shutdown for as long as its longest lease runs.
 
         Claims of replicated blocks are not shortened, since replicas renew leases under them. The persisted expiry is
         not extended, since this announcement may be lost.

@@ -24,7 +24,7 @@ PROPAGATION_S: Final = 5.0  # within which a reachable peer learns of a new rese
 
 
 class Authority(Component):
-    """Any member of a block's replica set renews its bindings; a free address is granted by its allocator alone."""
+    """Decides who may grant an address: any replica renews a lease, but only one node assigns a free address."""
 
     def __init__(
         self, state: State, learning: Learning, announcer: Announcer, holds: Holds, registry: Registry
@@ -39,11 +39,11 @@ class Authority(Component):
         self._thawed_at, self._frozen_s = -math.inf, 0.0
 
     def clock_stood_still(self, seconds: float, now: float) -> None:
-        """Count the time for which the machine was frozen against the claims that members announced before."""
+        """Shorten the address block claims that replicas announced by the time for which this machine was frozen."""
         self._thawed_at, self._frozen_s = now, seconds
 
     def is_serving(self, index: int, now: float) -> bool:
-        """Return whether this node stores block ``index``, and a member's claim protects it."""
+        """Return whether this node stores address block ``index``, and a replica set member's claim protects it."""
         replicas = self._replica_sets.get(index)
         if replicas is None or replicas.is_fenced or replicas.is_settling(now):
             return False
@@ -56,19 +56,19 @@ class Authority(Component):
         return not replicas.epoch
 
     def is_settling(self, index: int, now: float) -> bool:
-        """Return whether this node will serve block ``index`` in a moment."""
+        """Return whether this node will serve address block ``index`` in a moment."""
         replicas = self._replica_sets.get(index)
         return replicas is not None and replicas.is_settling(now)
 
     def is_lost(self, index: int) -> bool:
-        """Return whether a node outside its replica set has claimed a stored block."""
+        """Return whether a node outside its replica set has claimed a stored address block."""
         block, replicas = self._table.get(index), self._replica_sets.get(index)
         if block is None or replicas is None:
             return False
         return block.state is BlockState.CLAIMED and block.owner_address not in replicas.members
 
     def owner_address(self, index: int) -> bytes | None:
-        """Return the server link address of the other node that announces block ``index``, if there is one."""
+        """Return the inter-server link address of the other node that announces block ``index``, if there is one."""
         block = self._table.get(index)
         if block is None or block.state is not BlockState.CLAIMED or block.owner_address == UNKNOWN_ADDRESS:
             return None
@@ -98,7 +98,7 @@ class Authority(Component):
         return self._is_reserved_everywhere(address, self._replica_sets.at(address))
 
     def is_renewable(self, address: int) -> bool:
-        """Return whether any client that renews an unbound address is believed, as a non-member may have leased it."""
+        """Return whether to accept any renewal of an unbound address, as a non-replica node may have leased it."""
         index = self._context.pool.index_of(address)
         return (
             self._holds.accepts_unknown_leases(index) and index in self._table.ours and self._leases.is_unbound(address)
@@ -140,18 +140,21 @@ class Authority(Component):
     # --- lease time -------------------------------------------------------------------------------
 
     def has_older_nodes(self, now: float) -> bool:
-        """Return whether classic or older nodes share the home prefix. They keep off only while a claim runs."""
+        """Return whether classic (ddhcpd) or older nodes share the home (primary) prefix.
+
+        They avoid a block only while it is claimed.
+        """
         return self._peers.has_classic(now) or self._peers.has_older(now)
 
     def _is_capped(self, index: int, now: float) -> bool:
-        """Return whether leases in a block must end before its claim does."""
+        """Return whether leases in an address block must end before its claim does."""
         context = self._context
         return (
             not context.link_up or self._registry.is_used or (context.pool.is_home(index) and self.has_older_nodes(now))
         )
 
     def limit_s(self, address: int, lease_s: int, now: float) -> int:
-        """Shorten a lease time to what classic and older nodes allow, and log that once."""
+        """Shorten a lease time to what classic (ddhcpd) and older nodes allow, and log that once."""
         pool = self._context.pool
         if lease_s <= LONGEST_GRANT_S or not pool.is_home(pool.index_of(address)) or not self.has_older_nodes(now):
             return lease_s
@@ -171,7 +174,7 @@ class Authority(Component):
         return self._context.link_up or block.expires_at >= now + lease_s + self._announcer.margin_s(block, now)
 
     def cover(self, index: int, lease_s: int, now: float) -> int:
-        """Return for how long a lease in a served block may run, renewing the claim if necessary."""
+        """Return for how long a lease in a served address block may run, renewing the claim if necessary."""
         block = self._table.ours.get(index)
         if block is None:
             return self._replica_limit_s(index, lease_s, now)
@@ -189,5 +192,5 @@ class Authority(Component):
         return int(max(0, min(lease_s, block.certain_until - now, self._registry.registered_s(now))))
 
     def counts_on(self, index: int, lease_s: int, now: float) -> int:
-        """Return the number of the durable multicast that must leave before the ACK of a lease, 0 if there is none."""
+        """Return the number of the block claim multicast that must precede the ACK of a lease, 0 if there is none."""
         return self._announcer.counts_on(index, min(lease_s, LONGEST_GRANT_S), now)

@@ -1,7 +1,7 @@
-"""Choose free blocks to claim.
+"""Choose free address blocks to claim.
 
 In order of preference: this node's former blocks, whose clients it remembers; never used blocks of its own share;
-other never used blocks; the blocks that have been free for longest. Blocks whose keepers are unreachable are skipped.
+other never used blocks; the blocks that have been free for longest. Blocks whose arbiters are unreachable are skipped.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ MAX_FORMER = 1024  # blocks remembered as once ours
 
 
 class BlockSelector(Component):
-    """Chooses free blocks to claim."""
+    """Chooses free address blocks to claim."""
 
     def __init__(self, state: State, placement: Placement, keepers: Keepers) -> None:
         super().__init__(state)
@@ -33,11 +33,11 @@ class BlockSelector(Component):
         self._former: OrderedDict[int, None] = OrderedDict()  # the most recent last
 
     def let_go(self, index: int) -> None:
-        """Remember a block that this node no longer owns."""
+        """Remember an address block that this node no longer owns."""
         remember(self._former, index, None, MAX_FORMER)
 
     def choose(self, wanted: int, now: float, zone: int = 0) -> list[int]:
-        """Return up to ``wanted`` FREE blocks of a zone, the best first."""
+        """Return up to ``wanted`` FREE blocks of a zone (group of address ranges), the best first."""
         self._placement.refresh(now)
         chosen: dict[int, None] = {}
         for index in self._candidates(zone, CANDIDATES * (wanted + 3), now):
@@ -49,7 +49,7 @@ class BlockSelector(Component):
         return list(chosen)
 
     def _candidates(self, zone: int, count: int, now: float) -> Iterator[int]:
-        """Yield candidates, the best first. Some are repeated, taken or outside the zone."""
+        """Yield candidate address blocks to claim, the best first. Some are repeated, taken or outside the zone."""
         table, rng, count = self._table, self._context.rng, min(count, MAX_CANDIDATES)
         blocks = self._leases.plan.blocks_of(zone)
         if not self._context.has(Remedy.BLOCK_CHOICE):  # as classic nodes do that start within one second
@@ -66,5 +66,5 @@ class BlockSelector(Component):
         yield from drawn
 
     def _is_new(self, index: int) -> bool:
-        """Whether the block has no known former owner."""
+        """Whether the address block has no known former owner."""
         return index not in self._table.freed

@@ -1,4 +1,4 @@
-"""Compute claim lifetimes and refresh intervals. The parity of a lifetime signals whether a block has leases."""
+"""Compute block claim lifetimes and refresh intervals. The parity of a lifetime signals whether a block has leases."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def full_timeout_s(context: Context) -> int:
 
 
 def empty_timeout_s(context: Context, free_count: int) -> int:
-    """Return the claim lifetime of an empty block.
+    """Return the claim lifetime of an empty address block.
 
     This is the block timeout if free blocks are scarce. Otherwise it is a longer, odd number, which saves refreshes.
     """
@@ -37,23 +37,23 @@ def empty_timeout_s(context: Context, free_count: int) -> int:
 
 
 def signals_leases(timeout_s: int, block_timeout_s: int) -> bool:
-    """Return whether a claim lifetime announced by a ddhcp node signals that the block has leases."""
+    """Return whether a claim lifetime announced by a ddhcp node signals that the address block has leases."""
     return (timeout_s > block_timeout_s and timeout_s % 2 == 0) or timeout_s == MAX_TIMEOUT_S
 
 
 def beyond_leases_s(context: Context, timeout_s: int) -> float:
-    """Return by how many seconds a ddhcp node's claim outlasts the longest lease in the block."""
+    """Return by how many seconds a ddhcp node's claim outlasts the longest lease in the address block."""
     has_leases = signals_leases(timeout_s, context.config.block_timeout_s)
     return timeout_s - (min(context.longest_lease_s, timeout_s / 2) if has_leases else 0.0)
 
 
 def longest_period_s(context: Context, timeout_s: int, *, is_classic: bool) -> float:
-    """Return the longest refresh interval of a node whose shortest claim lifetime is ``timeout_s``."""
+    """Return the longest refresh interval of a node whose shortest address block claim lifetime is ``timeout_s``."""
     if is_classic:
         return timeout_s / CLASSIC_NEWCOMER_FACTOR
     return beyond_leases_s(context, timeout_s) / (LOST_REFRESHES_TOLERATED + 1)
 
 
 def longest_silence_s(context: Context) -> float:
-    """Return the longest interval between keepalives of a ddhcp node without blocks."""
+    """Return the longest interval between keepalives of a ddhcp node without address blocks."""
     return context.claim_lifetime_s / (LOST_REFRESHES_TOLERATED + 1)

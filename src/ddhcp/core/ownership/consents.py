@@ -1,4 +1,7 @@
-"""Handle the requests and replies for consent to block claims, which HELLO carries. See also ``keepers.py``."""
+"""Handle the requests and replies for consent to address block claims, which peer discovery messages (HELLO) carry.
+
+See also ``keepers.py``.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from .relayed_claims import RelayedClaims
 
 
 class Consents(Component):
-    """Answers peers' requests for consent to their claims, and records their consent to this node's."""
+    """Answers peers' requests for consent to their address block claims, and records their consent to this node's."""
 
     def __init__(
         self,
@@ -33,7 +36,7 @@ class Consents(Component):
         self._claims = claims
 
     def on_hello(self, message: Hello, blocks: tuple[int, ...], peer: Peer, now: float) -> tuple[int, ...]:
-        """Process the blocks listed in a HELLO. Returns the blocks to list in the reply."""
+        """Process the blocks listed in a peer discovery message (HELLO). Returns the blocks to list in the reply."""
         if not message.wants_answer:
             self._on_answer(message, blocks, peer, now)
             return ()
@@ -53,7 +56,7 @@ class Consents(Component):
                 self._table.ours[index].consents |= {peer.address}
 
     def _consent_to(self, blocks: tuple[int, ...], peer: Peer, now: float, *, are_owned: bool) -> tuple[int, ...]:
-        """Return the blocks that a peer may claim, and send it the owners of the others.
+        """Return the address blocks that a peer may claim, and send it the owners of the others.
 
         ``are_owned``: the peer owns or owned the blocks and still has their leases.
         """
@@ -75,6 +78,6 @@ class Consents(Component):
 
     @staticmethod
     def _may_have(peer: Peer, block: Block, now: float, *, was_owner: bool) -> bool:
-        """Return whether an inquired block is unowned, or an orphan that this peer owned before."""
+        """Return whether an address block that a peer wants is unowned, or was that peer's until its claim expired."""
         is_unowned = block.state is BlockState.TENTATIVE and (was_owner or block.orphan_until <= now)
         return is_unowned or (was_owner and block.state is BlockState.ORPHAN and block.owner_address == peer.address)

@@ -1,4 +1,4 @@
-"""Process other nodes' inquiries and claims, and resolve disputes over blocks.
+"""Process other nodes' intended and announced claims, and resolve disputes over address blocks.
 
 An INQUIRE never weakens a known claim. A relayed claim lasts only as long as reported. Within a replica set, seniority
 decides a dispute; otherwise the higher node id wins, then the higher address.
@@ -32,7 +32,7 @@ from .unreachable_owners import UnreachableOwners
 
 
 class ForeignClaims(Component):
-    """Updates the block table from INQUIRE, UPDATECLAIM and HEARSAY messages."""
+    """Updates the block table from peers' intended (INQUIRE), own (UPDATECLAIM) and relayed (HEARSAY) claims."""
 
     def __init__(
         self,
@@ -65,7 +65,7 @@ class ForeignClaims(Component):
     # --- the store ----------------------------------------------------------------------------------
 
     def restore(self, claim: StoredClaim, now: float) -> None:
-        """Load a persisted claim of a peer, or a consent given to it.
+        """Load a persisted address block claim of a peer, or a consent to one.
 
         If this node owns the block too, it had adopted it, and the block is put on hold again.
         """
@@ -90,7 +90,7 @@ class ForeignClaims(Component):
     # --- inquiries ----------------------------------------------------------------------------------
 
     def on_inquire(self, peer: Peer, indices: tuple[int, ...], now: float) -> None:
-        """Handle an INQUIRE. One without blocks requests all claims."""
+        """Handle an address block claim inquiry (INQUIRE). One without blocks requests all claims."""
         if indices:
             self._relayed.on_inquired(indices, peer, now)
             self.on_wanted(peer, indices, now)
@@ -104,7 +104,7 @@ class ForeignClaims(Component):
             self._relayed.on_claims_requested(peer, now)
 
     def on_wanted(self, peer: Peer, indices: Iterable[int], now: float) -> None:
-        """Record a peer's intent to claim blocks, and object for those that this node owns."""
+        """Record a peer's intent to claim address blocks, and object for those that this node owns."""
         stronger = self._context.outranks_us(peer.node_id, peer.address)
         event = BlockEvent.INQUIRED_BY_STRONGER if stronger else BlockEvent.INQUIRED_BY_WEAKER
         claims: list[Block] = []
@@ -121,7 +121,7 @@ class ForeignClaims(Component):
         self._inquirer.ensure_supply(now)
 
     def _is_tracked(self, index: int, peer: Peer) -> bool:
-        """Return whether to track a block that a peer names. A reload may add the peer's subnets here."""
+        """Return whether to track an address block that a peer names. A reload may add the peer's subnets here."""
         return self._context.pool.has_block(index) or (peer.can(CAN_SUBNETS) and self._table.has_room_for(index))
 
     def _inquired(self, index: int, event: BlockEvent, peer: Peer, now: float) -> Block:
@@ -146,13 +146,13 @@ class ForeignClaims(Component):
     # --- claims and objections ----------------------------------------------------------------------
 
     def on_update_claim(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
-        """Handle an UPDATECLAIM, in which a peer announces or releases blocks."""
+        """Handle an UPDATECLAIM, in which a peer announces or releases address blocks."""
         self._note_presence(peer, claims, now)
         self._contest(self._take(peer, claims, now), now)
         self._inquirer.ensure_supply(now)
 
     def on_unicast_claims(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
-        """Handle claims that their owner sent by unicast.
+        """Handle address block claims that their owner sent by unicast.
 
         Objections are unicast too, without backoff: multicasts may not reach the peer, which takes silence for
         agreement.
@@ -165,7 +165,7 @@ class ForeignClaims(Component):
         self._inquirer.ensure_supply(now)
 
     def on_member_claim(self, replicas: ReplicaSet, peer: Peer, claim_s: int, now: float) -> None:
-        """Take a member's claim from a SYNC section, in case its announcement was lost."""
+        """Record a replica's block claim from a replication message (SYNC), in case its announcement was lost."""
         block = self._table.get(replicas.index)
         if block is None or block.state not in (BlockState.CLAIMED, BlockState.OURS):
             is_new = True
@@ -180,7 +180,7 @@ class ForeignClaims(Component):
             self._take(peer, [Claim(replicas.index, claim_s)], now, is_relayed=True)
 
     def _take(self, peer: Peer, claims: Sequence[Claim], now: float, *, is_relayed: bool = False) -> list[Block]:
-        """Record a peer's claims, and return the disputed blocks that this node keeps.
+        """Record a peer's claims, and return the disputed address blocks that this node keeps.
 
         ``is_relayed``: the timeouts are remaining times, whose parity does not signal leases.
         """
@@ -212,7 +212,7 @@ class ForeignClaims(Component):
         return contested
 
     def _contest(self, blocks: list[Block], now: float) -> None:
-        """Announce own blocks that a weaker node has also claimed, subject to backoff."""
+        """Announce own address blocks that a lower-ranked node has also claimed, subject to backoff."""
         contested = [block for block in blocks if self._announcer.may_object(block, now)]
         if contested:
             self._context.count("swarm.disputes_won", len(contested))
@@ -241,14 +241,14 @@ class ForeignClaims(Component):
         return block
 
     def _hold_contested(self, block: Block, rival: bytes, now: float) -> None:
-        """Stop allocating in a block that a non-member claims too, until its leases are merged or have ended."""
+        """Stop allocating in a block that a non-replica claims too, until its leases are merged or have ended."""
         replicas = self._replica_sets.get(block.index)
         if replicas is not None and not replicas.has_live(rival) and self._context.has(Remedy.DISPUTES):
             self._replica_sets.note_contender(replicas, rival)
             self._holds.hold(block.index, now + self._context.longest_lease_s + CLAIM_MARGIN_S)
 
     def _free(self, index: int, now: float) -> None:
-        """Mark a block as free because its owner has released it."""
+        """Mark an address block as free because its owner has released it."""
         self._table.apply(index, BlockEvent.GIVEN_UP)
         self._keepers.forget_owner(index, now, is_free=True)
 
@@ -266,7 +266,7 @@ class ForeignClaims(Component):
     # --- relayed claims ---------------------------------------------------------------------------
 
     def senders_claims(self, message: Hearsay, peer: Peer) -> tuple[Claim, ...]:
-        """Return the sender's own claims in a HEARSAY that are new to this node."""
+        """Return the sender's own address block claims in a claim relay message (HEARSAY) that are new to this node."""
         own = (claim for claim in message.claims if claim.owner == peer.address and claim.closed_s)
         return tuple(
             Claim(claim.index, min(MAX_TIMEOUT_S, claim.closed_s))
@@ -275,7 +275,10 @@ class ForeignClaims(Component):
         )
 
     def on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
-        """Handle the third-party claims in a HEARSAY. First-hand information takes precedence."""
+        """Handle the third-party address block claims in a claim relay message (HEARSAY).
+
+        First-hand information takes precedence.
+        """
         for claim in message.claims:
             if not self._is_tracked(claim.index, peer) or not claim.closed_s:
                 self._context.count("swarm.drop.bad-index")
@@ -284,7 +287,7 @@ class ForeignClaims(Component):
         self._inquirer.ensure_supply(now)
 
     def _on_relayed_claim(self, claim: HeardClaim, now: float) -> None:
-        """Accept a relayed claim of an unowned block, or put a restored own block on hold if it is disputed."""
+        """Accept a relayed claim of an unowned address block, or stop allocating in a disputed, restored own block."""
         block, own_address = self._table.get(claim.index), self._context.address
         if block is not None and claim.owner == UNKNOWN_ADDRESS and self._orphans.is_adopting(block, now):
             pass  # consent is requested before anything is allocated from an adopted block
@@ -299,7 +302,7 @@ class ForeignClaims(Component):
                 self._enter(replace(claim, owner_id=ZERO_ID, owner=UNKNOWN_ADDRESS), now)
 
     def refused(self, index: int, owner_id: bytes, owner: bytes, now: float) -> None:
-        """Record that the registry lists another owner for a block that this node claims or owns."""
+        """Record that the etcd registry lists another owner for an address block that this node claims or owns."""
         block = self._table.get(index)
         claim = HeardClaim(index, self._context.config.block_timeout_s, owner_id, owner)
         if block is not None and block.state is BlockState.OURS:
@@ -308,7 +311,7 @@ class ForeignClaims(Component):
             self._on_relayed_claim(claim, now)  # otherwise the entry of the unreachable owner has yet to expire
 
     def _enter(self, heard: HeardClaim, now: float) -> None:
-        """Record a claim that comes from a third node, the store or the registry."""
+        """Record an address block claim that comes from a third node, the lease store or the etcd registry."""
         closed_s = min(MAX_TIMEOUT_S, heard.closed_s)
         owner = self._peers.note_missing(heard.owner, heard.owner_id, now + closed_s, now)
         self._claimed(Claim(heard.index, closed_s), BlockEvent.CLAIMED_BY_STRONGER, owner, now, is_relayed=True)
@@ -317,7 +320,7 @@ class ForeignClaims(Component):
     # --- peer liveness ----------------------------------------------------------------------------
 
     def _note_presence(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
-        """Update a peer's claim expiry and expected refresh interval from its announcement."""
+        """Update a peer's address block claim expiry and expected refresh interval from its announcement."""
         if -math.inf < peer.claimed_until <= now:
             self._sync.on_return(peer, now)
         timeouts = [claim.timeout_s for claim in claims if claim.timeout_s]
@@ -326,6 +329,6 @@ class ForeignClaims(Component):
             self._peers.note_claim(peer, now + max(timeouts))
 
     def note_owns_nothing(self, peer: Peer, now: float) -> None:
-        """Count a keepalive HELLO as an empty announcement. The peer's earlier claims stay valid."""
+        """Count a keepalive message (HELLO) as announcing no address blocks. The peer's earlier claims stay valid."""
         peer.claims_at = now
         peer.expected_s = longest_silence_s(self._context)

@@ -1,9 +1,9 @@
-"""Put own blocks on hold: their leases are renewed, but no address is allocated.
+"""Suspend allocation in own blocks (a "hold"): their leases are renewed, but no address is allocated.
 
 A block that was adopted or disputed may contain unknown leases of another node. Until these have expired, any client
 that renews an unbound address there is accepted.
 
-An adopted block may also be in use beyond a partition. It stays on hold until its keepers and its former owner have
+An adopted block may also be in use beyond a partition. It stays on hold until its arbiters and its former owner have
 consented or timed out (``keepers.py``).
 """
 
@@ -24,7 +24,7 @@ FIRST_AGAIN_S = 1.0  # the shortest
 
 
 class Holds(Component):
-    """Tracks the blocks in which allocation is suspended, and resumes it when that is safe."""
+    """Tracks the address blocks in which allocation is suspended, and resumes it when that is safe."""
 
     def __init__(
         self,
@@ -50,24 +50,24 @@ class Holds(Component):
         return index in self._look_at
 
     def accepts_unknown_leases(self, index: int) -> bool:
-        """Return whether block ``index`` may contain unknown leases, so that renewals of them are accepted."""
+        """Return whether address block ``index`` may contain unknown leases, so that renewals of them are accepted."""
         return index in self._with_unknown_leases
 
     def is_adopted(self, index: int) -> bool:
-        """Return whether block ``index`` is held because this node adopted it."""
+        """Return whether allocation in block ``index`` is suspended because it was taken over from a lost owner."""
         return index in self._adopted_at
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to resume allocation in suspended address blocks, infinity if never."""
         return self._look_at.next_at()
 
     def hold(self, index: int, until: float) -> None:
-        """Suspend allocation in a block until at least ``until``, when unknown leases in it have expired."""
+        """Suspend allocation in an address block until at least ``until``, when unknown leases in it have expired."""
         self._with_unknown_leases.add(index)
         self._hold(index, until)
 
     def hold_adopted(self, index: int, now: float) -> None:
-        """Suspend allocation in an adopted block until the required peers have consented."""
+        """Suspend allocation in a taken-over address block until the required peers have consented."""
         self._adopted_at[index] = now
         self._hold(index, now)
 
@@ -76,18 +76,18 @@ class Holds(Component):
         self._look_at.set(index, max(until, self._look_at.at(index, until)))
 
     def lift(self, index: int, now: float) -> None:
-        """End a hold early: the other claimant's leases have been merged."""
+        """Resume allocation in an address block early: the other claimant's leases have been merged."""
         if index in self._look_at:
             self._look_at.set(index, now)
 
     def forget(self, index: int) -> None:
-        """Discard the hold on a block."""
+        """Discard the suspension of allocation in an address block."""
         self._look_at.cancel(index)
         self._adopted_at.pop(index, None)
         self._with_unknown_leases.discard(index)
 
     def run(self, now: float) -> None:
-        """End expired holds, and repeat the consent requests for adopted blocks."""
+        """Resume allocation in blocks whose suspension is over, and repeat consent requests for those taken over."""
         asked: dict[bytes, tuple[Peer, list[Block]]] = {}
         while (index := self._look_at.pop(now)) is not None:
             if index in self._with_unknown_leases and self._leases.has_block(index):
@@ -110,6 +110,6 @@ class Holds(Component):
             self._ask(peer, blocks[:MAX_ASKED], now)
 
     def _ask(self, peer: Peer, blocks: list[Block], now: float) -> None:
-        """Unicast this node's claims of adopted blocks to a peer, and request its consent."""
+        """Unicast this node's claims of taken-over address blocks to a peer, and request its consent."""
         self._announcer.unicast_claims(blocks, peer, now)
         self._discovery.probe(peer.address, tuple(block.index for block in blocks), are_owned=True)

@@ -1,4 +1,4 @@
-"""Prevent both sides of a partition from claiming the same block, by requiring the consent of its keepers.
+"""Prevent both sides of a partition from claiming one address block, by requiring consent from arbiters ("keepers").
 
 The keepers of a block are the first two nodes at its position on the hash ring (``placement.py``). The first may claim
 it directly; any other node needs the consent of both.
@@ -34,7 +34,7 @@ MAX_GRANTED: Final = 65536  # outstanding consents; further requests are refused
 
 
 class Keepers(Component):
-    """Requests consent to this node's claims from each block's keepers, and acts as a keeper for peers."""
+    """Requests consent to block claims from the nodes that arbitrate them ("keepers"), and arbitrates for peers."""
 
     def __init__(
         self, state: State, discovery: PeerDiscovery, placement: Placement, persisted_claims: PersistedClaims
@@ -49,7 +49,7 @@ class Keepers(Component):
         self._refused_until: dict[int, float] = {}  # blocks that got no consent
 
     def is_cautious(self, now: float) -> bool:
-        """Return whether a missing peer restricts which blocks can be claimed. For status output."""
+        """Return whether a missing peer restricts which address blocks can be claimed. For status output."""
         return self._context.assumes_partition and self._peers.is_any_missing(now)
 
     @property
@@ -64,7 +64,10 @@ class Keepers(Component):
         return is_running and Peers.active_until(peer, self._context.silence_s) > now
 
     def _counts(self, address: bytes, index: int, now: float) -> bool:
-        """Return whether a node may be a keeper of a block. One that fails probes drops out by that subnet's timer."""
+        """Return whether a node may arbitrate claims on an address block.
+
+        One that fails probes drops out by that subnet's timer.
+        """
         peer = self._peers.get(address)
         if peer is None or not self._may_be_active(peer, now):
             return address == self._context.address
@@ -72,11 +75,11 @@ class Keepers(Component):
         return not peer.is_unreachable or now < alive_at + self._context.keep_off_s(self._times.longest_s(index))
 
     def _of(self, index: int, now: float) -> tuple[bytes, ...]:
-        """Return the addresses of the keepers of a block, this node among them if it is one."""
+        """Return the addresses of the nodes that arbitrate claims on a block, this node among them if it is one."""
         return self._placement.keepers(index, KEEPERS, lambda address: self._counts(address, index, now), now)
 
     def is_relay_for(self, index: int, asking: Peer, now: float) -> bool:
-        """Return whether this node is one of the two live nodes that relay a block's claim to ``asking``."""
+        """Return whether this node is one of the two live nodes that relay an address block's claim to ``asking``."""
 
         def is_alive(address: bytes) -> bool:
             peer = self._peers.get(address)
@@ -87,7 +90,7 @@ class Keepers(Component):
         return self._context.address in self._placement.keepers(index, KEEPERS, is_alive, now)
 
     def _others(self, index: int, now: float) -> list[Peer]:
-        """Return the peers that must consent before this node owns a block."""
+        """Return the peers that must consent before this node owns an address block."""
         keepers = [self._peers.get(address) for address in self._of(index, now) if address != self._context.address]
         asked = [peer for peer in keepers if peer is not None]
         # Version 0.1 has no keepers, so each such node must be asked.
@@ -97,7 +100,7 @@ class Keepers(Component):
     # --- requesting consent -----------------------------------------------------------------------
 
     def may_choose(self, index: int, now: float) -> bool:
-        """Return whether a claim of a free block is likely to get the required consent."""
+        """Return whether a claim of a free address block is likely to get the required consent."""
         if not self._requires_consent:
             return True
         if self._refused_until.get(index, -math.inf) > now or self.has_granted(index, now):
@@ -106,11 +109,11 @@ class Keepers(Component):
         return self._is_own_share(index, now) or not any(self._is_silent(x, now) for x in self._others(index, now))
 
     def _is_own_share(self, index: int, now: float) -> bool:
-        """Return whether this node may claim a block without consent, as its first keeper."""
+        """Return whether this node may claim an address block without consent, as the first node that arbitrates it."""
         return self._placement.is_own_share(index, now) and not self._unheard(now)
 
     def _unheard(self, now: float) -> list[Peer]:
-        """Return the peers that have not announced since a long pause of this node, in which they bypassed it."""
+        """Return the peers that have announced no claims since a long pause of this node, in which they bypassed it."""
         context = self._context
         if now >= context.counted_out_until:
             return []
@@ -125,12 +128,12 @@ class Keepers(Component):
         return is_silent or self._silent_until.get(peer.address, -math.inf) > now
 
     def have_consented(self, block: Block, now: float) -> bool:
-        """Return whether a claim has the required consent. Adopted blocks get it later (``holds.py``)."""
+        """Return whether a block claim has the required consent. Adopted blocks get it later (``holds.py``)."""
         is_adopted = not block.was_free and not block.is_forfeited
         return is_adopted or not (self.missing_consents(block, now) or self.has_granted(block.index, now))
 
     def missing_consents(self, block: Block, now: float) -> list[Peer]:
-        """Return the peers whose consent to a claim is outstanding: keepers, and a former owner that may be alive."""
+        """Return the peers yet to consent to a block claim: its arbiters, and a former owner that may be alive."""
         if not self._requires_consent or (block.was_free and self._is_own_share(block.index, now)):
             return []
         if block.is_forfeited and (unheard := self._unheard(now)):
@@ -142,7 +145,7 @@ class Keepers(Component):
         return [peer for peer in asked if peer.address not in block.consents]
 
     def ask(self, blocks: Iterable[Block], now: float) -> None:
-        """Request the outstanding consent to this node's claims of these blocks."""
+        """Request the outstanding consent to this node's claims of these address blocks."""
         asked: dict[tuple[bytes, bool], list[int]] = {}
         for block in blocks:
             self._doubt(block.index, now)
@@ -154,13 +157,13 @@ class Keepers(Component):
             self._discovery.probe(address, tuple(indices[:MAX_ASKED]), are_owned=are_owned)
 
     def ask_former_owner(self, block: Block) -> None:
-        """Unicast a consent request to a block's former owner, in case only its multicasts are lost."""
+        """Unicast a consent request to an address block's former owner, in case only its multicasts are lost."""
         owner = self._peers.get(block.owner_address) if self._requires_consent else None
         if owner is not None and owner.can(CAN_CONSENT):
             self._discovery.probe(owner.address, (block.index,))
 
     def note_refused(self, block: Block, now: float) -> None:
-        """Avoid a block that got no consent, and its unresponsive keepers, for a while."""
+        """For a while, avoid claiming a block that got no consent, and avoid its unresponsive arbitrating nodes."""
         self._refused_until = {index: until for index, until in self._refused_until.items() if until > now}
         self._refused_until[block.index] = now + self._context.config.tentative_timeout_s
         for peer in self._others(block.index, now):
@@ -170,7 +173,7 @@ class Keepers(Component):
     # --- giving consent ---------------------------------------------------------------------------
 
     def has_granted(self, index: int, now: float) -> bool:
-        """Return whether this node's consent to a peer's claim of a block is still in force."""
+        """Return whether this node's consent to a peer's claim of an address block is still in force."""
         granted = self._granted.get(index)
         if granted is None:
             return False
@@ -181,7 +184,7 @@ class Keepers(Component):
         return False
 
     def grant(self, index: int, peer: Peer, now: float, *, was_owner: bool = False) -> bool:
-        """Consent to a peer's claim of an unowned block and persist that, or return False.
+        """Consent to a peer's claim of an unowned address block and persist that, or return False.
 
         ``was_owner``: the peer has the block's leases, and also asks its former owner.
         """
@@ -204,33 +207,33 @@ class Keepers(Component):
         return True
 
     def restore(self, claim: StoredClaim) -> None:
-        """Load a consent that this node gave before its restart."""
+        """Load a consent to a peer's address block claim that this node gave before its restart."""
         self._granted[claim.index] = (claim.owner, claim.closed_until - self._context.silence_s)
 
     def _doubt(self, index: int, now: float) -> None:
-        """Ask the peer that has consent for a block whether it still claims it."""
+        """Ask the peer that was allowed to claim an address block whether it still claims it."""
         if self.has_granted(index, now) and now - self._doubted_at.get(index, -math.inf) >= ASK_AGAIN_S / 2:
             self._doubted_at[index] = now
             self._discovery.verify_claims(self._granted[index][0], (index,))
 
     def _doubt_if_unused(self, index: int, now: float) -> None:
-        """Ask about a consent that has not led to a claim: with long leases it would close the block for days."""
+        """Query a peer that was allowed to claim a block but has not; that consent could close the block for days."""
         granted = self._granted.get(index)
         if granted is not None and now > max(granted[1], self._doubted_at.get(index, 0.0)) + SILENT_S:
             self._doubt(index, now)
 
     def note_disclaimed(self, index: int, peer: Peer, now: float) -> None:
-        """Withdraw the consent given to a peer that reports not owning the block."""
+        """Withdraw the consent to a claim by a peer that reports not owning the address block."""
         if self._granted.get(index, (b"", 0.0))[0] == peer.address:
             self._revoke(index, now)
 
     def note_claimed(self, index: int) -> None:
-        """Discard the consent for a block, which an announced claim supersedes."""
+        """Discard this node's consent to an address block claim, because a claim has now been announced."""
         self._granted.pop(index, None)
         self._doubted_at.pop(index, None)
 
     def forget_owner(self, index: int, now: float, *, is_free: bool = False) -> None:
-        """Delete a block's persisted claim unless it records a consent. ``is_free``: the owner released it."""
+        """Delete an address block's persisted claim unless it records a consent. ``is_free``: the owner released it."""
         if not self.has_granted(index, now):
             self._persisted_claims.forget(index, now, is_free=is_free)
 
@@ -240,5 +243,5 @@ class Keepers(Component):
 
 
 def is_late(block: Block, now: float) -> bool:
-    """Return whether reclaiming a block that expired during a clock stop takes too long for clients to wait."""
+    """Return whether reclaiming an address block that expired during a VM pause takes too long for clients to wait."""
     return block.is_forfeited and now - block.claimed_since >= CONSENT_WITHIN_S

@@ -1,4 +1,4 @@
-"""Quarantine and adopt orphans: blocks whose claim expired while leases in them may still run.
+"""Quarantine and adopt orphans: address blocks whose claim expired while leases in them may still run.
 
 An orphan cannot be claimed as free until its last possible lease has ended. One surviving node adopts it to renew those
 leases. Nodes try in the order of the hash ring, with staggered delays, and back off when they see another node's
@@ -35,7 +35,7 @@ MAX_AWAITED = 1024  # blocks that clients can wait for; other clients have to re
 
 
 class Orphans(Component):
-    """Tracks blocks with expired claims, and schedules their adoption by this node."""
+    """Tracks address blocks with expired claims, and schedules their takeover by this node."""
 
     def __init__(
         self,
@@ -55,17 +55,17 @@ class Orphans(Component):
         self._backoff_until: dict[int, float] = {}  # after such a timeout: until when clients do not wait again
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to take over address blocks whose claim expired, infinity if never."""
         return min(self._turns.next_at(), self._awaited.next_at())
 
     # --- claim expiry -----------------------------------------------------------------------------
 
     def is_adopting(self, block: Block, now: float) -> bool:
-        """Return whether this node is inquiring an orphaned block in order to adopt it."""
+        """Return whether this node is claiming a block whose owner's claim expired, in order to renew its leases."""
         return block.state is BlockState.CLAIMING and block.orphan_until > now
 
     def on_timed_out(self, block: Block, now: float) -> None:
-        """Handle the timeout of a foreign block: free it, orphan it, or keep it for an owner that may be alive."""
+        """Handle the timeout of a peer's block: free it, quarantine it, or keep it for an owner that may be alive."""
         if block.state is BlockState.CLAIMED:
             known_until = self._known_until(block.index) if self._context.has(Remedy.GUARDIAN) else 0.0
             block.orphan_until = max(self._unreachable.leases_end_at(block), known_until)
@@ -97,13 +97,13 @@ class Orphans(Component):
         return max((lease.expires_at for lease in self._leases.in_block(index) if lease.state in TAKEN), default=0.0)
 
     def _has_clients(self, index: int, now: float) -> bool:
-        """Return whether a block has waiting clients or running leases."""
+        """Return whether an address block has waiting clients or running leases."""
         return index in self._awaited or self._knows_leases(index, now)
 
     # --- adoption order ---------------------------------------------------------------------------
 
     def rank(self, index: int, now: float) -> int:
-        """Return how many live ddhcp nodes precede this one in adopting block ``index``."""
+        """Return how many live ddhcp nodes precede this one in taking over the ownerless address block ``index``."""
         own_address = self._context.address
 
         def is_living(address: bytes) -> bool:
@@ -115,7 +115,7 @@ class Orphans(Component):
         return first.index(own_address) if own_address in first else MAX_RANK
 
     def _plan(self, block: Block, now: float, *, is_urgent: bool, wait_s: float = 0.0) -> None:
-        """Schedule the adoption of a block after ``wait_s`` plus a delay that grows with this node's rank."""
+        """Schedule the takeover of an ownerless block after ``wait_s`` plus a delay growing with this node's rank."""
         pace_s = self._context.config.tentative_timeout_s / (URGENCY if is_urgent else 1)
         at = now + wait_s + pace_s * (self.rank(block.index, now) * 1.5 + 0.25 * self._context.rng.random())
         self._turns.set(block.index, math.ceil(at / TOGETHER_S) * TOGETHER_S)
@@ -130,7 +130,7 @@ class Orphans(Component):
         self._inquirer.begin([self._table.apply(index, BlockEvent.WE_INQUIRE)], now, gap_s)
 
     def run(self, now: float) -> None:
-        """Start the adoptions that are due, and time out waiting clients."""
+        """Start the takeovers of ownerless address blocks that are due, and time out waiting clients."""
         begun = 0
         while (index := self._turns.pop(now)) is not None:
             if (
@@ -153,7 +153,7 @@ class Orphans(Component):
     # --- waiting clients --------------------------------------------------------------------------
 
     def await_owner(self, index: int, now: float) -> bool:
-        """Expedite the adoption of a block that a client needs. Returns whether the client should wait.
+        """Expedite the takeover of an ownerless block that a client needs. Returns whether the client should wait.
 
         If so, ``BlockSettled`` follows when the block has an owner or the wait times out.
         """
@@ -173,7 +173,7 @@ class Orphans(Component):
         return True
 
     def _has_replicas_elsewhere(self, block: Block, now: float) -> bool:
-        """Return whether peers probably store an orphan's leases while this node does not."""
+        """Return whether peers probably store an ownerless address block's leases while this node does not."""
         owner = self._peers.get(block.owner_address)
         is_replicated = owner is not None and owner.is_ddhcp and self._context.is_replicated
         return is_replicated and not self._knows_leases(block.index, now)
@@ -192,7 +192,7 @@ class Orphans(Component):
         return now > block.promised_until - margin_s
 
     def settle(self, index: int) -> None:
-        """Resume the clients that waited for block ``index`` to get an owner."""
+        """Resume the clients that waited for address block ``index`` to get an owner."""
         if index in self._awaited:
             self._awaited.cancel(index)
             self._context.internal_events.append(BlockSettled(index))
@@ -200,7 +200,7 @@ class Orphans(Component):
     # --- peers' inquiries -------------------------------------------------------------------------
 
     def must_adopt_now(self, index: int, peer: Peer, now: float) -> bool:
-        """React to an INQUIRE for a possibly orphaned block. Returns whether to adopt it immediately.
+        """Handle a peer's intent to claim a block that may be ownerless. Returns whether to take it over at once.
 
         A ddhcp peer is adopting the block, so this node backs off. A classic peer takes it for free, and only a claim
         will stop it.
@@ -229,13 +229,16 @@ class Orphans(Component):
         return is_due
 
     def on_yielded(self, block: Block) -> None:
-        """Keep a block quarantined for its known leases after yielding it to another inquirer."""
+        """Keep an address block quarantined for its known leases after yielding it to another claimant."""
         block.orphan_until = max(block.orphan_until, self._known_until(block.index) - block.missed_s)
 
     # --- new owner --------------------------------------------------------------------------------
 
     def on_owned(self, block: Block, now: float, *, is_complete: bool) -> None:
-        """Hold an adopted block while unknown leases may run in it. ``is_complete``: its owner was a fellow member."""
+        """Suspend allocation in an address block taken over from a lost owner while unknown leases may run in it.
+
+        ``is_complete``: its owner was a fellow member.
+        """
         self._turns.cancel(block.index)
         until, block.orphan_until = block.orphan_until, 0.0
         if not until:
@@ -251,7 +254,7 @@ class Orphans(Component):
         )  # fmt: skip
 
     def on_claimed(self, block: Block, now: float) -> None:
-        """Cancel the adoption of a block that has an owner again, and resume its waiting clients."""
+        """Cancel the takeover of an address block that has an owner again, and resume its waiting clients."""
         block.orphan_until = 0.0
         self._turns.cancel(block.index)
         if not self._has_no_owner(block.index, now):

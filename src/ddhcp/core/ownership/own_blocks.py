@@ -1,4 +1,4 @@
-"""Acquire, fence and release this node's blocks.
+"""Acquire, suspend and release this node's address blocks.
 
 ``inquirer.py`` decides when to claim a block, and ``announcer.py`` for how long.
 """
@@ -26,7 +26,7 @@ from .spare_addresses import SpareAddresses
 
 
 class OwnBlocks(Component):
-    """Applies the gain or loss of a block to the block table, the lease table and the store."""
+    """Applies the gain or loss of an address block to the block table, the lease table and the store."""
 
     def __init__(
         self,
@@ -51,7 +51,7 @@ class OwnBlocks(Component):
     # --- acquiring --------------------------------------------------------------------------------
 
     def own(self, block: Block, now: float) -> None:
-        """Initialise a block that this node has claimed, adopted, taken over or restored."""
+        """Initialise an address block that this node has claimed, adopted, taken over or restored."""
         former_id, former = block.owner_id, block.owner_address
         self._table.set_owner(block, self._context.node_id, self._context.address)
         block.timeout_s = 0
@@ -79,7 +79,7 @@ class OwnBlocks(Component):
             self._persisted_claims.save_possible_owner(StoredClaim(block.index, former_id, former, until))
 
     def own_inquired(self, blocks: list[Block], now: float) -> None:
-        """Take ownership of blocks whose inquiries met no objection, and announce them."""
+        """Take ownership of address blocks whose claim inquiries met no objection, and announce them."""
         for block in blocks:
             self.own(self._table.apply(block.index, BlockEvent.UNCONTESTED), now)
         self._context.log(logging.INFO, "blocks-claimed", blocks=[block.index for block in blocks])
@@ -90,7 +90,7 @@ class OwnBlocks(Component):
         self._context.internal_events.append(AddressesFree())
 
     def resume(self, stored: StoredBlock, now: float) -> None:
-        """Own a block from the store again. If its claim has expired, it is inquired again before it is served."""
+        """Own a block from the lease store again. If its claim has expired, it is claimed again before it is served."""
         block = self._table.apply(stored.index, BlockEvent.WE_RESUME)
         self.own(block, now)
         block.is_resumed = True
@@ -100,7 +100,7 @@ class OwnBlocks(Component):
             self._holds.hold_adopted(stored.index, now)
 
     def take_over(self, index: int, now: float) -> None:
-        """Own a block that another member announced; the caller announces it."""
+        """Own an address block that another replica set member announced; the caller announces it."""
         block = self._table.apply(index, BlockEvent.WE_TAKE_OVER)
         self._orphans.on_claimed(block, now)
         self.own(block, now)
@@ -130,7 +130,7 @@ class OwnBlocks(Component):
             context.log(logging.WARNING, "leases-moved", block=block.index, leases=active)
 
     def fence(self, blocks: list[Block], now: float) -> None:
-        """Stop serving own blocks whose claims have expired, keep their leases, and inquire them again."""
+        """Stop serving own address blocks whose claims have expired, keep their leases, and claim them again."""
         if not self._context.has(Remedy.FENCING):
             for block in blocks:
                 self._table.set_expiry(block, now + self._announcer.timeout_s(block))
@@ -146,7 +146,7 @@ class OwnBlocks(Component):
         self._inquirer.begin(blocks, now, SOON_GAP_S if self._context.has_partner else math.inf)
 
     def release_unused(self, now: float) -> None:
-        """Release blocks that were unused for the needless timeout, newest first, keeping enough spare addresses."""
+        """Release blocks that were unused for ``needless-timeout``, newest first, keeping enough spare addresses."""
         config = self._context.config
         keep = self._supply.needed(self._demand.at_home, now)
         given_up: list[int] = []
@@ -170,19 +170,19 @@ class OwnBlocks(Component):
         return bool(hosts and self._table.free) and any(self._leases.at(address) is not None for address in hosts)
 
     def _announce_released(self, indices: list[int]) -> None:
-        """Announce and log the release of these blocks."""
+        """Announce and log the release of these address blocks."""
         if indices:
             self._announcer.give_up(indices)
             self._context.log(logging.INFO, "blocks-given-up", blocks=indices)
 
     def _drop(self, block: Block) -> None:
-        """Mark an own block as free and delete its records."""
+        """Mark an own address block as free and delete its records."""
         self._table.apply(block.index, BlockEvent.WE_GIVE_UP)
         self._disown(block)
         self._replica_sets.drop(block.index)
 
     def abandon(self) -> None:
-        """Cancel pending claims and release empty blocks at shutdown."""
+        """Cancel pending claims and release empty address blocks at shutdown."""
         for block in list(self._table.claiming.values()):
             self._table.apply(block.index, BlockEvent.WE_GIVE_UP)
         unused = [block for block in self._table.ours.values() if self._may_give_up(block.index)]

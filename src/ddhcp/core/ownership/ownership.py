@@ -1,4 +1,4 @@
-"""The entry point of the ownership layer: queries, timers and server link events."""
+"""The entry point of the address block ownership layer: queries, timers and inter-server link events."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ MAX_REGISTERED_S = 366 * 86400  # the longest TTL in a registry, which also boun
 
 
 class Ownership(Component):
-    """Coordinates the components that claim, announce and expire blocks."""
+    """Coordinates the components that claim, announce and expire address blocks."""
 
     def __init__(
         self,
@@ -57,24 +57,24 @@ class Ownership(Component):
         return hears and self._table.state(index) is BlockState.FREE and self._peers.have_all_announced(now)
 
     def find_owner(self, index: int, now: float, *, is_needed: bool) -> None:
-        """Inquire a block so that an unknown owner objects; without a registry only if it ``is_needed`` here."""
+        """Ask for objections to claiming a block, to reveal its owner; without etcd only if it ``is_needed`` here."""
         if is_needed or self._registry.is_used:
             self._inquirer.want(index, now)
 
     @property
     def is_learning(self) -> bool:
-        """Whether the node is still listening for claims after its link came up."""
+        """Whether the node is still listening for address block claims after its link came up."""
         return self._learning.is_running
 
     @property
     def is_syncing(self) -> bool:
-        """Whether the node is still requesting its peers' claims."""
+        """Whether the node is still requesting its peers' address block claims."""
         return self._sync.is_syncing
 
     # --- timers -----------------------------------------------------------------------------------
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to claim, announce or expire address blocks, infinity if never."""
         at = min(self._holds.deadline(), self._persisted_claims.deadline())
         at = min(at, self._table.next_timeout_at)
         at = min(at, self._learning.deadline())
@@ -87,7 +87,7 @@ class Ownership(Component):
         return at
 
     def catch_up(self, now: float) -> None:
-        """Expire overdue claims. Called before every event, since the process may have been paused."""
+        """Expire overdue address block claims. Called before every event, since the process may have been paused."""
         fenced = []
         while (block := self._table.pop_timed_out(now)) is not None:
             if block.state is BlockState.OURS:
@@ -100,7 +100,7 @@ class Ownership(Component):
             self._own_blocks.fence(fenced, now)
 
     def run(self, now: float) -> None:
-        """Run the due timers for learning, claiming, adopting and announcing blocks."""
+        """Run the due timers for learning, claiming, adopting and announcing address blocks."""
         self._learning.run(now)
         self._holds.run(now)
         self._persisted_claims.run(now)
@@ -124,7 +124,7 @@ class Ownership(Component):
     # --- server link ------------------------------------------------------------------------------
 
     def link_up(self, now: float) -> None:
-        """Announce this node's blocks and request its peers' claims when the server link comes up."""
+        """Announce this node's address blocks and request its peers' claims when the inter-server link comes up."""
         self._learning.link_up(now)
         for block in self._table.ours.values():  # this node's address may have changed
             self._table.set_owner(block, self._context.node_id, self._context.address)
@@ -137,7 +137,7 @@ class Ownership(Component):
         self._inquirer.ensure_supply(now)
 
     def clock_stood_still(self, seconds: float, now: float) -> None:
-        """Shorten this node's claims by the time that its clock was stopped.
+        """Shorten this node's address block claims by the time that its clock was stopped.
 
         Expired claims are inquired again before their blocks are served; the others are announced.
         """
@@ -156,11 +156,11 @@ class Ownership(Component):
             self.link_up(now)
 
     def send_failed(self, left: int, now: float) -> None:
-        """Roll back and retry the announcements and inquiries after the first ``left`` durable multicasts."""
+        """Roll back and retry the announcements and claim inquiries after the first ``left`` block claim multicasts."""
         self._inquirer.restart(now + self._announcer.send_failed(left, now))
 
     def registered(self, now: float) -> None:
-        """Continue claiming blocks after a reply from the registry."""
+        """Continue claiming address blocks after a reply from the etcd registry."""
         self._claim(now)
         self._inquirer.ensure_supply(now)
 
@@ -168,11 +168,11 @@ class Ownership(Component):
 
     @property
     def longest_claim_s(self) -> int:
-        """The claim lifetime of a block with leases, in seconds."""
+        """The claim lifetime of an address block with leases, in seconds."""
         return full_timeout_s(self._context)
 
     def announce_last(self, now: float) -> None:
-        """Send the final announcement and persist the peers' claims at shutdown."""
+        """Send the final announcement and persist the peers' address block claims at shutdown."""
         if self._table.ours:
             self._announcer.announce_last(now)
         self._persisted_claims.save_all()

@@ -1,4 +1,4 @@
-"""Claim blocks in etcd when nodes share no multicast link.
+"""Claim address blocks in etcd when nodes share no multicast link.
 
 A registered block belongs to this node alone, whatever partitions occur. Its entry expires some time after the node
 last reached the registry, and the node's claim never outlasts the entry. So the node keeps serving while the registry
@@ -30,7 +30,7 @@ UNREACHABLE_AFTER_S: Final = 60.0  # nodes greet each other as soon as they are 
 
 
 class Registry(Component):
-    """Tracks this node's registry entries and schedules requests.
+    """Tracks this node's etcd registry entries and schedules requests.
 
     ``is_used``: whether a registry is configured. ``failing_since`` and ``problem``: since when and why it is
     unavailable.
@@ -54,25 +54,28 @@ class Registry(Component):
         self._ask_at = math.inf
 
     def stands(self, index: int, now: float) -> bool:
-        """Whether block ``index`` is registered to this node for long enough to be announced."""
+        """Whether address block ``index`` is registered in etcd to this node for long enough to be announced."""
         return self.left_s(index, now) >= MIN_CLAIM_S
 
     def left_s(self, index: int, now: float) -> float:
-        """Return the longest claim lifetime that the entry of block ``index`` covers."""
+        """Return the longest claim lifetime that the etcd entry of address block ``index`` covers."""
         if not self.is_used:
             return math.inf
         return self._until - now if index in self._standing else 0.0
 
     def registered_s(self, now: float) -> float:
-        """Return for how much longer this node is certainly registered."""
+        """Return for how much longer this node is certainly registered in etcd."""
         return self._until - now if self.is_used else math.inf
 
     def may_have_lapsed(self, now: float) -> bool:
-        """Return whether peers can have seen this node unregistered. A running claim rules that out after a restart."""
+        """Return whether peers can have seen this node unregistered in etcd.
+
+        A running claim rules that out after a restart.
+        """
         return self.registered_s(now) <= 0 and not any(block.expires_at > now for block in self._table.ours.values())
 
     def view(self, now: float) -> RegistryView:
-        """Return the state for status displays."""
+        """Return the state of the etcd registry for status displays."""
         away_s = now - self.failing_since if self.failing_since is not None else 0.0
         return RegistryView(
             self.problem,
@@ -84,7 +87,7 @@ class Registry(Component):
         )
 
     def _unreachable(self, now: float) -> tuple[bytes, ...]:
-        """Return the registered nodes that have sent nothing since this node learned of them."""
+        """Return the nodes registered in etcd that have sent nothing since this node learned of them."""
         if len(self._listed_at) > MAX_PEERS:  # the peer table forgets some
             return ()
         found = []
@@ -98,21 +101,21 @@ class Registry(Component):
     # --- requests -------------------------------------------------------------------------------
 
     def ask_soon(self, now: float) -> None:
-        """Schedule a request now, to claim or confirm a block."""
+        """Schedule an etcd request now, to claim or confirm an address block."""
         if self.is_used:
             self._ask_at = min(self._ask_at, now)
 
     def take_from(self, index: int, giver: bytes, now: float) -> None:
-        """Register block ``index``, which the node at ``giver`` is handing over."""
+        """Register in etcd the address block ``index``, which the node at ``giver`` is handing over."""
         self._given[index] = giver
         self.ask_soon(now)
 
     def deadline(self) -> float:
-        """When :meth:`run` has something to do; infinity if never."""
+        """Return when :meth:`run` is due to send an etcd request, infinity if never."""
         return self._asked_at + REQUEST_TIMEOUT_S if self._is_asked else self._ask_at
 
     def run(self, now: float, ttl_s: float) -> None:
-        """Send a request if one is due. ``ttl_s`` is the claim lifetime that entries must cover."""
+        """Send an etcd request if one is due. ``ttl_s`` is the claim lifetime that entries must cover."""
         if now < self.deadline():
             return
         if self._is_asked:
@@ -122,7 +125,7 @@ class Registry(Component):
         self._ask(tuple(self._wanted(now)[:MAX_CHANGES]))
 
     def say_last(self, now: float) -> None:
-        """Release the freed blocks at shutdown."""
+        """Release the freed address blocks in etcd at shutdown."""
         if self.is_used and self._ttl_s:
             self._ask(())
 
@@ -134,7 +137,7 @@ class Registry(Component):
         self._context.effects.append(AskRegistry(self._number, self._ttl_s, wanted, unwanted))
 
     def _wanted(self, now: float) -> list[tuple[int, bytes]]:
-        """Return the blocks to register, each with the address of the node whose entry may be replaced."""
+        """Return the blocks to register in etcd, each with the address of the node whose entry may be replaced."""
         own = self._context.address
         known = [*self._table.claiming.values(), *self._table.ours.values()]
         wanted = [(block.index, own if self._is_known_own(block) else UNKNOWN_ADDRESS) for block in known]
@@ -145,7 +148,7 @@ class Registry(Component):
         ]
 
     def _member_holding(self, index: int) -> bytes | None:
-        """Return the member that is registered for a block which this node must announce.
+        """Return the replica set member that is registered in etcd for an address block which this node must announce.
 
         It may have lost a race for the announcement, or be this node before a restart.
         """
@@ -156,13 +159,13 @@ class Registry(Component):
         return holder if is_member and self._replica_sets.is_leader(replicas) else None
 
     def _is_known_own(self, block: Block) -> bool:
-        """Whether a block was this node's before, and its leases are known."""
+        """Whether an address block was this node's before, and its leases are known."""
         return block.owner_address == self._context.address and self._leases.is_own(block.index)
 
     # --- results --------------------------------------------------------------------------------
 
     def on_answered(self, event: RegistryAnswered, now: float) -> bool:
-        """Apply a result. Return False if it is stale or a failure."""
+        """Apply the result of an etcd request. Return False if it is stale or a failure."""
         if event.number != self._number or not self._is_asked:
             return False  # superseded by a later request
         self._is_asked = False
@@ -194,6 +197,6 @@ class Registry(Component):
             self._context.log(logging.WARNING, "registry-away", because=problem, seconds=left_s)
 
     def clock_stood_still(self, seconds: float) -> None:
-        """Shorten the entries' lifetime by the time that the machine was suspended."""
+        """Shorten the lifetime of this node's etcd entries by the time that the machine was suspended."""
         self._until -= seconds
         self._asked_at -= seconds

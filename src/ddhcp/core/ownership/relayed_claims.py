@@ -1,4 +1,4 @@
-"""Relay the claims of unreachable owners (HEARSAY), so that new nodes do not take their blocks for free.
+"""Relay the claims of unreachable owners (HEARSAY), so that new nodes do not take their address blocks for free.
 
 For each block, only the first two live nodes on the hash ring reply.
 """
@@ -23,7 +23,7 @@ REPLY_PAUSE_S = 1.0  # minimum interval between full replies to one peer
 
 
 class RelayedClaims(Component):
-    """Informs peers about blocks that third nodes own."""
+    """Informs peers about address blocks that third nodes own."""
 
     def __init__(self, state: State, keepers: Keepers, unreachable: UnreachableOwners) -> None:
         super().__init__(state)
@@ -34,7 +34,7 @@ class RelayedClaims(Component):
     # --- requests ---------------------------------------------------------------------------------
 
     def on_claims_requested(self, peer: Peer, now: float) -> None:
-        """Send a new peer the claims of unreachable owners, and its own if it may have lost its store."""
+        """Send a new peer the block claims of unreachable owners, and its own if it may have lost its lease store."""
         if now - self._replied_at.get(peer.address, -math.inf) < REPLY_PAUSE_S:
             return
         has_forgotten = peer.claimed_until > now and peer.claims_at < peer.restarted_at
@@ -51,23 +51,23 @@ class RelayedClaims(Component):
         self.send(list(islice(filter(is_new, self._table.known.values()), MAX_REPORTED)), peer, now)
 
     def on_inquired(self, indices: Iterable[int], peer: Peer, now: float) -> None:
-        """Send a peer the known claims of the blocks that it inquires, as it may not reach their owners."""
+        """Send a peer the known claims of the blocks that it wants to claim, as it may not reach their owners."""
         blocks = (self._table.get(index) for index in indices)
         self.send([block for block in blocks if block is not None and self._must_relay(peer, block, now)], peer, now)
 
     def _must_relay(self, peer: Peer, block: Block, now: float) -> bool:
-        """Return whether this node is responsible for relaying a block's claim to a peer."""
+        """Return whether this node is responsible for relaying an address block's claim to a peer."""
         is_owned = block.state is BlockState.CLAIMED and self._unreachable.may_still_own(block)
         return is_owned and self._keepers.is_relay_for(block.index, peer, now)
 
     def on_rival(self, block: Block, peer: Peer, now: float) -> None:
-        """Send the existing claim of a block to a second claimant, since the two may not reach each other."""
+        """Send the existing claim of an address block to a second claimant, since the two may not reach each other."""
         owner = self._peers.get(block.owner_address)
         if owner is not None and not owner.has_left and self._must_relay(peer, block, now):
             self.send([block], peer, now)
 
     def answer_for(self, address: int, xid: int, chaddr: bytes, peer: Peer, now: float) -> None:
-        """Answer a request about a third node's address with a REDIRECT, or with its claim if it is unreachable."""
+        """Refer a peer to the third node that owns an address, or relay its block claim if it is unreachable."""
         block = self._table.get(self._context.pool.index_of(address))
         if block is not None and block.state is BlockState.CLAIMED and self._unreachable.is_silent(block, now):
             self.send([block], peer, now)
@@ -75,7 +75,7 @@ class RelayedClaims(Component):
             self.redirect(address, xid, chaddr, peer)
 
     def redirect(self, address: int, xid: int, chaddr: bytes, peer: Peer) -> bool:
-        """Send a peer a REDIRECT to the owner of ``address``. Returns False if that is not possible."""
+        """Refer a peer to the owner of ``address`` (REDIRECT). Returns False if that is not possible."""
         block = self._table.get(self._context.pool.index_of(address))
         if block is None or block.state is not BlockState.CLAIMED or not peer.can(CAN_REDIRECT):
             return False
@@ -87,12 +87,12 @@ class RelayedClaims(Component):
     # --- replies ----------------------------------------------------------------------------------
 
     def send(self, blocks: Iterable[Block], peer: Peer, now: float) -> None:
-        """Send a peer the owners and remaining claim lifetimes of these blocks."""
+        """Send a peer the owners and remaining claim lifetimes of these address blocks."""
         if self._context.has(Remedy.GUARDIAN):
             send_claims(self._context, peer, [self._claim(block, peer, now) for block in blocks])
 
     def _claim(self, block: Block, peer: Peer, now: float) -> HeardClaim:
-        """Build the relayed claim of a block. An orphan's former owner is named only to that owner.
+        """Build the relayed claim of an address block. An orphan's former owner is named only to that owner.
 
         The time is rounded down, so that relaying a claim back and forth cannot extend it.
         """

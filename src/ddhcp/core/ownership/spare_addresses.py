@@ -1,4 +1,4 @@
-"""Decide how many blocks to claim for a zone, and when: for the spares, the waiting clients and the forecast."""
+"""Decide when and how many address blocks to claim, for spare addresses, waiting clients and forecast demand."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ MAX_WAIT_S: Final = 60.0  # the longest back-off
 
 
 class SpareAddresses(Component):
-    """Forecasts the demand in one zone, and limits the rate of claims.
+    """Forecasts the address demand in one zone (group of address ranges), and limits the rate of block claims.
 
     A claim takes up to the tentative timeout, so the forecast is the number of clients that came in about that time. It
     decays, and blocks that stay unused are given up. ``retry_at``: when to call :meth:`missing_blocks` again, infinity
@@ -62,7 +62,7 @@ class SpareAddresses(Component):
         return self._context.config.spare_leases + waiting + min(most, forecast)
 
     def missing_blocks(self, waiting: int, now: float) -> int:
-        """Return how many blocks to begin claiming now."""
+        """Return how many address blocks to begin claiming now."""
         missing = self.needed(waiting, now) - self._leases.free_in_zone(self._zone)
         self.retry_at = math.inf
         if missing <= 0:
@@ -81,14 +81,14 @@ class SpareAddresses(Component):
         return 0
 
     def _under_way(self, waiting: int, now: float) -> int:
-        """Count the zone's blocks that are being claimed, except those that waiting clients cannot count on."""
+        """Count a range group's blocks that are being claimed, except those that waiting clients cannot count on."""
         return sum(
             self._leases.plan.is_useful(block.index, self._zone) and not (waiting > 0 and is_late(block, now))
             for block in self._table.claiming.values()
         )
 
     def _ration(self, now: float) -> int:
-        """Return how many claims the token bucket allows: one node's demand must not empty the pool at once."""
+        """Return how many block claims the token bucket allows: one node's demand must not empty the pool at once."""
         most = float(self._context.config.max_new_blocks_per_min)
         self._tokens = min(most, self._tokens + (now - self._tokens_at) * most / SECONDS_PER_MINUTE)
         self._tokens_at = now
@@ -98,7 +98,7 @@ class SpareAddresses(Component):
         return int(self._tokens)
 
     def note_begun(self, blocks: int, wanted: int, waiting: int, now: float) -> None:
-        """Record that claims of so many of the wanted blocks have begun, and back off if they are too few."""
+        """Record how many of the wanted address block claims have begun, and back off if they are too few."""
         self._tokens -= blocks
         self._not_before = max(self._not_before, now + (BATCH_S if blocks == wanted else LOOK_AGAIN_AFTER_S))
         if blocks < wanted:
@@ -110,7 +110,7 @@ class SpareAddresses(Component):
         return self._not_before if waiting else max(self._not_before, self._spares_not_before)
 
     def note_in_vain(self, now: float) -> None:
-        """Back off exponentially after a failed or lost claim. Claims for waiting clients are exempt."""
+        """Back off exponentially after a failed or lost address block claim. Claims for waiting clients are exempt."""
         if now == self._failed_at:
             return  # several blocks at once count as one
         self._failures = min(self._failures + 1, 16) if now - self._failed_at < FORGIVEN_AFTER_S else 0

@@ -1,4 +1,4 @@
-"""Estimate how long a block stays in use when its owner is down or beyond a partition."""
+"""Estimate how long an address block stays in use when its owner is down or beyond a partition."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from .claim_lifetime import CLAIM_MARGIN_S
 
 
 class UnreachableOwners(Component):
-    """Evaluates foreign blocks by the time and content of their owners' last announcements."""
+    """Evaluates peer-owned address blocks by the time and content of their owners' last announcements."""
 
     def is_missing(self, block: Block, now: float) -> bool:
-        """Return whether a block's owner has missed its refresh while its claims are still valid."""
+        """Return whether an address block's owner has missed a claim refresh while its claims are still valid."""
         owner = self._peers.get(block.owner_address)
         return block.state is BlockState.CLAIMED and owner is not None and Peers.is_missing(owner, now)
 
     def is_silent(self, block: Block, now: float) -> bool:
-        """Return whether a block is orphaned, or its owner cannot be expected to defend its claim."""
+        """Return whether an address block's claim has expired, or its owner cannot be expected to defend its claim."""
         if block.state is BlockState.ORPHAN or self.is_missing(block, now):
             return True
         owner = self._peers.get(block.owner_address)
@@ -37,7 +37,7 @@ class UnreachableOwners(Component):
         return (block.is_relayed or block.is_overdue) and not self.may_still_own(block)
 
     def leases_end_at(self, block: Block) -> float:
-        """Return when the last lease in a foreign block can end.
+        """Return when the last lease in a peer-owned address block can end.
 
         A classic owner may have granted one just before its next refresh was due, so this can be after claim expiry.
         """
@@ -46,7 +46,7 @@ class UnreachableOwners(Component):
         return block.promised_until + (max(0.0, left_s) if self._context.has(Remedy.QUARANTINE) else 0.0)
 
     def active_until(self, block: Block, now: float) -> float:
-        """Return until when a block's owner may allocate from it beyond a partition; 0 if it cannot."""
+        """Return until when an address block's owner may allocate from it beyond a partition; 0 if it cannot."""
         owner = self._peers.get(block.owner_address)
         if owner is None or not self._context.assumes_partition or not Peers.may_be_ddhcp(owner, now):
             return 0.0
@@ -60,6 +60,6 @@ class UnreachableOwners(Component):
         return until if owner.heard_at == -math.inf else min(until, owner.heard_at + claim_lifetime_s)
 
     def owned_until(self, block: Block, now: float) -> float:
-        """Return until when a foreign block may be in use. Relayed claims get no allowance, which would add up."""
+        """Return until when a peer-owned block may be in use. Relayed claims get no allowance, which would add up."""
         until = self.leases_end_at(block)
         return until if block.is_relayed else max(until, self.active_until(block, now))

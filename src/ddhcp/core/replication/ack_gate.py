@@ -52,7 +52,7 @@ class AckGate(Component):
         self._waiting[address] = _Waiting(self._leases.generation(address), lease_s, reply, until)
 
     def on_stored(self, event: RecordsStored, now: float) -> None:
-        """Handle a member's acknowledgement of records."""
+        """Handle a replica set member's acknowledgement of lease records."""
         for section in event.sections:
             replicas = self._replica_sets.get(self._context.pool.index_of(section.first))
             if replicas is None or not replicas.has_live(event.member):
@@ -90,10 +90,10 @@ class AckGate(Component):
             waiting.reply(lease_s, now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to send the ACKs that wait for replication, infinity if never."""
         return next(iter(self._waiting.values())).until if self._waiting else math.inf
 
     def run(self, now: float) -> None:
-        """Reply to the clients that have waited long enough; to all if the node stops."""
+        """Reply to the clients that have waited long enough for replication; to all if the node stops."""
         while self._waiting and (self.deadline() <= now or self._context.stopping):
             self._reply(next(iter(self._waiting)), now)

@@ -1,4 +1,4 @@
-"""Free an address once all members have agreed that its binding is over.
+"""Free an address once all replica set members have agreed that its binding is over.
 
 Any member may renew a binding, so none can tell alone that it has ended. One proposes the end. Each of the others
 promises durably not to renew that generation, and reports how long its grants still run. The proposer is not bound
@@ -23,7 +23,7 @@ from .publisher import REAFFIRM, REASSIGN, Publisher
 
 
 class Agreement(Component):
-    """Both sides of the agreement. ``Lease.agreed_by`` is not None while this node proposes."""
+    """Lets replicas agree that a binding has ended. ``Lease.agreed_by`` is not None while this node proposes."""
 
     def __init__(self, state: State, publisher: Publisher) -> None:
         super().__init__(state)
@@ -31,14 +31,14 @@ class Agreement(Component):
         self._retry: Timers[int] = Timers()  # by block
 
     def suspend(self, lease: Lease, how: str) -> None:
-        """End a lease at this node. The address stays its client's while a grant can run."""
+        """End a lease at this node. The address stays its client's while a granted lease can run."""
         if lease.state is LEASED:
             self._publisher.report_end(lease, how)
             lease_s = lease.granted_s or lease.term_s
             self._leases.keep(lease, lease.expires_at + with_margin_s(lease_s) - lease_s)
 
     def advance(self, lease: Lease, now: float) -> None:
-        """Take the next step towards freeing the address of a kept or declined binding."""
+        """Take the next step towards freeing the address of an ended or declined binding."""
         is_released = lease.released_at is not None and lease.released_at >= lease.granted_at
         if lease.expires_at > now and not is_released:
             return
@@ -60,7 +60,7 @@ class Agreement(Component):
             self._publisher.send(lease.address, now)
 
     def _unknown_grants_end_at(self, lease: Lease, replicas: ReplicaSet) -> float:
-        """Return until when a grant can run that a member made before it went down or lost its disk."""
+        """Return until when a lease can run that a replica granted before it went down or lost its disk."""
         if replicas.lost_at == -math.inf or (
             lease.since is not None and lease.since > replicas.lost_at + 2 * TRANSIT_S
         ):
@@ -84,7 +84,7 @@ class Agreement(Component):
             self._replica_sets.to_review[replicas.index] = None
 
     def on_proposal(self, lease: Lease, record: AddressRecord) -> None:
-        """Agree to end a binding, unless it runs here and its client has not released it."""
+        """Accept a replica's proposal to end a binding, unless it runs here and its client has not released it."""
         if lease.has_agreed or (lease.state is LEASED and not record.flags & wire.IS_RELEASED):
             return
         self.suspend(lease, "released")
@@ -92,7 +92,7 @@ class Agreement(Component):
         self._publisher.save(lease.address)
 
     def on_agreed(self, lease: Lease, record: AddressRecord, member: bytes, now: float) -> None:
-        """Count a member's agreement, or void it if the client is still there."""
+        """Count a replica set member's agreement to end a binding, or void it if the client is still there."""
         if lease.state is LEASED:
             self.cancel(lease, now)
             return
@@ -104,22 +104,22 @@ class Agreement(Component):
             self.advance(lease, now)
 
     def cancel(self, lease: Lease, now: float) -> None:
-        """Withdraw a proposal, and let the members that agreed renew again."""
+        """Withdraw a proposal to end a binding, and let the replica set members that agreed renew again."""
         lease.agreed_by = lease.released_at = None
         if not lease.has_agreed:
             self._publisher.publish(lease.address, REAFFIRM, now)
 
     def review(self, index: int, now: float) -> None:
-        """Advance all ended bindings of a block."""
+        """Take the next step towards freeing the addresses of all ended bindings of a block."""
         for lease in self._leases.in_block(index):
             if lease.state is KEPT or lease.state is DECLINED:
                 self.advance(lease, now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to free the addresses of ended bindings, infinity if never."""
         return self._retry.next_at()
 
     def run(self, now: float) -> None:
-        """Advance the bindings that waited for a lost member's grants to end."""
+        """Continue freeing the addresses that waited for a lost replica's leases to expire."""
         while (index := self._retry.pop(now)) is not None:
             self.review(index, now)

@@ -1,4 +1,4 @@
-"""The state of the ordered, acknowledged stream between this node and one peer."""
+"""The state of the ordered, acknowledged replication stream between this node and one peer."""
 
 from __future__ import annotations
 
@@ -14,7 +14,9 @@ ROUND_TRIP_STEP_S: Final = 0.5
 
 
 class Update:
-    """What a peer has yet to be sent about one block. Records are read when they leave, so changes coalesce.
+    """The lease changes yet to be sent to a peer about one address block.
+
+    Records are read when they leave, so changes coalesce.
 
     ``asks``: request a comparison. ``answers``: the comparison that is complete once all ``addresses`` have left.
     ``gone_epoch``: report that this node does not store the block with that epoch.
@@ -30,7 +32,7 @@ class Update:
 
 
 class Channel:
-    """Both directions of a stream.
+    """Both directions of a replication stream.
 
     Sending: ``updates`` by block; ``renewed`` addresses, which wait until ``renewals_at``; ``in_flight`` segments,
     numbered from ``base``, sent ``attempts`` times, last at ``sent_at``. Receiving: all up to ``received`` have arrived
@@ -57,14 +59,14 @@ class Channel:
         self._early: dict[int, list[BlockSection]] = {}
 
     def update(self, index: int) -> Update:
-        """Return the pending update of a block, creating it if necessary."""
+        """Return the pending replication update of an address block, creating it if necessary."""
         update = self.updates.get(index)
         if update is None:
             update = self.updates[index] = Update()
         return update
 
     def take_in_flight(self, up_to: int) -> list[BlockSection]:
-        """Remove the segments up to that number, and return their sections."""
+        """Remove the sent replication segments up to that number, and return their per-block sections."""
         sections: list[BlockSection] = []
         while self.in_flight and self.base <= up_to:
             sections += self.in_flight.popleft()
@@ -72,18 +74,18 @@ class Channel:
         return sections
 
     def note_acknowledged(self, now: float) -> None:
-        """Update the round-trip estimate. It rises slowly, since a long wait may be due to loss."""
+        """Update a peer's round-trip estimate. It rises slowly, since a long wait may be due to loss."""
         self.round_trip_s = min(now - self.waiting_since, self.round_trip_s + ROUND_TRIP_STEP_S)
         self.waiting_since = now
 
     def restart(self, incarnation: bytes, now: float) -> None:
-        """Expect a new stream from a peer that has restarted."""
+        """Expect a new replication stream from a peer that has restarted."""
         self.former_incarnation, self.incarnation, self.restarted_at = self.incarnation, incarnation, now
         self.seen, self.received = max(self.seen, self.sequence), 0
         self._early.clear()
 
     def accept(self, message: Sync) -> list[BlockSection]:
-        """Take a segment, and return the sections that are now in order."""
+        """Accept a replication segment, and return the per-block sections that are now in sequence."""
         if message.base > self.received + 1:  # the sender has abandoned earlier segments
             self.received = message.base - 1
             self._early = {number: early for number, early in self._early.items() if number > self.received}

@@ -1,4 +1,4 @@
-"""Send and acknowledge SYNC segments, with retransmission and heartbeats.
+"""Send and acknowledge lease replication (SYNC) segments, with retransmission and heartbeats.
 
 Every segment leaves after the commit of what preceded it. An acknowledgement therefore means "stored", and no peer
 learns of a record that this node could forget in a crash.
@@ -34,7 +34,7 @@ _MAX_NUMBER: Final = 1 << 62
 
 
 class Channels(Component):
-    """The streams to all partners and fellow members. Maintains ``Peer.is_unreachable``."""
+    """The replication streams to all failover partners and replicas. Maintains ``Peer.is_unreachable``."""
 
     def __init__(self, state: State, encoder: Encoder, data_loss: DataLoss) -> None:
         super().__init__(state)
@@ -45,11 +45,11 @@ class Channels(Component):
         self._next_base = 1  # above all numbers of closed channels, which their peers may remember
 
     def all(self) -> Collection[Channel]:
-        """Return all channels."""
+        """Return all lease replication channels."""
         return self._channels.values()
 
     def to(self, peer: Peer, now: float) -> Channel:
-        """Return the channel to a peer, opening it if necessary."""
+        """Return the lease replication channel to a peer, opening it if necessary."""
         channel = self._channels.get(peer.address)
         if channel is None:
             channel = self._channels[peer.address] = Channel(self._peers.pin(peer.address), self._next_base, now)
@@ -57,7 +57,7 @@ class Channels(Component):
         return channel
 
     def has_room(self) -> bool:
-        """Return whether more channels may be opened, after closing unused ones if necessary."""
+        """Return whether more lease replication channels may be opened, after closing unused ones if necessary."""
         if len(self._channels) >= MAX_CHANNELS:
             for channel in [each for each in self._channels.values() if not self.is_watched(each.peer)]:
                 self._next_base = max(self._next_base, channel.base + WINDOW)
@@ -67,18 +67,18 @@ class Channels(Component):
         return len(self._channels) < MAX_CHANNELS
 
     def is_watched(self, peer: Peer) -> bool:
-        """Return whether a peer is a partner or shares a replica set with this node."""
+        """Return whether a peer is a failover partner or shares a replica set with this node."""
         return bool(peer.partner_address) or bool(self._replica_sets.shared_with(peer.address))
 
     def update(self, peer: Peer, index: int, now: float) -> Update:
-        """Schedule a section about a block for the next wake-up, so that a batch of requests shares segments."""
+        """Queue a block's replication update for the next wake-up, so that a batch of requests shares packets."""
         channel = self.to(peer, now)
         if not channel.updates and not peer.is_unreachable:
             self._schedule(channel, now)
         return channel.update(index)
 
     def send_later(self, peer: Peer, address: int, within_s: float, now: float) -> None:
-        """Schedule the record of a renewed lease."""
+        """Schedule the replication of a renewed lease."""
         channel = self.to(peer, now)
         channel.renewed[address] = None
         if now + within_s < channel.renewals_at:
@@ -86,17 +86,17 @@ class Channels(Component):
             self._schedule(channel, channel.renewals_at)
 
     def flush(self, now: float) -> None:
-        """Send all renewals at once."""
+        """Send all queued lease renewals to the replicas at once."""
         for channel in self._channels.values():
             self._queue_renewals(channel)
             self._schedule(channel, now)
 
     def is_idle(self) -> bool:
-        """Return whether all reachable peers have acknowledged everything."""
+        """Return whether all reachable peers have acknowledged all replicated lease records."""
         return not any((x.updates or x.in_flight) and not x.peer.is_unreachable for x in self._channels.values())
 
     def lag(self) -> int:
-        """Return how many records wait to be sent or acknowledged."""
+        """Return how many lease records wait to be sent or acknowledged."""
         count = 0
         for channel in self._channels.values():
             count += len(channel.renewed) + sum(len(update.addresses) for update in channel.updates.values())
@@ -106,7 +106,7 @@ class Channels(Component):
     # --- reachability -----------------------------------------------------------------------------
 
     def on_hello(self, peer: Peer, now: float) -> None:
-        """Take note of a peer that has restarted or stops."""
+        """Update the replication channel of a peer that has restarted or stops."""
         channel = self._channels.get(peer.address)
         if channel is not None and self._is_current(channel, peer.incarnation, now) and peer.has_left:
             self._set_unreachable(channel, now)
@@ -116,14 +116,14 @@ class Channels(Component):
         self._schedule(self.to(peer, now), now)
 
     def reconnect(self, now: float) -> None:
-        """Give all peers the full time to answer, as this node has been away."""
+        """Give all peers the full time to acknowledge replication, as this node has been away."""
         for channel in self._channels.values():
             if self._replica_sets.shared_with(channel.peer.address) and not channel.peer.has_left:
                 self._requeue(channel, now)
                 channel.peer.is_unreachable = False
 
     def _is_current(self, channel: Channel, incarnation: bytes, now: float) -> bool:
-        """Follow a peer's restart. Returns False for a late message of its former incarnation."""
+        """Track a peer's restart. Returns False for a late message from before the restart."""
         if incarnation == channel.incarnation:
             return True
         if incarnation == channel.former_incarnation and now < channel.restarted_at + 2 * TRANSIT_S:
@@ -147,7 +147,7 @@ class Channels(Component):
             self._context.internal_events.append(PeerChanged(peer))
 
     def _requeue(self, channel: Channel, now: float) -> None:
-        """Abandon the segments in flight, whose durations become stale, and queue their content again."""
+        """Abandon unacknowledged replication segments, whose durations become stale, and queue their content again."""
         for section in channel.take_in_flight(channel.base + WINDOW):
             update = channel.update(self._context.pool.index_of(section.first))
             update.addresses.update((record.address, None) for record in section.records)
@@ -161,7 +161,7 @@ class Channels(Component):
     # --- receiving --------------------------------------------------------------------------------
 
     def receive(self, message: Sync, peer: Peer, now: float) -> list[BlockSection]:
-        """Process the head of a segment, and return the sections to apply."""
+        """Process the header of a replication segment, and return the per-block sections to apply."""
         if message.acknowledged > _MAX_NUMBER or not (peer.address in self._channels or self.has_room()):
             self._context.count("swarm.drop.replica-refused")
             return []
@@ -198,7 +198,7 @@ class Channels(Component):
     # --- sending ----------------------------------------------------------------------------------
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to send replication messages, infinity if never."""
         return self._due.next_at()
 
     def _schedule(self, channel: Channel, at: float) -> None:
@@ -206,7 +206,7 @@ class Channels(Component):
             self._due.set(channel.peer.address, at)
 
     def run(self, now: float) -> None:
-        """Send what is due."""
+        """Send the replication segments, acknowledgements and heartbeats that are due."""
         while (address := self._due.pop(now)) is not None:
             channel = self._channels[address]
             if now >= channel.renewals_at:
@@ -236,7 +236,7 @@ class Channels(Component):
                 self._send(channel, channel.base + len(channel.in_flight) - 1, sections, now)
 
     def _timeout_at(self, channel: Channel) -> float:
-        """Return when to retransmit, or to probe an idle peer."""
+        """Return when to retransmit replication segments, or to probe an idle peer."""
         peer, context = channel.peer, self._context
         if not peer.is_unreachable and channel.in_flight:
             delay_s = RETRY_DELAYS_S[channel.attempts]

@@ -1,4 +1,4 @@
-"""Detect that this node's store was lost or rolled back, and rejoin the replica sets accordingly."""
+"""Detect that this node's lease store was lost or rolled back, and rejoin the replica sets accordingly."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ RELEARNING_S: Final = 60.0  # blocks that arrive this soon after a loss may have
 
 
 class DataLoss(Component):
-    """Keeps a durable commit sequence. A peer that has seen a higher one than the store held reveals the loss."""
+    """Detects a lost or rolled-back lease store: a peer has seen a higher commit sequence number than it holds."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -25,20 +25,20 @@ class DataLoss(Component):
         self._has_written = True
 
     def restore(self, node: StoredNode) -> None:
-        """Resume the stored sequence."""
+        """Resume the stored commit sequence number, by which a rolled-back lease store is detected."""
         self._sequence = self._started_with = node.sequence
 
     def row(self) -> SaveNode:
-        """Return the effect that persists this node's identity and sequence."""
+        """Return the lease store write that persists this node's identity and commit sequence number."""
         context = self._context
         return SaveNode(StoredNode(context.address, context.node_id, self._sequence, context.has_partner))
 
     def note_written(self) -> None:
-        """Record that a lease was written."""
+        """Record that a lease was written to the lease store."""
         self._has_written = True
 
     def sequence(self, now: float) -> int:
-        """Return the sequence for a message that leaves after the next commit."""
+        """Return the commit sequence number for a peer message that leaves after the next commit."""
         if self._has_written and now >= self._advanced_at + ADVANCE_EVERY_S:
             self._sequence = min(MAX_UINT32, self._sequence + 1)
             self._has_written, self._advanced_at = False, now
@@ -46,7 +46,7 @@ class DataLoss(Component):
         return self._sequence
 
     def check(self, seen: int, now: float) -> None:
-        """Compare the store with the sequence that a peer saw before this node started."""
+        """Detect a rolled-back lease store from the commit sequence number that a peer saw before this start."""
         if seen <= self._started_with:
             return
         self._started_with, self._sequence = seen, max(seen, self._sequence)
@@ -54,7 +54,7 @@ class DataLoss(Component):
         self.recover(now)
 
     def is_relearning(self, now: float) -> bool:
-        """Return whether a loss was detected a moment ago."""
+        """Return whether a loss or rollback of the lease store was detected a moment ago."""
         return now < self._detected_at + RELEARNING_S
 
     def recover(self, now: float) -> None:

@@ -1,4 +1,4 @@
-"""Persist changed lease records, and queue them for the other members."""
+"""Persist changed lease records, and queue them for the other replica set members."""
 
 from __future__ import annotations
 
@@ -35,24 +35,24 @@ class Publisher(Component):
         self._data_loss = data_loss
 
     def save(self, address: int) -> None:
-        """Persist the record of an address."""
+        """Persist the lease record of an address."""
         self._data_loss.note_written()
         self._context.effects.append(SaveLease(self._leases.row(address)))
 
     def send(self, address: int, now: float) -> None:
-        """Send the record of an address to all live members."""
+        """Send the lease record of an address to all live replica set members."""
         replicas = self._replica_sets.at(address)
         for peer in replicas.peers:
             self._channels.update(peer, replicas.index, now).addresses[address] = None
 
     def send_renewal(self, lease: Lease, now: float) -> None:
-        """Send a later expiry to all live members, without hurry."""
+        """Queue a renewed lease's later expiry for all live replicas, to be sent with a delay."""
         for peer in self._replica_sets.at(lease.address).peers:
             delay_s = max(MIN_RENEWAL_DELAY_S, min(MAX_RENEWAL_DELAY_S, RENEWAL_DELAY * (lease.expires_at - now)))
             self._channels.send_later(peer, lease.address, delay_s, now)
 
     def publish(self, address: int, step: int, now: float, allocator: bytes | None = None) -> None:
-        """Make the present state of an address a new generation, optionally with another allocator."""
+        """Store and replicate a new version of an address's record, optionally changing which node may assign it."""
         leases = self._leases
         allocator = leases.allocator(address) if allocator is None else allocator
         leases.set_version(address, leases.generation(address) + step, allocator)
@@ -60,7 +60,7 @@ class Publisher(Component):
         self.send(address, now)
 
     def send_sets(self, now: float) -> None:
-        """Send changed replica sets, and ask for the comparisons that have begun."""
+        """Send changed replica sets to their members, and request the pending comparisons of lease records."""
         sets = self._replica_sets
         for index in sets.to_send | sets.to_compare:
             replicas = sets.get(index)

@@ -29,7 +29,7 @@ MAX_REGISTERED: Final = 65536  # entries per table, about 10 MB; the oldest are 
 
 
 class ClientDirectory(Component):
-    """Registers this node's leases with their registrars, and stores the registrations of peers."""
+    """The distributed directory of client addresses: registers this node's leases, and stores peers' entries."""
 
     def __init__(self, state: State, placement: Placement) -> None:
         super().__init__(state)
@@ -46,7 +46,7 @@ class ClientDirectory(Component):
         return self._context.has_carrier and not self._peers.are_all_partners(self._context.config.replicas)
 
     def of(self, chaddr: bytes, now: float) -> tuple[bytes, ...]:
-        """Return the nodes that store a client's directory entry, which may include this one."""
+        """Return the nodes that store a client's entry in the distributed address directory, possibly this one."""
 
         def is_alive(address: bytes) -> bool:
             peer = self._peers.get(address)
@@ -56,7 +56,7 @@ class ClientDirectory(Component):
         return self._placement.first_before(zlib.crc32(chaddr), REGISTRARS, is_alive, now)
 
     def to_ask(self, registrars: Sequence[bytes], now: float) -> list[Peer]:
-        """Choose the registrars to query: one that has been up long enough, or all on a lossy link."""
+        """Choose the client directory nodes to query: one that has been up long enough, or all on a lossy link."""
         peers = [peer for address in registrars if (peer := self._peers.get(address)) is not None]
         # A change of the refresh interval looks like one loss.
         if any((peer.refreshes_lost - 1) * LOSSY > peer.refreshes for peer in peers):
@@ -67,11 +67,11 @@ class ClientDirectory(Component):
         return [peer for peer in peers if peer.address == best]
 
     def address_of(self, zone: int, chaddr: bytes) -> int | None:
-        """Return the registered address of a client in a zone, if any."""
+        """Return the client directory's address for a client in a zone (group of address ranges), if any."""
         return self._registry.get((zone, chaddr))
 
     def served_by(self, zone: int, chaddr: bytes, asking: bytes) -> bytes:
-        """Return the first node that queried an unregistered client, recording ``asking`` if there was none."""
+        """Return the first node that looked up a client missing from the directory; if none did, record ``asking``."""
         if not self._context.has(Remedy.REGISTRARS):
             return asking
         server = self._asking.get((zone, chaddr), asking)
@@ -79,11 +79,11 @@ class ClientDirectory(Component):
         return server
 
     def note_informed(self, chaddr: bytes, registrar: bytes) -> None:
-        """Record that a query has shown a registrar that this node serves a client."""
+        """Record that a query has shown a client directory node that this node serves a client."""
         remember(self._informed, chaddr, registrar, MAX_REGISTERED)
 
     def replan(self) -> None:
-        """Re-index the directory after the zones have changed."""
+        """Re-index the client directory after the zones (groups of address ranges) have changed."""
         plan = self._leases.plan
         registered = (((plan.zone_at(at) or 0, chaddr), at) for (_, chaddr), at in self._registry.items())
         self._registry = OrderedDict(registered)
@@ -95,7 +95,7 @@ class ClientDirectory(Component):
         self._asking.pop(key, None)
 
     def note(self, effects: Sequence[Effect], now: float) -> None:
-        """Register the leases that these effects grant or renew."""
+        """Register in the client directory the leases that these I/O actions grant or renew."""
         if not self.is_needed() or not self._context.has(Remedy.REGISTRARS):
             return
         for effect in list(effects):
@@ -105,7 +105,7 @@ class ClientDirectory(Component):
                     self._register_lease(lease, now)
 
     def on_peer_restarted(self) -> None:
-        """Have leases registered again, because a restarted peer has lost its directory."""
+        """Have leases registered again, because a restarted peer has lost its part of the client directory."""
         self._restarts += 1
 
     def _register_lease(self, lease: Lease, now: float) -> None:

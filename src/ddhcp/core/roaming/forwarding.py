@@ -41,7 +41,10 @@ NAMES: Final = {RENEWLEASE: "renewlease", LEASEACK: "leaseack", LEASENAK: "lease
 
 @dataclass(slots=True)
 class Forward:
-    """A forwarded REQUEST. ``owner``: b"" if unknown. ``likely_replicas``: the replicas that were also asked."""
+    """A REQUEST forwarded to a peer.
+
+    ``owner``: b"" if unknown. ``likely_replicas``: the replicas that were also asked.
+    """
 
     request: Message
     link: str
@@ -53,7 +56,7 @@ class Forward:
 
 
 class Forwarding(Component):
-    """Sends and retries RENEWLEASE messages, and reports each result as ``RenewalAnswered``."""
+    """Forwards REQUESTs to peers (RENEWLEASE) with retries, and reports each result as ``RenewalAnswered``."""
 
     def __init__(
         self,
@@ -84,7 +87,7 @@ class Forwarding(Component):
             self.pending.put(key, Forward(request, link, address, lease_s, owner), now)
 
     def ask_replicas(self, request: Message, link: str, address: int, lease_s: int, now: float) -> bool:
-        """Forward a REQUEST to the likely replicas of a block with no known owner. False if there are none."""
+        """Forward a REQUEST to the likely replicas of an address block with no known owner. False if there are none."""
         if not self._context.is_replicated or not self._context.has(Remedy.GUARDIAN) or self._learning.is_running:
             return False
         if not any(peer.can(STORES_REPLICAS) and not peer.has_left for peer in self._peers):
@@ -99,7 +102,7 @@ class Forwarding(Component):
     def _send_lease_message(
         self, command: int, to: bytes, request: Message, address: int, lease_s: int, attempt: int = 1
     ) -> None:
-        """Send a classic lease message, with the address in the byte order of the receiver."""
+        """Send a classic (ddhcpd) lease message, with the address in the byte order of the receiver."""
         peer = self._peers.get(to)
         order = peer.order if peer is not None else None
         pool = self._context.pool
@@ -143,7 +146,7 @@ class Forwarding(Component):
         self._context.count("swarm.forwards_unanswered")
 
     def on_answer(self, message: LeaseMessage, peer: Peer, now: float) -> None:
-        """Handle a LEASEACK or LEASENAK. A LEASENAK is accepted from the owner only."""
+        """Handle a peer's reply to a forwarded REQUEST. A refusal (LEASENAK) counts only from the address's owner."""
         forward = self.pending.get((message.xid, message.chaddr))
         is_replica = forward is not None and peer.address in forward.likely_replicas and message.command == LEASEACK
         if forward is None or not (forward.owner == peer.address or is_replica):
@@ -161,7 +164,7 @@ class Forwarding(Component):
         self._answered(forward, lease_s if message.command == LEASEACK else 0)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
-        """Resend a forwarded REQUEST to the node that a REDIRECT names. False if no request matches."""
+        """Resend a forwarded REQUEST to the node that a peer referral (REDIRECT) names. False if no request matches."""
         key = (message.xid, message.chaddr)
         forward = self.pending.get(key)
         if forward is None or forward.address != message.address:

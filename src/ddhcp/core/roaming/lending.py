@@ -27,7 +27,7 @@ HAS_NONE_S: Final = 10.0  # how long a peer without free addresses is skipped
 
 @dataclass(slots=True)
 class _Loan:
-    """A DISCOVER that waits for a borrowed address. ``lenders``: the peers that have not refused yet."""
+    """A DISCOVER that waits for a peer's free address. ``lenders``: the peers that have not refused yet."""
 
     request: Message
     link: str
@@ -37,7 +37,7 @@ class _Loan:
 
 
 class Lending(Component):
-    """Borrows and lends free addresses. A borrowed one is reported as ``ClientLocated``."""
+    """Borrows and lends free addresses between nodes. A borrowed one is reported as ``ClientLocated``."""
 
     def __init__(self, state: State, authority: Authority, granting: Granting) -> None:
         super().__init__(state)
@@ -67,17 +67,17 @@ class Lending(Component):
         return is_alive and address not in self._has_none_until
 
     def locate(self, request: Message, identity: bytes, zone: int, *, wants_any: bool = False) -> Locate:
-        """Build a LOCATE for a client's existing address in a zone or, with ``wants_any``, for a free one."""
+        """Build a peer query (LOCATE) for a client's existing address or, with ``wants_any``, for a free one."""
         near = self._leases.plan.address_in(zone) if zone or self._peers.other_homes else 0
         return Locate((WantedClient(request.xid, request.chaddr, identity),), wants_any, near)
 
     def _send(self, loan: _Loan, attempt: int, now: float) -> None:
-        """Ask the first lender, and all of them on a retry, so that usually only one holds an address."""
+        """Ask one peer to lend an address, and all candidates on a retry, so that usually only one sets one aside."""
         for lender in loan.lenders if attempt > 1 else loan.lenders[:1]:
             self._context.send_extension(lender, self.locate(loan.request, loan.identity, loan.zone, wants_any=True))
 
     def on_found(self, message: Found, peer: Peer, now: float) -> None:
-        """Handle a lender's reply: report the address, or try the next lender."""
+        """Handle a peer's reply to a request to borrow an address: report the address, or try the next peer."""
         key = (message.xid, message.chaddr)
         loan = self.pending.get(key)
         if loan is None or peer.address not in loan.lenders:
@@ -95,7 +95,7 @@ class Lending(Component):
                 self.pending.take(key)
 
     def lend(self, client: WantedClient, zone: int, now: float) -> int | None:
-        """Hold and return a free address for a peer's client. A repeated request gets the same address."""
+        """Set aside and return a free address for a peer's client. A repeated request gets the same address."""
         lease = self._leases.in_zone(zone, client.identity, client.chaddr)
         if lease is not None and lease.state is OFFERED:
             address: int | None = lease.address

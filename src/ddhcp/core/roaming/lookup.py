@@ -32,7 +32,7 @@ ASKED_ALL_PER_S: Final = 2.0  # rate limit of multicast lookups, which only vers
 
 @dataclass(slots=True)
 class _Query:
-    """A DISCOVER that waits for the result of a lookup.
+    """A DISCOVER that waits for the result of a lease lookup at peers.
 
     ``asked``: the peers whose replies are accepted.
     ``address``: the candidate that the first of them is to confirm; None while the directory is queried.
@@ -49,7 +49,10 @@ class _Query:
 
 
 class Lookup(Component):
-    """Sends and answers LOOKUP and LOCATE messages. Results are reported as ``ClientLocated``."""
+    """Sends and answers peer queries for a client's lease (LOOKUP, LOCATE).
+
+    Results are reported as ``ClientLocated``.
+    """
 
     def __init__(
         self,
@@ -74,7 +77,7 @@ class Lookup(Component):
     # --- requests ---------------------------------------------------------------------------------
 
     def known_addresses(self, request: Message, identity: bytes, zone: int, now: float) -> list[int]:
-        """Return a client's previous and requested addresses in its zone."""
+        """Return a client's previous and requested addresses in its zone (group of address ranges)."""
         lease, wanted = self._leases.in_zone(zone, identity, request.chaddr), request.requested_address
         found = [lease.address] if lease is not None and lease.state is not DECLINED else []
         return [*found, wanted] if wanted is not None and self._leases.plan.zone_at(wanted) == zone else found
@@ -107,7 +110,10 @@ class Lookup(Component):
         return True
 
     def _ask_registrars(self, query: _Query, now: float) -> bool:
-        """Query the client directory, locally if possible. Returns whether a request was sent."""
+        """Query the distributed directory of client addresses, locally if possible.
+
+        Returns whether a request was sent.
+        """
         if self.pending.is_full or not self._directory.is_needed():
             return False
         chaddr, own_address = query.request.chaddr, self._context.address
@@ -165,7 +171,7 @@ class Lookup(Component):
         self._resolve(query, None)
 
     def on_found(self, message: Found, peer: Peer, now: float) -> None:
-        """Handle a FOUND, the reply to a lookup or to a request to borrow an address."""
+        """Handle a peer's reply (FOUND) to a lease lookup or to a request to borrow an address."""
         if message.address not in self._context.pool:
             self._context.count("swarm.drop.outside-pool")
             return
@@ -189,7 +195,10 @@ class Lookup(Component):
             self._resolve(query, None)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
-        """Continue a lookup at the node that a REDIRECT names. Returns False if no lookup matches."""
+        """Continue a lease lookup at the node that a peer referral (REDIRECT) names.
+
+        Returns False if no lookup matches.
+        """
         key = (message.xid, message.chaddr)
         query = self.pending.get(key)
         if query is None or peer.address not in query.asked or query.address not in (None, message.address):
@@ -208,7 +217,7 @@ class Lookup(Component):
     # --- answering peers --------------------------------------------------------------------------
 
     def on_lookup(self, message: LookupMessage, peer: Peer, now: float) -> None:
-        """Handle a LOOKUP: report whether a client holds an address, or register it in the client directory."""
+        """Handle a peer's LOOKUP: report whether a client holds an address, or enter it in the client directory."""
         address, xid, chaddr = message.address, message.xid, message.chaddr
         if address not in self._context.pool:
             self._context.count("swarm.drop.outside-pool")
@@ -235,7 +244,7 @@ class Lookup(Component):
         return leases.is_available_to(address, message.identity, message.chaddr, is_matched_by_peer=True)
 
     def on_locate(self, message: Locate, peer: Peer, now: float, *, is_multicast: bool) -> None:
-        """Handle a LOCATE: report each client's lease, lend it an address, or redirect the sender."""
+        """Handle a peer's query (LOCATE): report each client's lease, lend it an address, or redirect the sender."""
         zone = self._leases.plan.zone_at(message.near) or 0 if message.near else 0
         for client in message.clients:
             held = [lease for lease in self._leases.all_of(client.identity, client.chaddr) if lease.state in HELD]
@@ -253,7 +262,7 @@ class Lookup(Component):
         return self._authority.node_for(address, now) == SELF
 
     def _send_found(self, peer: Peer, client: WantedClient, address: int | None, left_s: float) -> None:
-        """Send a FOUND with a client's address and remaining time, or a negative one if ``address`` is None."""
+        """Answer a peer's lease lookup with the client's address and time left; negative if ``address`` is None."""
         found = Found(False, self._context.pool.prefix, client.xid, client.chaddr, 0)
         if address is not None:
             found = Found(True, address, client.xid, client.chaddr, max(0, min(MAX_UINT32, math.ceil(left_s))))

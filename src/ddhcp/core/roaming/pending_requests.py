@@ -41,27 +41,27 @@ class PendingRequests(Generic[K, Q]):
 
     @property
     def is_full(self) -> bool:
-        """Whether the limit of pending requests is reached."""
+        """Whether the limit of pending requests to peers is reached."""
         return len(self._asked) >= self._limit
 
     def get(self, key: K) -> Q | None:
-        """Return the pending request with this key, if any."""
+        """Return the pending peer request with this identifier, if any."""
         asked = self._asked.get(key)
         return None if asked is None else asked[0]
 
     def put(self, key: K, query: Q, now: float, attempt: int = 1) -> None:
-        """Send a request and schedule its retries, replacing one with the same key. Check ``is_full`` first."""
+        """Send a peer request and schedule its retries, replacing one with the same key. Check ``is_full`` first."""
         self._asked[key] = (query, attempt)
         self._due.set(key, now + self._delays_s[attempt - 1])
         self._ask(query, attempt, now)
 
     def take(self, key: K) -> None:
-        """Remove a request and cancel its retries."""
+        """Remove a peer request and cancel its retries."""
         self._asked.pop(key, None)
         self._due.cancel(key)
 
     def run(self, now: float) -> None:
-        """Retransmit overdue requests, and give up those without attempts left."""
+        """Retransmit overdue requests to peers, and give up those without attempts left."""
         while (key := self._due.pop(now)) is not None:
             query, attempt = self._asked[key]
             if attempt < len(self._delays_s):
@@ -71,5 +71,5 @@ class PendingRequests(Generic[K, Q]):
                 self._give_up(query, now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to retransmit requests to peers, infinity if never."""
         return self._due.next_at()

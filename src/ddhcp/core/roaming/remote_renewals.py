@@ -54,7 +54,7 @@ class RemoteRenewals(Component):
         self._forwarding = forwarding
 
     def on_message(self, message: LeaseMessage, peer: Peer, now: float) -> None:
-        """Handle a RENEWLEASE, LEASEACK, LEASENAK or RELEASE from a peer."""
+        """Handle a peer's forwarded renewal (RENEWLEASE) or RELEASE, or its reply to one (LEASEACK, LEASENAK)."""
         self._context.count(f"direct.recv_{NAMES[message.command]}")
         if message.command in (LEASEACK, LEASENAK):
             self._forwarding.on_answer(message, peer, now)
@@ -77,7 +77,7 @@ class RemoteRenewals(Component):
             self._on_release(message, address, now)
 
     def _on_renew(self, message: LeaseMessage, address: int, peer: Peer, now: float) -> None:
-        """Answer a RENEWLEASE, or redirect its sender to the node that decides about the address."""
+        """Answer a forwarded renewal, or redirect its sender to the node that decides about the address."""
         index = self._context.pool.index_of(address)
         node = self._authority.node_for(address, now)
         if node == SELF:
@@ -141,7 +141,7 @@ class RemoteRenewals(Component):
         return key, "" if (is_free or self._authority.is_renewable(address)) and not is_refused else "not-available"
 
     def _on_release(self, message: LeaseMessage, address: int, now: float) -> None:
-        """End a lease whose RELEASE a classic node has forwarded."""
+        """End a lease whose RELEASE a classic (ddhcpd) node has forwarded."""
         lease = self._leases.at(address)
         if lease is None or lease.state is not LEASED or lease.chaddr != message.chaddr:
             self._context.count("swarm.drop.release-of-no-lease")
@@ -155,6 +155,6 @@ class RemoteRenewals(Component):
     def _answer(
         self, command: int, message: LeaseMessage, lease_s: int, peer: Peer, binding: int | None = None
     ) -> None:
-        """Send a LEASEACK or LEASENAK; if ``binding`` is given, only after that lease is persisted."""
+        """Accept or refuse a peer's forwarded renewal; if ``binding`` is given, only after that lease is persisted."""
         data = self._context.codec.lease_message(command, message.address_field, message.xid, lease_s, message.chaddr)
         self._context.unicast(data, peer.address, NAMES[command], binding is not None, binding)

@@ -26,7 +26,7 @@ class _Query:
 
 
 class Surrenders(Component):
-    """Retransmits SURRENDER messages until they are acknowledged, and handles those of peers."""
+    """Retransmits forwarded RELEASEs and DECLINEs (SURRENDER) until acknowledged, and handles those of peers."""
 
     def __init__(self, state: State, relayed: RelayedClaims, termination: Termination, forwarding: Forwarding) -> None:
         super().__init__(state)
@@ -38,12 +38,15 @@ class Surrenders(Component):
         )
 
     def release(self, request: Message, identity: bytes, owner: bytes, now: float) -> None:
-        """Forward a client's RELEASE to the owner of its address, by the classic protocol if necessary."""
+        """Forward a client's RELEASE to the owner of its address, by the classic (ddhcpd) protocol if necessary."""
         if not self.forward(Surrender(request.ciaddr, request.xid, request.chaddr, identity), owner, now):
             self._forwarding.forward_release(request, request.ciaddr, owner)
 
     def forward(self, message: Surrender, owner: bytes, now: float) -> bool:
-        """Send a SURRENDER to ``owner``. Returns False if that node does not support the message."""
+        """Send a forwarded RELEASE or DECLINE (SURRENDER) to ``owner``.
+
+        Returns False if that node does not support the message.
+        """
         peer = self._peers.get(owner)
         if peer is None or not peer.can(CAN_SURRENDER):
             return False
@@ -59,7 +62,7 @@ class Surrenders(Component):
         self._context.count("swarm.surrenders_unanswered")
 
     def on_ack(self, message: SurrenderAck, peer: Peer, now: float) -> None:
-        """Stop retransmitting an acknowledged SURRENDER."""
+        """Stop retransmitting a forwarded RELEASE or DECLINE (SURRENDER) that the peer has acknowledged."""
         key = (message.address, message.xid, message.chaddr)
         query = self.pending.get(key)
         if query is None or query.owner != peer.address:
@@ -68,7 +71,10 @@ class Surrenders(Component):
         self.pending.take(key)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
-        """Resend a SURRENDER to the node that a REDIRECT names. Returns False if none matches."""
+        """Resend a forwarded RELEASE or DECLINE (SURRENDER) to the node that a peer referral (REDIRECT) names.
+
+        Returns False if none matches.
+        """
         key = (message.address, message.xid, message.chaddr)
         query = self.pending.get(key)
         if query is None or query.owner != peer.address:

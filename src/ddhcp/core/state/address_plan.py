@@ -34,7 +34,7 @@ class Zone:
 
 
 class AddressPlan:
-    """Answers which zone an address is in and who may lease it.
+    """Answers which zone (group of address ranges) an address is in and who may lease it.
 
     Zones are numbered: the policy's subnets from 1, then ``networks`` (of client links), then class ranges. Zone 0 is
     the rest of ``prefix``, which is the pool's home prefix unless a reload changed ``network``. A link network around
@@ -97,7 +97,7 @@ class AddressPlan:
                 self.zones.append(Zone(network, self.zones[network].subnet, tuple(found), (client_class.name,)))
 
     def _make_segments(self) -> list[tuple[int, int, int]]:
-        """Assign each address to one zone: class ranges take precedence over subnets, and those over zone 0."""
+        """Assign each address to one range group: a class's ranges first, then a subnet, then the rest of the pool."""
         segments: list[tuple[int, int, int]] = []
         for number, zone in enumerate(self.zones):
             if zone.network != number:
@@ -128,23 +128,23 @@ class AddressPlan:
         return AddressSet([gap for first, last in self.configured_spans(zone) for gap in routers.gaps(first, last)])
 
     def configured_spans(self, zone: int) -> list[Span]:
-        """Return a zone's ranges as configured, without the network and broadcast addresses."""
+        """Return the configured address ranges of a subnet or class, without the network and broadcast addresses."""
         network, ranges = self.network_of(zone), self.zones[zone].ranges
         if not self.zones[zone].is_dynamic or network.prefix + 1 >= network.last:
             return []
         return (_as_set(ranges) if ranges else AddressSet([network.span])).within(network.prefix + 1, network.last - 1)
 
     def network_of(self, zone: int) -> Network:
-        """Return the network that a zone is in."""
+        """Return the network that a zone (group of address ranges) is in."""
         subnet = self.zones[zone].subnet
         return subnet.network if subnet is not None else self.prefix
 
     def subnet_zones(self) -> list[int]:
-        """Return the zones that stand for subnets, with zone 0 if it has addresses."""
+        """Return the zones (groups of address ranges) that are subnets, and zone 0, the pool's rest, if not empty."""
         return sorted({self.zones[zone].network for _, _, zone in self._segments})
 
     def longest_lease_s(self, zone: int, default_s: int) -> int:
-        """Return the longest lease that a client can get in a zone's subnet, given the default lease time."""
+        """Return the longest lease that a client can get in a range group's subnet, given the default lease time."""
         subnet = self.subnet(zone)
         profile = subnet.profile if subnet is not None else self._policy.everyone
         longest_s = max(
@@ -178,13 +178,13 @@ class AddressPlan:
         return sizes
 
     def changed_reservations(self, before: AddressPlan) -> set[int] | None:
-        """Return the addresses that only one of the two plans reserves; None if the plans differ in more than that."""
+        """Return the addresses that only one of the two address plans reserves; None if they differ in more."""
         if self.zones != before.zones or self._segments != before._segments or self.prefix != before.prefix:
             return None
         return (self._reserved.keys() ^ before._reserved.keys()) | (self._infrastructure ^ before._infrastructure)
 
     def zone_at(self, address: int) -> int | None:
-        """Return the zone of an address; None if it is in none."""
+        """Return the zone (group of address ranges) of an address; None if it is in none."""
         at = bisect_right(self._firsts, address) - 1
         if at < 0:
             return None
@@ -192,46 +192,46 @@ class AddressPlan:
         return zone if address <= last else None
 
     def zones_in(self, index: int) -> tuple[int, ...]:
-        """Return the zones that have addresses in block ``index``."""
+        """Return the zones (groups of address ranges) that have addresses in block ``index``."""
         first = self.pool.first_address(index)
         start = max(0, bisect_right(self._firsts, first) - 1)
         near = self._segments[start : bisect_right(self._firsts, first + self.pool.block_size - 1)]
         return tuple({zone: None for _, last, zone in near if last >= first})
 
     def dynamic_spans(self, zone: int) -> list[Span]:
-        """Return the spans from which a zone's dynamic addresses come, ascending."""
+        """Return the dynamic address ranges of a zone (a subnet, or a class's part of it), ascending."""
         return self._dynamic_spans[zone]
 
     def size_of(self, zone: int) -> int:
-        """Return the number of addresses in a zone for which :meth:`is_dynamic` holds."""
+        """Return the number of dynamically leasable addresses in a zone (group of address ranges)."""
         return self._sizes[zone]
 
     def blocks_of(self, zone: int) -> list[range]:
-        """Return the indices of the blocks with dynamic addresses of a zone."""
+        """Return the indices of the blocks with dynamic addresses of a zone (group of address ranges)."""
         return self.pool.blocks_in(self._dynamic_spans[zone])
 
     def address_in(self, zone: int) -> int:
-        """Return an address that identifies a zone to peers, whose zone numbers differ."""
+        """Return an address that identifies a zone (group of address ranges) to peers, whose zone numbers differ."""
         spans = self._dynamic_spans[zone]
         return spans[0][0] if spans else self.network_of(zone).prefix
 
     def is_useful(self, index: int, zone: int) -> bool:
-        """Return whether block ``index`` overlaps the dynamic spans of a zone."""
+        """Return whether block ``index`` overlaps the dynamic ranges of a zone (group of address ranges)."""
         first = self.pool.first_address(index)
         last = first + self.pool.block_size - 1
         return any(low <= last and first <= high for low, high in self._dynamic_spans[zone])
 
     def subnet(self, zone: int) -> Subnet | None:
-        """Return the subnet that a zone is in, if any."""
+        """Return the subnet that a zone (group of address ranges) is in, if any."""
         return self.zones[zone].subnet
 
     def network_at(self, address: int) -> int | None:
-        """Return the zone of the subnet that an address is in; None if it is in no zone."""
+        """Return the zone (group of address ranges) of the subnet that an address is in; None if it is in no zone."""
         zone = self.zone_at(address)
         return self.zones[zone].network if zone is not None else None
 
     def zones_of(self, network: int) -> list[int]:
-        """Return the zones of one subnet, class ranges first."""
+        """Return the zones (groups of address ranges) of one subnet, class ranges first."""
         return [*self._class_zones.get(network, ()), network]
 
     def reservation(self, address: int) -> Reservation | None:
@@ -243,7 +243,7 @@ class AddressPlan:
         return [address for address in self._excepted.get(index, ()) if address in self._reserved]
 
     def dynamic_addresses(self, index: int) -> dict[int, None]:
-        """Return the addresses of block ``index`` for which :meth:`is_dynamic` holds, ascending."""
+        """Return the dynamically leasable addresses of block ``index``, ascending."""
         first = self.pool.first_address(index)
         last = first + self.pool.block_size - 1
         free: dict[int, None] = {}
@@ -263,7 +263,7 @@ class AddressPlan:
         return address in self._dynamic
 
     def is_in_ranges(self, address: int) -> bool:
-        """Return whether ``address`` is in a dynamic span."""
+        """Return whether ``address`` is in a dynamic range."""
         return address in self._dynamic
 
     def _is_edge(self, address: int) -> bool:

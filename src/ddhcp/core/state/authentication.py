@@ -47,7 +47,7 @@ _ALL_SEEN = (1 << WINDOW) - 1
 
 @dataclass(slots=True)
 class _Held:
-    """A message that is buffered until its sender answers a challenge."""
+    """A peer message that is buffered until its sender answers an authentication challenge."""
 
     opened: Opened
     is_multicast: bool
@@ -73,7 +73,7 @@ class _Session:
     held: list[_Held] = field(default_factory=list)
 
     def accept(self, number: int) -> bool:
-        """Record a sequence number. Returns False if it is a duplicate or older than the window."""
+        """Record a peer message's sequence number. Returns False if it is a replay or below the anti-replay window."""
         ahead = number - self.highest
         if ahead > 0:
             self.seen = (self.seen << ahead | 1 << (ahead - 1)) & _ALL_SEEN if ahead <= WINDOW else 0
@@ -86,7 +86,7 @@ class _Session:
         return True
 
     def begin(self, epoch: bytes, number: int, floor: int) -> None:
-        """Adopt the epoch verified by message ``number``, and reject sequence numbers below ``floor``."""
+        """Accept the peer's run id verified by message ``number``, and reject sequence numbers below ``floor``."""
         if epoch != self.epoch:
             self.epoch, self.highest, self.seen = epoch, number, 0
         fresh = max(0, min(WINDOW, self.highest - floor))
@@ -133,26 +133,26 @@ class Authenticator:
         self._floor_at = 0.0
 
     def renew(self, ring: KeyRing) -> None:
-        """Switch to a new key ring. Has no effect on a node that started without keys."""
+        """Switch to new peer authentication keys. Has no effect on a node that started without keys."""
         if self._sealer is not None:
             self._sealer.renew(ring)
             self.is_mixed = ring.is_mixed
 
     def is_trusted(self, address: bytes) -> bool:
-        """Return whether the node at ``address`` has proved that it holds the key."""
+        """Return whether the node at ``address`` has proved that it holds the peer authentication key."""
         session = self._sessions.get(address)
         return session is not None and bool(session.epoch)
 
     def is_unauthenticated(self, address: bytes) -> bool:
-        """Return whether the node at ``address`` is unauthenticated, but accepted because of mixed mode."""
+        """Return whether the node at ``address`` is unauthenticated, but accepted because ``key-mode`` is "mixed"."""
         return self.is_mixed and not self.is_trusted(address)
 
     def forget(self, address: bytes) -> None:
-        """Discard the session of a peer that no longer uses the key."""
+        """Discard the anti-replay state of a peer that no longer uses the peer authentication key."""
         self._sessions.pop(address, None)
 
     def catch_up(self, now: float) -> None:
-        """Advance the timestamp and the freshness floor. Call this before handling each event."""
+        """Advance the anti-replay timestamp and oldest fresh sequence number. Call this before handling each event."""
         if self._sealer is None:
             return
         self._sealer.stamp = int(now) % MAX_STAMP + 1
@@ -162,21 +162,24 @@ class Authenticator:
             self._floor_at = now
 
     def invalidate_clock_offsets(self) -> None:
-        """Require a new challenge of every peer, because a clock stop has invalidated the clock offsets."""
+        """Require every peer to authenticate again, because a VM pause has invalidated the clock offsets."""
         for session in self._sessions.values():
             session.proved_at = -math.inf
 
     # --- sending --------------------------------------------------------------------------------
 
     def wrap_multicast(self, data: bytes) -> list[bytes]:
-        """Return the datagrams for a multicast. In mixed mode a plain copy follows the authenticated one."""
+        """Return the datagrams for an authenticated multicast to peers.
+
+        In mixed key mode a plain copy follows the authenticated one.
+        """
         if self._sealer is None:
             return [data]
         sealed = self._sealer.seal(data, self._own_address(), MULTICAST_GROUP)
         return [sealed, data] if self.is_mixed else [sealed]
 
     def wrap_unicast(self, data: bytes, destination: bytes) -> bytes:
-        """Return the datagram for a unicast, authenticated unless the peer has no key."""
+        """Return the datagram for a unicast, authenticated unless the peer has no swarm key."""
         if self._sealer is None or self.is_unauthenticated(destination):
             return data
         return self._sealer.seal(data, self._own_address(), destination)
@@ -184,7 +187,7 @@ class Authenticator:
     # --- receiving ------------------------------------------------------------------------------
 
     def incoming(self, data: bytes, source: bytes, is_multicast: bool, now: float) -> list[tuple[bytes, bool]]:
-        """Verify a datagram. Returns the (message, is_multicast) pairs to handle now, and counts drops."""
+        """Authenticate a peer's datagram. Returns the (message, is_multicast) pairs to handle now, and counts drops."""
         if self._sealer is None:
             return [(data, is_multicast)]
         if not is_sealed(data):
@@ -213,7 +216,10 @@ class Authenticator:
         return []
 
     def _session(self, source: bytes) -> _Session:
-        """Return or create a sender's session. Only messages with a valid tag get here and can fill the table."""
+        """Return or create a sender's anti-replay state.
+
+        Only messages with a valid authentication tag get here and can fill the table.
+        """
         session = self._sessions.get(source)
         if session is None:
             session = _Session()
@@ -233,7 +239,7 @@ class Authenticator:
     def _on_challenge(
         self, session: _Session, source: bytes, opened: Opened, is_recent: bool, now: float
     ) -> list[tuple[bytes, bool]]:
-        """Handle a challenge or response. An unverified challenger is challenged in return."""
+        """Handle a peer's authentication challenge or response. An unverified challenger is challenged in return."""
         challenge = _read_challenge(opened.data)
         if challenge is None:
             return []
@@ -246,7 +252,7 @@ class Authenticator:
     def _on_proof(
         self, session: _Session, source: bytes, opened: Opened, floor: int, now: float
     ) -> list[tuple[bytes, bool]]:
-        """Accept a valid challenge response, and return the buffered messages that are fresh."""
+        """Accept a peer's valid authentication response, and return the buffered messages that are fresh."""
         is_new = session.epoch != opened.epoch
         session.begin(opened.epoch, opened.number, floor)
         session.proved_at, session.ahead_s, session.nonce = now, now - opened.stamp, NO_NONCE
@@ -278,7 +284,7 @@ class Authenticator:
 
 
 def _lasts_s(stamp: int) -> float:
-    """Return how long a challenge response stays valid, which is shorter for senders without timestamps."""
+    """Return how long a peer's authentication response stays valid; shorter for senders without timestamps."""
     return PROOF_LASTS_S if stamp else UNSTAMPED_PROOF_LASTS_S
 
 

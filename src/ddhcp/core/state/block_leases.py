@@ -1,4 +1,4 @@
-"""The records of the addresses of one block."""
+"""The lease records of the addresses of one block."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from .subnet_leases import SubnetLeases
 
 
 class BlockLeases:
-    """One block of the lease table.
+    """One address block of the lease table.
 
     By offset from address ``first``: ``bindings``, ``generations`` (0 without a record) and ``allocators``.
     ``free``: the addresses that this node may allocate, least recently used first; ``free_elsewhere``: those of other
@@ -39,9 +39,9 @@ class BlockLeases:
         return range(self.first, self.first + len(self.bindings))
 
     def leases(self) -> list[Lease]:
-        """Return the latest bindings, of any state."""
+        """Return the latest bindings of the block's addresses, of any state."""
         return [lease for lease in self.bindings if lease is not None]
 
     def recorded(self) -> list[int]:
-        """Return the addresses that have a record."""
+        """Return the block's addresses that have a lease record."""
         return [self.first + offset for offset, generation in enumerate(self.generations) if generation]

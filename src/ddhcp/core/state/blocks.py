@@ -1,4 +1,4 @@
-"""The block table: block states, their transitions, and claim expiry."""
+"""The address block table: block states, their transitions, and claim expiry."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ MAX_FREED = 65536  # previously owned free blocks that are tracked; the oldest a
 
 
 class BlockState(enum.IntEnum):
-    """The state of a block at this node. Values up to 5 match those of ddhcpd.
+    """The state of an address block at this node. Values up to 5 match those of ddhcpd.
 
     ORPHAN: another node's claim has expired, and leases in the block may still run.
     """
@@ -41,12 +41,12 @@ class BlockState(enum.IntEnum):
 
     @property
     def classic(self) -> int:
-        """The state number shown by classic tools, with ORPHAN mapped to TENTATIVE."""
+        """The address block state number shown by classic (ddhcpd) tools, with ORPHAN mapped to TENTATIVE."""
         return int(BlockState.TENTATIVE if self is BlockState.ORPHAN else self)
 
 
 class BlockEvent(enum.Enum):
-    """An input of the block state machine. A "stronger" node wins a dispute with this one."""
+    """An input of the address block state machine. A "stronger" node wins a dispute with this one."""
 
     INQUIRED_BY_STRONGER = "INQUIRE from a stronger node"
     INQUIRED_BY_WEAKER = "INQUIRE from a weaker node"
@@ -134,7 +134,7 @@ _LAPSING = (BlockState.TENTATIVE, BlockState.CLAIMED, BlockState.OURS, BlockStat
 
 @dataclass(slots=True, eq=False)
 class Block:
-    """The state of one block that is not FREE.
+    """The state of one address block that is not FREE.
 
     ``expires_at``: when the state times out; for an own block, the claim expiry.
     ``owner_id``, ``owner_address``: zeros if unknown.
@@ -196,7 +196,7 @@ class Block:
 
     @property
     def certain_until(self) -> float:
-        """The earliest time at which a peer's claim can expire, allowing for message delay and clock drift."""
+        """The earliest time at which a peer's block claim can expire, allowing for message delay and clock drift."""
         transits = 2 if self.is_relayed else 1
         return (
             self.promised_until
@@ -207,7 +207,7 @@ class Block:
 
 
 class FreeBlocks:
-    """The set of FREE block indices: the blocks of ``pool`` that are not in ``taken``."""
+    """The set of FREE address block indices: the blocks of ``pool`` that are not in ``taken``."""
 
     __slots__ = ("_pool", "_taken")
 
@@ -222,16 +222,16 @@ class FreeBlocks:
         return index not in self._taken and self._pool.has_block(index)
 
     def discard(self, index: int) -> None:
-        """Mark a block as taken."""
+        """Mark an address block as taken."""
         if self._pool.has_block(index):
             self._taken.add(index)
 
     def add(self, index: int) -> None:
-        """Mark a block as free."""
+        """Mark an address block as free."""
         self._taken.discard(index)
 
     def sample(self, rng: random.Random, wanted: int, ranges: list[range]) -> list[int]:
-        """Draw up to ``wanted`` different free blocks from ``ranges``, and at least one if there is any."""
+        """Draw up to ``wanted`` different free address blocks from ``ranges``, and at least one if there is any."""
         size = sum(map(len, ranges))
         drawn = [_nth(ranges, position) for position in rng.sample(range(size), min(size, wanted))]
         found = [index for index in drawn if index not in self._taken]
@@ -244,7 +244,7 @@ class FreeBlocks:
 
 
 def _nth(ranges: list[range], position: int) -> int:
-    """Return the element at ``position`` of the concatenated ranges."""
+    """Return the element at ``position`` of the concatenated ranges of address block indices."""
     for each in ranges:
         if position < len(each):
             return each[position]
@@ -253,7 +253,7 @@ def _nth(ranges: list[range], position: int) -> int:
 
 
 class BlockTable:
-    """All blocks of a pool, sparse: only those that are not FREE have a :class:`Block`."""
+    """All address blocks of a pool, sparse: only those that are not FREE have a :class:`Block`."""
 
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
@@ -270,26 +270,26 @@ class BlockTable:
         self._queued_at: dict[int, float] = {}
 
     def grow(self, pool: Pool) -> None:
-        """Switch to a pool that has more blocks."""
+        """Switch to a pool that has more address blocks."""
         self.pool = pool
         self.free = FreeBlocks(pool, self.known)
 
     def has_room_for(self, index: int) -> bool:
-        """Return whether a block outside the pool can be tracked."""
+        """Return whether an address block outside the pool can be tracked."""
         outside = len(self.known) + len(self.free) - self.pool.block_count
         return index in self.known or (index < self.pool.index_limit and outside < MAX_OUTSIDE)
 
     def get(self, index: int) -> Block | None:
-        """Return the entry of block ``index``, or None if it is FREE."""
+        """Return the entry of address block ``index``, or None if it is FREE."""
         return self.known.get(index)
 
     def state(self, index: int) -> BlockState:
-        """Return the state of block ``index``."""
+        """Return the state of address block ``index``."""
         block = self.known.get(index)
         return block.state if block is not None else BlockState.FREE
 
     def block_out(self, index: int) -> None:
-        """Mark a block as in the prefix but never to be used (state BLOCKED)."""
+        """Mark an address block of the pool as never to be used (state BLOCKED)."""
         block = Block(index)
         self._enter(block, BlockState.BLOCKED)
 
@@ -306,12 +306,12 @@ class BlockTable:
         return block
 
     def take_changed(self) -> list[int]:
-        """Return the blocks whose state or owner changed since the last call."""
+        """Return the address blocks whose state or owner changed since the last call."""
         changed, self.changed = self.changed, []
         return changed
 
     def set_owner(self, block: Block, node_id: bytes, address: bytes) -> None:
-        """Set the owner of a block, and update the claim counts per node."""
+        """Set the owner of an address block, and update the claim counts per node."""
         if block.state is BlockState.CLAIMED:
             self._count_claim(block.owner_address, -1)
             self._count_claim(address, 1)
@@ -322,7 +322,7 @@ class BlockTable:
     def enter_claim(
         self, block: Block, node_id: bytes, address: bytes, timeout_s: int, now: float, *, is_relayed: bool = False
     ) -> None:
-        """Record the owner and lifetime of a peer's claim. ``is_relayed``: it was relayed or restored."""
+        """Record the owner and lifetime of a peer's address block claim. ``is_relayed``: it was relayed or restored."""
         self.set_owner(block, node_id, address)
         # A relayed time includes quarantine; the maximum timeout prevents adding it again.
         block.timeout_s = MAX_TIMEOUT_S if is_relayed else timeout_s
@@ -338,7 +338,7 @@ class BlockTable:
             self.claims_of.pop(address, None)
 
     def set_expiry(self, block: Block, at: float) -> None:
-        """Set when a TENTATIVE, CLAIMED, ORPHAN or OURS block times out."""
+        """Set when a TENTATIVE, CLAIMED, ORPHAN or OURS address block times out."""
         block.expires_at = at
         queued_at = self._queued_at.get(block.index)
         if queued_at is None or at < queued_at:
@@ -349,7 +349,7 @@ class BlockTable:
         heapq.heappush(self._timeouts, (block.expires_at, block.index))
 
     def pop_timed_out(self, now: float) -> Block | None:
-        """Remove and return the next block that has timed out, or None."""
+        """Remove and return the next address block that has timed out, or None."""
         while self._timeouts and self._timeouts[0][0] <= now:
             at, index = heapq.heappop(self._timeouts)
             if self._queued_at.get(index) != at:
@@ -364,7 +364,7 @@ class BlockTable:
         return None
 
     def requeue_refreshed(self, now: float) -> None:
-        """Requeue imminent expiry entries of refreshed claims, to avoid needless wakeups."""
+        """Move refreshed block claims back in the expiry queue before they come due, to avoid needless wakeups."""
         while self._timeouts and self._timeouts[0][0] <= now + LOOK_AHEAD_S:
             at, index = self._timeouts[0]
             block = self.known.get(index)

@@ -1,4 +1,4 @@
-"""Index the bindings of a zone by client identity and hardware address."""
+"""Index the bindings of a zone (group of address ranges) by client identity and hardware address."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ class ClientIndex:
         return next(iter(self._crowded_macs), None)
 
     def count(self, chaddr: bytes) -> int:
-        """Return how many addresses are offered to, leased to or kept for clients with this hardware address."""
+        """Return how many addresses are offered to, leased to or retained for clients with this hardware address."""
         crowd = self._shared_macs.get(chaddr)
         if crowd is not None:
             return len(crowd)
@@ -130,7 +130,7 @@ class ClientIndex:
                 del self._shared_macs[lease.chaddr]
 
     def forget(self, lease: Lease) -> None:
-        """Remove a binding from the index."""
+        """Remove a binding from the index by client."""
         self.ended(lease)
         if self._by_identity.get(lease.identity) is lease:
             del self._by_identity[lease.identity]

@@ -17,7 +17,7 @@ from .replica_sets import ReplicaSets
 
 
 class State:
-    """The tables of one node: blocks (``table``), leases, peers, replica sets, recent decisions and demand."""
+    """The tables of one node: blocks (``table``), leases, peers, replica sets, request outcomes and waiting clients."""
 
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
         context = self.context = Context(config, rng)
@@ -31,7 +31,7 @@ class State:
 
 
 class Component:
-    """Base class that gives a component access to the shared tables.
+    """Base class that gives a component access to the node's address block, lease and peer tables.
 
     Any component may read them; ``tests/test_table_writers.py`` lists which layers may change them.
     """

@@ -1,4 +1,4 @@
-"""A node's identity, configuration, counters and outgoing effects."""
+"""A node's identity, configuration, counters and outgoing effects (I/O actions)."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ class Tally:
 
 
 class Context:
-    """Holds the node-wide values that all components use, and collects their effects.
+    """Holds the node-wide values that all components use, and collects their effects (I/O actions).
 
     ``address``: this node's 16-byte server link address. ``incarnation``: 8 random bytes that identify this run.
     ``link_up``, ``link_up_at``: whether and since when the server link counts as up.
@@ -107,7 +107,7 @@ class Context:
         )  # fmt: skip
 
     def reconfigure(self, config: NodeConfig) -> None:
-        """Apply a changed configuration with the same block size."""
+        """Apply a changed configuration with the same address block size."""
         if config.lease_time_s != self.config.lease_time_s:
             self.lease_time_s = config.lease_time_s
             self.cover_lease(self.lease_time_s)
@@ -117,7 +117,7 @@ class Context:
         self.is_replicated = config.replicas > 0 and self.has(Remedy.REPLICATION)
 
     def identify(self, mac: bytes, address: bytes) -> None:
-        """Set this node's address and id from the server link. The id is the MAC followed by two zero bytes."""
+        """Set this node's address and id from the inter-server link. The id is the MAC followed by two zero bytes."""
         self.node_id = mac + b"\0\0"
         self.address = address
         self.codec = self._make_codec()
@@ -126,7 +126,7 @@ class Context:
         return SwarmCodec(self.node_id, self.pool.prefix, self.pool.prefix_len, self.pool.block_size)
 
     def take_effects(self) -> list[Effect]:
-        """Return the effects collected since the last call, in order."""
+        """Return the effects (I/O actions) collected since the last call, in order."""
         effects, self.effects = self.effects, []
         return effects
 
@@ -137,7 +137,7 @@ class Context:
 
     @property
     def claim_lifetime_s(self) -> int:
-        """The claim lifetime that covers the longest lease despite lost refreshes, in seconds."""
+        """The address block claim lifetime that covers the longest lease despite lost refreshes, in seconds."""
         return 2 * self.longest_lease_s + CLAIM_SLACK_S
 
     @property
@@ -159,7 +159,7 @@ class Context:
 
     @property
     def claims_per_packet(self) -> int:
-        """The number of claims that fit into one packet, allowing for authentication."""
+        """The number of address block claims that fit into one packet, allowing for authentication."""
         return SEALED_CLAIMS_PER_PACKET if self.authenticator.has_key else MAX_CLAIMS_PER_PACKET
 
     def down_after_s(self, lease_s: int) -> int:
@@ -168,7 +168,7 @@ class Context:
         return 2 * lease_s + CLAIM_SLACK_S if configured_s is None else configured_s
 
     def keep_off_s(self, lease_s: int) -> int:
-        """Return for how long a node that does not store a silent peer's leases stays out of its blocks."""
+        """Return for how long a node that does not store a silent peer's leases stays out of its address blocks."""
         return min(NEVER, max(2 * lease_s + CLAIM_SLACK_S, (self.config.peer_down_after_s or 0) + lease_s))
 
     @property
@@ -178,7 +178,7 @@ class Context:
 
     @property
     def down_remembered_s(self) -> int:
-        """For how long a replica set lists a member that is down: well beyond all waits that count from then."""
+        """For how many seconds a replica set still lists a member that is down; longer than all failover waits."""
         return 4 * self.longest_term_s + 3600
 
     def serves(self, address: int) -> bool:
@@ -186,13 +186,13 @@ class Context:
         return address in self.served_addresses
 
     def cover_lease(self, lease_s: float) -> None:
-        """Raise the longest known lease time to ``lease_s``, so that claims cover it."""
+        """Raise the longest known lease time to ``lease_s``, so that address block claims cover it."""
         if lease_s > self.longest_term_s:
             self.longest_term_s = min(math.ceil(lease_s), NEVER)
             self.longest_lease_s = min(math.ceil(lease_s), LONGEST_GRANT_S)
 
     def count(self, name: str, amount: int = 1) -> None:
-        """Add to a counter."""
+        """Add to a named statistics counter."""
         self.counters[name] = self.counters.get(name, 0) + amount
 
     def statistics(self) -> dict[str, int]:
@@ -209,7 +209,7 @@ class Context:
         self.effects.append(Log(level, event, fields))
 
     def multicast(self, data: bytes, kind: str, durable: bool = False, *, for_ddhcp: bool = False) -> None:
-        """Multicast a message, counted under ``kind``. ``for_ddhcp``: use the group without classic nodes."""
+        """Multicast a message to peers, counted under ``kind``. ``for_ddhcp``: use the group without classic nodes."""
         if self.link_up and not self.has_carrier:
             return
         counters = self.counters
@@ -223,7 +223,7 @@ class Context:
     def unicast(
         self, data: bytes, destination: bytes, kind: str, durable: bool = False, binding: int | None = None
     ) -> None:
-        """Send to one peer; ``kind`` names the message in the statistics."""
+        """Send a datagram to one peer; ``kind`` names the message in the statistics."""
         if self.link_up and not self.has_carrier:
             return
         self.count(f"direct.send_{kind}")
@@ -239,9 +239,9 @@ class Context:
         self.effects.append(SendUnicast(data, destination, durable, binding))
 
     def send_extension(self, destination: bytes, message: ExtensionMessage, durable: bool = False) -> None:
-        """Send an extension message to one peer."""
+        """Send a message of ddhcp's protocol extension to one peer."""
         self.unicast(self.codec.write(message), destination, _KINDS[type(message)], durable)
 
     def multicast_extension(self, message: ExtensionMessage, *, for_ddhcp: bool) -> None:
-        """Multicast an extension message. ``for_ddhcp``: use the group without classic and version 0.1 nodes."""
+        """Multicast a ddhcp-only peer message. ``for_ddhcp``: use the group without classic and version 0.1 nodes."""
         self.multicast(self.codec.write(message), _KINDS[type(message)], for_ddhcp=for_ddhcp)

@@ -33,7 +33,7 @@ class Decision:
 
 
 class Decisions:
-    """The latest decisions by hardware address (chaddr, 16 bytes)."""
+    """The latest request outcomes by hardware address (chaddr, 16 bytes)."""
 
     __slots__ = ("_latest",)
 
@@ -45,7 +45,10 @@ class Decisions:
         return len(self._latest)
 
     def note(self, chaddr: bytes, at: float, message: str, outcome: str, reason: str = "", address: int = 0) -> None:
-        """Record a decision about a client. Repeats are only counted, so that they do not displace its history."""
+        """Record the outcome of a client's request.
+
+        Repeats are only counted, so that they do not displace its history.
+        """
         latest = self._latest
         kept = latest.get(chaddr)
         if kept is None:
@@ -63,12 +66,12 @@ class Decisions:
             del kept[0]
 
     def latest(self, chaddr: bytes) -> Decision | None:
-        """Return the most recent decision about a client, if any."""
+        """Return the outcome of a client's most recent request, if any."""
         kept = self._latest.get(chaddr)
         return Decision(*kept[-1]) if kept else None
 
     def of(self, chaddr: bytes) -> list[Decision]:
-        """Return the recorded decisions about a client, oldest first."""
+        """Return the recorded request outcomes for a client, oldest first."""
         return [Decision(*entry) for entry in self._latest.get(chaddr, ())]
 
     def repeated(self, reasons: frozenset[str], since: float, times: int) -> list[tuple[bytes, Decision]]:
@@ -91,7 +94,7 @@ class Decisions:
         return found
 
     def about(self, address: int) -> list[tuple[bytes, Decision]]:
-        """Return the latest decisions about an address with their clients, oldest first. Scans the whole table."""
+        """Return the latest request outcomes for an address with their clients, oldest first. Scans the whole table."""
         found = [
             (chaddr, Decision(*entry)) for chaddr, kept in self._latest.items() for entry in kept if entry[4] == address
         ]

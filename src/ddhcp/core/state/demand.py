@@ -22,11 +22,11 @@ class DecayingCount:
         self._at = -math.inf
 
     def add(self, events: int, now: float) -> None:
-        """Count events."""
+        """Add events to the exponentially decaying count."""
         self._count = self.value(now) + events
 
     def value(self, now: float) -> float:
-        """Return the decayed count."""
+        """Return the exponentially decayed count of recent events."""
         if now > self._at:
             self._count *= math.exp((self._at - now) / self._window_s)
             self._at = now
@@ -42,7 +42,7 @@ class BurstDetector(DecayingCount):
         super().__init__(BURST_WINDOW_S)
 
     def expected(self, now: float) -> int:
-        """Return for how many more clients to prepare, 0 outside a burst."""
+        """Return how many more new clients to expect, 0 outside a burst."""
         count = int(self.value(now))
         return min(MAX_BURST, BURST_GROWTH * count) if count >= MIN_BURST else 0
 
@@ -51,7 +51,7 @@ class Demand:
     """Counts the clients that wait for an address.
 
     ``total``: in all zones. ``at_home``: in zone 0, outside the subnets. ``is_at_home``: whether this node's own links
-    serve that zone. ``full``: zones that had too few free blocks when some were last needed.
+    serve that zone (address range group). ``full``: zones that had too few free blocks when some were last needed.
     """
 
     __slots__ = ("_by_zone", "at_home", "full", "is_at_home", "total")
@@ -63,7 +63,7 @@ class Demand:
         self.full: set[int] = set()
 
     def change(self, zone: int, change: int) -> None:
-        """Adjust the number of waiting clients of a zone."""
+        """Adjust the number of waiting clients of a zone (group of address ranges)."""
         self._by_zone[zone] = self._by_zone.get(zone, 0) + change
         self.total += change
         if not zone:

@@ -1,4 +1,4 @@
-"""The index of free addresses, by zone, block and allocator."""
+"""The index of free addresses, by address range group, block and the node that may assign them."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ class FreeAddresses:
             self._unfile(block, address)
 
     def _refile(self, address: int) -> None:
-        """Bring the index up to date for one address."""
+        """Bring the index of free addresses up to date for one address."""
         block = self._blocks.get(self._pool.index_of(address))
         if block is None:
             return
@@ -100,27 +100,27 @@ class FreeAddresses:
                 self._subnet_of(block, address).count_free(block.index, 1 if is_open else -1)
 
     def allow_allocation(self, index: int, is_allowed: bool) -> None:
-        """Set whether the replica set lets this node allocate in a block."""
+        """Set whether the replica set lets this node allocate in an address block."""
         self._blocks[index].is_allowed = is_allowed
         self._update_open(self._blocks[index])
 
     def suspend_block(self, index: int) -> None:
-        """Allocate nothing in a block whose claim is in doubt, until :meth:`resume_block`."""
+        """Allocate nothing in an address block whose claim is in doubt, until :meth:`resume_block`."""
         self._blocks[index].is_suspended = True
         self._update_open(self._blocks[index])
 
     def resume_block(self, index: int) -> None:
-        """Undo :meth:`suspend_block`."""
+        """Allocate addresses in a block again after :meth:`suspend_block`."""
         self._blocks[index].is_suspended = False
         self._update_open(self._blocks[index])
 
     def reserve(self, address: int) -> None:
-        """Block an address. A running lease of it expires by itself."""
+        """Exclude an address from allocation. A running lease of it expires by itself."""
         self._blocked.add(address)
         self._refile(address)
 
     def unreserve(self, address: int) -> None:
-        """Undo :meth:`reserve`."""
+        """Allow allocation of an address again that :meth:`reserve` excluded."""
         self._blocked.discard(address)
         self._refile(address)
 
@@ -129,7 +129,7 @@ class FreeAddresses:
         self._tainted.add(address)
 
     def taint_block(self, index: int) -> None:
-        """Taint this node's free addresses in a block."""
+        """Have this node's free addresses in a block probed for conflicts before they are offered."""
         self._tainted.update(self._blocks[index].free)
 
     def untaint(self, address: int) -> None:
@@ -143,19 +143,19 @@ class FreeAddresses:
         return address in self._tainted
 
     def is_reserved(self, address: int) -> bool:
-        """Return whether an address is blocked."""
+        """Return whether an address is excluded from allocation, like a router's."""
         return address in self._blocked
 
     def blocked(self) -> Set[int]:
-        """Return the blocked addresses."""
+        """Return the addresses excluded from allocation, such as those of routers."""
         return self._blocked
 
     def is_allowed(self, index: int) -> bool:
-        """Return whether the replica set lets this node allocate in a stored block."""
+        """Return whether the replica set lets this node allocate in a stored address block."""
         return self._blocks[index].is_allowed
 
     def is_open(self, index: int) -> bool:
-        """Return whether this node allocates in a stored block."""
+        """Return whether this node allocates in a stored address block."""
         return self._blocks[index].is_open
 
     def is_free(self, address: int) -> bool:
@@ -169,15 +169,15 @@ class FreeAddresses:
         return self._subnets[0].free_count
 
     def free_in_zone(self, zone: int) -> int:
-        """Return how many addresses of a zone this node can allocate."""
+        """Return how many addresses of a zone (group of address ranges) this node can allocate."""
         return self._subnets[zone].free_count
 
     def free_at(self, zone: int, node: bytes) -> int:
-        """Return how many free addresses of a zone another node holds in the stored blocks."""
+        """Return how many free addresses of an address range group another node holds in the stored blocks."""
         return self._subnets[zone].free_elsewhere.get(node, 0)
 
     def free_beside(self, index: int) -> int:
-        """Return how many addresses would be left without a block, in the zone that depends on it most."""
+        """Return how many free addresses would remain without a block, in the range group that depends on it most."""
         block = self._blocks[index]
         subnets = [self._subnet_of(block, address) for address in block.free]
         return min(
@@ -185,11 +185,11 @@ class FreeAddresses:
         )
 
     def blocks_with_free(self, zone: int) -> list[int]:
-        """Return the blocks in which this node can allocate addresses of a zone, in the order of use."""
+        """Return the blocks in which this node can allocate addresses of a range group, in the order of use."""
         return list(self._subnets[zone].with_free)
 
     def free_in_block(self, index: int, zone: int) -> Collection[int]:
-        """Return this node's free addresses of a zone in one block, in the order of use."""
+        """Return this node's free addresses of a zone (group of address ranges) in one block, in the order of use."""
         block = self._blocks[index]
         return block.free if block.subnet is not None else [x for x in block.free if self.plan.zone_at(x) == zone]
 
@@ -225,11 +225,11 @@ class FreeAddresses:
         return block.allocators[address - block.first]
 
     def allocators(self, index: int) -> list[bytes]:
-        """Return the allocators of a block's addresses, each once."""
+        """Return the nodes that may assign a block's addresses, each once."""
         return list(dict.fromkeys(self._blocks[index].allocators))
 
     def unbound_at(self, index: int, node: bytes) -> list[int]:
-        """Return the unbound addresses of a block whose allocator is ``node``, including blocked and reserved ones."""
+        """Return the unbound addresses of a block that ``node`` may assign, including excluded and reserved ones."""
         block = self._blocks[index]
         return [
             block.first + offset

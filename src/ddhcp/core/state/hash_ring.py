@@ -26,13 +26,13 @@ _POINTS: Final = struct.Struct(f">{POINTS}L")
 
 @lru_cache(maxsize=MAX_PEERS)
 def points(address: bytes) -> tuple[int, ...]:
-    """Return the sorted ring positions of the node at ``address`` (16 bytes)."""
+    """Return the sorted hash ring positions of the node at ``address`` (16 bytes)."""
     return tuple(sorted(_POINTS.unpack(blake2b(address, digest_size=_POINTS.size).digest())))
 
 
 @lru_cache(maxsize=MAX_PEERS)
 def _numbered_points(address: bytes) -> tuple[int, ...]:
-    """Return a node's ring positions, each combined with its address into one sortable integer."""
+    """Return a node's hash ring positions, each combined with its address into one sortable integer."""
     number = int.from_bytes(address, "big")
     return tuple(point << _ADDRESS_BITS | number for point in points(address))
 
@@ -54,7 +54,7 @@ class HashRing:
         return len(self._nodes)
 
     def add(self, address: bytes) -> None:
-        """Add a node to the ring, unless it is present."""
+        """Add a node to the hash ring, unless it is present."""
         if address not in self._nodes:
             self._nodes[address] = None
             for point in _numbered_points(address):
@@ -63,7 +63,7 @@ class HashRing:
                 self._owners.insert(at, address)
 
     def arcs(self, address: bytes) -> list[tuple[int, int]]:
-        """Return the (start, end) arcs of the ring that belong to a node. The last may end beyond ``RING``."""
+        """Return the (start, end) arcs of the hash ring that belong to a node. The last may end beyond ``RING``."""
         found = []
         for point in points(address):
             following = bisect_left(self._points, (point + 1) << _ADDRESS_BITS)
@@ -72,7 +72,7 @@ class HashRing:
         return found
 
     def before(self, place: int, count: int, is_eligible: Callable[[bytes], bool]) -> tuple[bytes, ...]:
-        """Return the first ``count`` nodes that satisfy ``is_eligible``, walking backwards from ``place``."""
+        """Return the first ``count`` nodes that satisfy ``is_eligible``, walking the ring backwards from ``place``."""
         found: list[bytes] = []
         passed: set[bytes] = set()
         start = bisect_left(self._points, (place + 1) << _ADDRESS_BITS)

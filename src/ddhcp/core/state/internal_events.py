@@ -19,14 +19,14 @@ class AddressesFree:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class BlockSettled:
-    """The wait for block ``index`` is over: it has an owner again, or will not get one soon."""
+    """The wait for address block ``index`` is over: it has an owner again, or will not get one soon."""
 
     index: int
 
 
 @dataclass(slots=True)
 class RecordsStored:
-    """The node at ``member`` has stored the records of these sections."""
+    """The node at ``member`` has stored the lease records in these replication message sections."""
 
     member: bytes
     sections: list[BlockSection]
@@ -34,7 +34,7 @@ class RecordsStored:
 
 @dataclass(slots=True)
 class PeerChanged:
-    """A peer became a partner, unreachable or reachable, restarted, or was declared down."""
+    """A peer became a failover partner, unreachable or reachable, restarted, or was declared down."""
 
     peer: Peer
 

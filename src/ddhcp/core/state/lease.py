@@ -41,7 +41,7 @@ TAKEN: Final = (OFFERED, LEASED, KEPT, DECLINED)
 
 
 def is_taken(state: LeaseState | None) -> bool:
-    """Return ``state in TAKEN``, faster than the tuple lookup."""
+    """Return whether a lease state makes its address unavailable; faster than ``state in TAKEN``."""
     return state is OFFERED or state is LEASED or state is KEPT or state is DECLINED
 
 
@@ -102,7 +102,7 @@ class Lease:
             self.term_s, self.held_until = term_s, 0.0
 
     def stored(self, generation: int = 0, allocator: bytes = SELF) -> StoredLease:
-        """Return this binding as a row of the store."""
+        """Return this binding as a row of the lease store."""
         is_leased = self.state is LEASED
         return StoredLease(
             self.address, self.identity, self.chaddr, self.state._value_, self.expires_at, self.hostname,
@@ -115,7 +115,7 @@ class Lease:
         return self.state is LEASED and granted_s <= self.granted_s and self.expires_at <= self.held_until
 
     def cover(self, granted_s: int, slack_s: int) -> None:
-        """Let the next row cover renewals of up to ``granted_s`` seconds during the next ``slack_s`` seconds."""
+        """Let the lease's next stored row cover renewals of up to ``granted_s`` for the next ``slack_s`` seconds."""
         self.granted_s, self.held_until = granted_s, self.expires_at + slack_s
 
 

@@ -35,7 +35,10 @@ class RateLimiter:
         return len(self._buckets)
 
     def allows(self, key: bytes | int, now: float, *, is_priority: bool = False) -> bool:
-        """Take a token for ``key`` and return whether there was one. ``is_priority`` bypasses the total limit."""
+        """Take a rate limit token for ``key`` and return whether there was one.
+
+        ``is_priority`` bypasses the total limit.
+        """
         if self._per_s:
             tokens = self._burst
             bucket = self._buckets.get(key)

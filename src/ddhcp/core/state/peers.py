@@ -114,7 +114,7 @@ class Peer:
         return self.served is not None and address in self.served
 
     def note_refresh(self, now: float) -> None:
-        """Update the refresh statistics for an announcement, before its claims are recorded.
+        """Update a peer's address block claim refresh statistics for an announcement, before its claims are recorded.
 
         Announcements have no sequence numbers, so losses are estimated from the gaps between them.
         """
@@ -147,7 +147,7 @@ class Peer:
         return self.gone_at < math.inf
 
     def can(self, capability: int) -> bool:
-        """Return whether the peer has advertised any of these ``CAN_…`` bits."""
+        """Return whether the peer has advertised any of these ``CAN_…`` capability bits."""
         return self.is_ddhcp and bool(self.capabilities & capability)
 
 
@@ -190,7 +190,7 @@ class Peers:
         return peer
 
     def pin(self, address: bytes) -> Peer:
-        """Return the peer at ``address``, heard or not, and keep it in the table."""
+        """Return the peer at ``address``, even if never seen, and protect it from eviction from the peer table."""
         peer = self._peers.get(address)
         if peer is None:
             if len(self._peers) >= MAX_PEERS:
@@ -208,7 +208,7 @@ class Peers:
             self.partners.pop(peer.address, None)
 
     def are_all_partners(self, most: int) -> bool:
-        """Return whether all peers are failover partners, and at most ``most``."""
+        """Return whether all peers are failover partners, and number at most ``most``."""
         return len(self._peers) == len(self.partners) <= most
 
     def _forget_one(self) -> None:
@@ -229,7 +229,7 @@ class Peers:
             self._is_one_forgotten, self._sharing_until = True, -math.inf
 
     def set_home(self, peer: Peer, home: Pool | None) -> None:
-        """Record the home prefix in a peer's latest message; None if it is the same as this node's."""
+        """Record the home (primary) prefix in a peer's latest message; None if it is the same as this node's."""
         peer.home = home
         if home is None:
             self.other_homes.pop(peer.address, None)
@@ -308,14 +308,14 @@ class Peers:
         return self._earlier[1]
 
     def has_older(self, now: float) -> bool:
-        """Return whether a ddhcp node without replica sets may be running."""
+        """Return whether an older ddhcp node without replica sets may be running."""
         if not 0.0 <= self._older[0] - now <= RESCAN_S:
             older = (peer for peer in self._peers.values() if peer.is_ddhcp and lacks_replica_sets(peer.capabilities))
             self._older = (now + RESCAN_S, any(self.active_until(x, self._silence_s()) > now for x in older))
         return self._older[1]
 
     def mark_identified(self, peer: Peer) -> None:
-        """Record that a peer runs ddhcp, correcting an earlier assumption that it is classic."""
+        """Record that a peer runs ddhcp, correcting an earlier assumption that it is classic (ddhcpd)."""
         self._earlier, self._older = (-math.inf, []), (-math.inf, False)
         self._identified[peer.address] = peer
         self._classic.forget(peer.address)
@@ -328,7 +328,7 @@ class Peers:
         return iter(self._peers.values())
 
     def note_missing(self, address: bytes, node_id: bytes, until: float, now: float) -> Peer:
-        """Record a second-hand report that a peer has claims up to ``until``, and return its entry."""
+        """Record a second-hand report that a peer has address block claims up to ``until``, and return its entry."""
         peer = self._entry(address, node_id)
         self.note_claim(peer, until)
         if address in self._peers:
@@ -336,7 +336,7 @@ class Peers:
         return peer
 
     def assume_active(self, address: bytes, node_id: bytes, until: float) -> None:
-        """Assume that a ddhcp peer restored from the store is active up to ``until``."""
+        """Assume that a ddhcp peer restored from the lease store is active up to ``until``."""
         peer = self._entry(address, node_id)
         peer.awaited_until = max(peer.awaited_until, until)
         if address in self._peers:
@@ -352,7 +352,7 @@ class Peers:
         return peer
 
     def note_claim(self, peer: Peer, until: float) -> None:
-        """Extend a peer's claim expiry. Call this also when its refresh interval shrinks."""
+        """Extend a peer's address block claim expiry. Call this also when its refresh interval shrinks."""
         peer.claimed_until = max(peer.claimed_until, until)
         since, before = self._none_missing
         self._none_missing = (since, min(before, self._missing_from(peer)))
@@ -362,22 +362,22 @@ class Peers:
         return all(peer.is_ddhcp for peer in self._peers.values() if peer.heard_at > -math.inf)
 
     def has_classic(self, now: float) -> bool:
-        """Return whether a classic or unidentified peer was seen recently."""
+        """Return whether a classic (ddhcpd) or unidentified peer was seen recently."""
         return self._classic.is_present(now)
 
     @staticmethod
     def is_missing(peer: Peer, now: float) -> bool:
-        """Return whether a peer with valid claims has missed its refresh, being down or beyond a partition."""
+        """Return whether a peer with valid block claims has missed its refresh, being down or beyond a partition."""
         return peer.claimed_until > now and Peers._is_silent(peer, now)
 
     @staticmethod
     def _is_silent(peer: Peer, now: float) -> bool:
-        """Return whether a peer has been silent for well over its refresh interval."""
+        """Return whether a peer has been silent for well over its address block claim refresh interval."""
         return now - peer.heard_at > MISSING_AFTER * peer.expected_s
 
     @staticmethod
     def is_alive(peer: Peer, now: float) -> bool:
-        """Return whether a peer has been seen, has not shut down, and is refreshing on time."""
+        """Return whether a peer has been seen, has not shut down, and is refreshing its block claims on time."""
         if peer.has_left or peer.heard_at == -math.inf:
             return False
         return not peer.expected_s or not Peers._is_silent(peer, now)
@@ -388,7 +388,7 @@ class Peers:
         return peer.heard_at + MISSING_AFTER * peer.expected_s - ROUNDING_S
 
     def is_any_missing(self, now: float) -> bool:
-        """Return whether any peer with valid claims has missed its refresh. A negative result is cached."""
+        """Return whether any peer with valid block claims has missed its refresh. A negative result is cached."""
         since, before = self._none_missing
         if since <= now < before:
             return False
@@ -402,11 +402,11 @@ class Peers:
         return False
 
     def is_active(self, peer: Peer, now: float) -> bool:
-        """Return whether a peer has valid claims or was seen recently, so that it stays on the hash ring."""
+        """Return whether a peer has valid block claims or was seen recently, so that it stays on the hash ring."""
         return self._ring_expiry(peer) > now
 
     def have_all_announced(self, now: float) -> bool:
-        """Return whether every active peer has announced its claims recently."""
+        """Return whether every active peer has announced its address block claims recently."""
         return all(
             now - peer.claims_at <= MISSING_AFTER * peer.expected_s
             for peer in self._peers.values()
@@ -415,7 +415,7 @@ class Peers:
 
     @staticmethod
     def active_until(peer: Peer, claim_lifetime_s: float) -> float:
-        """Return until when a silent ddhcp peer may own blocks beyond a partition.
+        """Return until when a silent ddhcp peer may own address blocks beyond a partition.
 
         This is at least ``claim_lifetime_s`` after its last message, as it may have claimed a block unnoticed. After a
         clean shutdown only its announced claims count.
@@ -428,7 +428,7 @@ class Peers:
 
     @staticmethod
     def may_be_ddhcp(peer: Peer, now: float) -> bool:
-        """Return whether a peer runs ddhcp, did so according to the store, or has never been seen directly."""
+        """Return whether a peer runs ddhcp, did so according to the lease store, or has never been seen directly."""
         return peer.is_ddhcp or peer.awaited_until > now or peer.heard_at == -math.inf
 
     def get(self, address: bytes) -> Peer | None:

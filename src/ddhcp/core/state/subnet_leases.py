@@ -1,4 +1,4 @@
-"""Per-zone indices of the lease table: clients, and free, offered and quarantined addresses."""
+"""Lease indices per address range group: clients, and free, offered and quarantined addresses."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
 
 
 class SubnetLeases:
-    """The state of one zone.
+    """The lease indices of one zone (group of address ranges).
 
     ``free_count``: addresses that this node can allocate; ``with_free``: their number by block; ``free_elsewhere``:
     those of other nodes, by allocator. ``used``: bound addresses; ``own``: those of them in blocks that this node

@@ -13,7 +13,7 @@ _MOST_MOVED: Final = 64  # obsolete heap entries tolerated beyond one per key
 
 
 class Timers(Generic[K]):
-    """Holds one deadline per key, and yields the keys as they become due."""
+    """Holds one deadline per timer key, and yields the keys as they become due."""
 
     def __init__(self) -> None:
         # Entries are (deadline, serial number, key). Obsolete ones stay in the heap until they surface or it is
@@ -29,12 +29,12 @@ class Timers(Generic[K]):
         return key in self._entries
 
     def at(self, key: K, default: float = math.inf) -> float:
-        """Return the deadline of a key, or ``default`` if it has none."""
+        """Return the deadline of the timer ``key``, or ``default`` if it has none."""
         entry = self._entries.get(key)
         return default if entry is None else entry[0]
 
     def set(self, key: K, at: float) -> None:
-        """Set or replace the deadline of a key."""
+        """Set or replace the deadline of the timer ``key``."""
         self._number += 1
         entry = self._entries[key] = (at, self._number, key)
         heapq.heappush(self._queue, entry)
@@ -43,11 +43,11 @@ class Timers(Generic[K]):
             heapq.heapify(self._queue)
 
     def cancel(self, key: K) -> None:
-        """Cancel the timer of a key, if it has one."""
+        """Cancel the timer ``key``, if it is set."""
         self._entries.pop(key, None)
 
     def next_at(self) -> float:
-        """Return the earliest deadline, infinity if there is none."""
+        """Return the earliest timer deadline, infinity if there is none."""
         while self._queue:
             entry = self._queue[0]
             if self._entries.get(entry[2]) == entry:  # not "is": mypyc does not preserve tuple identity
@@ -56,7 +56,7 @@ class Timers(Generic[K]):
         return math.inf
 
     def pop(self, now: float) -> K | None:
-        """Remove and return a key that is due, or None."""
+        """Remove and return the key of a timer that is due, or None."""
         if self.next_at() > now:
             return None
         key = heapq.heappop(self._queue)[2]

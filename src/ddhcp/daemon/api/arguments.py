@@ -23,7 +23,7 @@ class RequestError(ValueError):
 
 
 def number(arguments: Arguments, name: str, default: int | None, most: int, least: int = 0) -> int:
-    """Return the integer argument ``name``, which must be between ``least`` and ``most``."""
+    """Return the integer API argument ``name``, which must be between ``least`` and ``most``."""
     value = arguments.get(name)
     if value is None and default is not None:
         return default
@@ -33,7 +33,7 @@ def number(arguments: Arguments, name: str, default: int | None, most: int, leas
 
 
 def text(arguments: Arguments, name: str, longest: int) -> str:
-    """Return the string argument ``name``, or "" if it is absent."""
+    """Return the string API argument ``name``, or "" if it is absent."""
     value = arguments.get(name, "")
     if not isinstance(value, str) or len(value) > longest:
         raise RequestError(f'"{name}" must be text of at most {longest} characters')
@@ -41,7 +41,7 @@ def text(arguments: Arguments, name: str, longest: int) -> str:
 
 
 def mac_in(arguments: Arguments, name: str) -> bytes:
-    """Parse the argument ``name`` as a MAC address."""
+    """Parse the API argument ``name`` as a MAC address."""
     given = text(arguments, name, MAX_SEARCH)
     chaddr = parse_mac(given)
     if chaddr is None:
@@ -50,7 +50,7 @@ def mac_in(arguments: Arguments, name: str) -> bytes:
 
 
 def switch(arguments: Arguments, name: str) -> bool:
-    """Return the boolean argument ``name``, or False if it is absent."""
+    """Return the boolean API argument ``name``, or False if it is absent."""
     value = arguments.get(name, False)
     if not isinstance(value, bool):
         raise RequestError(f'"{name}" must be true or false')
@@ -58,7 +58,7 @@ def switch(arguments: Arguments, name: str) -> bool:
 
 
 def address_in(arguments: Arguments, name: str) -> int:
-    """Parse the argument ``name`` as an IPv4 address."""
+    """Parse the API argument ``name`` as an IPv4 address."""
     try:
         return int(IPv4Address(text(arguments, name, MAX_SEARCH)))
     except AddressValueError:

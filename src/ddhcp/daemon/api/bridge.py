@@ -25,7 +25,7 @@ Done = Callable[[Answer | Exception], None]
 
 
 class Busy(Exception):
-    """The request queue is full, or the daemon is stopping."""
+    """The API request queue is full, or the daemon is stopping."""
 
 
 class Bridge:
@@ -46,11 +46,11 @@ class Bridge:
         self.is_alone = True
 
     def fileno(self) -> int:
-        """The descriptor to poll."""
+        """The descriptor to poll for queued API requests."""
         return self._event
 
     def deadline(self) -> float | None:
-        """Return the boot time at which throttled requests resume, or None."""
+        """Return the boot time at which throttled API requests resume, or None."""
         return self._rests_until if self._waiting else None
 
     def ask(self, arguments: Arguments, done: Done) -> None:
@@ -76,7 +76,7 @@ class Bridge:
                 os.eventfd_write(self._event, 1)
 
     def run(self, now: float) -> None:
-        """Run scheduled actions and, unless throttled, one request. Loop thread only."""
+        """Run scheduled actions and, unless throttled, one API request. Loop thread only."""
         with contextlib.suppress(BlockingIOError):
             os.eventfd_read(self._event)
         while self._told:
@@ -106,7 +106,7 @@ class Bridge:
                 os.eventfd_write(self._event, 1)
 
     def close(self) -> None:
-        """Reject queued and future requests."""
+        """Reject queued and future API requests."""
         with self._lock:
             self._closed = True
             waiting, self._waiting = self._waiting, deque()

@@ -88,7 +88,7 @@ class ClientList:
         )
 
     def _nodes(self) -> Row:
-        """Summarise the query: peers asked, pending and unresponsive."""
+        """Summarise the lease query: peers asked, pending and unresponsive."""
         found, name_of = self._survey.found, self._node.inspect.name_of
         missing = found.missing if found is not None else {}
         return {

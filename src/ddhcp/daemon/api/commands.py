@@ -72,13 +72,13 @@ class Host(Protocol):
     shared_config: ConfigManager
 
     def feed_event(self, event: e.Event) -> None:
-        """Pass an event to the node and execute the effects."""
+        """Pass an event to the node and execute the I/O actions that it requests."""
 
     def history(self, arguments: Arguments) -> Deferred[Answer]:
         """Query the lease history by IP or MAC address."""
 
     def statistics(self) -> dict[str, int]:
-        """All counters and gauges."""
+        """All counters and gauges of the daemon."""
 
     def facts(self) -> Facts:
         """Return the daemon state that health checks need."""
@@ -173,11 +173,11 @@ class Api:
 
     @property
     def commands(self) -> tuple[str, ...]:
-        """The names of all commands."""
+        """The names of all management API commands."""
         return tuple(self._commands)
 
     def answer(self, arguments: Arguments) -> Answer | Deferred[Answer]:
-        """Execute one request. Raises :class:`RequestError`, or ValueError if the daemon rejects it."""
+        """Execute one API request. Raises :class:`RequestError`, or ValueError if the daemon rejects it."""
         handler = self._commands.get(str(arguments.get("command")))
         if handler is None:
             raise RequestError(f"unknown command in the request; this daemon knows: {', '.join(self._commands)}")
@@ -276,7 +276,7 @@ class Api:
         return {"blocks": [block_row(view, self._pool) for view in views], "next": following}
 
     def _map(self, arguments: Arguments) -> Answer:
-        """Return block ownership per map cell, for ``count`` blocks starting at ``first``."""
+        """Return address block ownership per cell of the pool map, for ``count`` blocks starting at ``first``."""
         pool = self._pool
         first = number(arguments, "first", 0, pool.blocks_in(pool.spans)[-1][-1])
         # A window ends with the run of adjacent blocks that it begins in.
@@ -404,7 +404,7 @@ class Api:
         self._set_here.clear()
 
     def _reservations(self, arguments: Arguments) -> Answer:
-        """Return a page of reservations and held addresses."""
+        """Return a page of reservations and addresses excluded by the operator."""
         hosts, skip = self._node.reservations(), number(arguments, "skip", 0, MAX_NUMBER)
         end = skip + MAX_PAGE
         shared, denied = self._hosts.rows(skip), self._hosts.denied(skip)

@@ -28,7 +28,7 @@ _MAX_SOURCE: Final = 4096
 
 
 class ConfigCommands:
-    """Implements ``config-*``, ``set-subnet`` and ``subnet-settings``."""
+    """Implements the control commands ``config-*``, ``set-subnet`` and ``subnet-settings``."""
 
     def __init__(
         self, node: Node, manager: ConfigManager, confirmations: Confirmations, clock: Callable[[], float]
@@ -41,7 +41,7 @@ class ConfigCommands:
     def change(
         self, make: Callable[[RecordMap], Changes], arguments: Arguments, timeout_s: float = CONFIRM_S
     ) -> Deferred[Answer]:
-        """Apply an edit and report which nodes confirmed it. Honours the argument ``dry_run``."""
+        """Apply a configuration edit and report which nodes confirmed it. Honours the argument ``dry_run``."""
         dry_run = switch(arguments, "dry_run")
 
         def confirm(edit: Edit) -> Deferred[Answer]:
@@ -98,11 +98,11 @@ class ConfigCommands:
         return self.change(lambda shared: edits.set_values(values), arguments)
 
     def rollback(self, arguments: Arguments) -> Deferred[Answer]:
-        """Undo the most recent change."""
+        """Undo the most recent configuration change."""
         return self.change(edits.rollback, arguments, CONFIRM_BULK_S)
 
     def resolve(self, arguments: Arguments) -> Deferred[Answer]:
-        """Accept the winners of all concurrent edits."""
+        """Accept the winners of all concurrent edits of the shared configuration."""
         return self.change(lambda shared: {CONFLICT + winner.key: None for winner, _ in shared.conflicts}, arguments)
 
     def show(self, arguments: Arguments) -> Deferred[Answer]:
@@ -117,7 +117,7 @@ class ConfigCommands:
         return self.manager.runtime.background(work)
 
     def details(self, arguments: Arguments) -> Deferred[Answer]:
-        """Report which nodes are up to date, which entries are inactive here, and which edits lost a conflict."""
+        """Report which nodes have the current shared configuration, its entries inactive here, and edit conflicts."""
 
         def report(nodes: Answer) -> Answer:
             inactive, conflicts = sorted(self.manager.inactive().items()), self.manager.shared.conflicts
@@ -134,7 +134,7 @@ class ConfigCommands:
         return self._poll(CONFIRM_S).made(report)
 
     def status(self) -> Answer:
-        """Return the ``key`` and ``config`` fields of the status."""
+        """Return the status fields on peer authentication (``key``) and the shared configuration (``config``)."""
         manager, keys, latest = self.manager, self._node.config.keys, self.manager.shared.latest
         return {
             "key": keys and {"id": keys.signing.key_id.hex(), "mode": "mixed" if keys.is_mixed else "strict"},
@@ -151,7 +151,7 @@ class ConfigCommands:
         }
 
     def problems(self) -> list[Problem]:
-        """Return health warnings. A local setting that overrides a shared one is intended, so it is not one."""
+        """Return health warnings about the shared configuration. A local override is intended, so it is not one."""
         manager, found = self.manager, []
         if manager.save_error:
             found.append(Problem("config-not-saved", WARNING, f"This node {manager.save_error}."))

@@ -71,7 +71,7 @@ _DENIALS = frozenset({"denied", "denied-host", "denied-class", "no-subnet", "own
 
 
 def explain_address(node: Node, pool: Pool, address: int, now: float, row: LeaseRow) -> dict[str, object]:
-    """Describe an address: its block, its lease and recent decisions about it."""
+    """Describe an address: its block, its lease and recent request outcomes for it."""
     answer: dict[str, object] = {"address": dotted(address), "in_pool": address in pool}
     if address not in pool:
         return answer | {
@@ -108,7 +108,7 @@ def explain_address(node: Node, pool: Pool, address: int, now: float, row: Lease
 
 
 def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: LeaseRow) -> dict[str, Any]:
-    """Describe a client: its lease, that lease's block and recent decisions."""
+    """Describe a client: its lease, that lease's address block and recent request outcomes."""
     inspect = node.inspect
     lease = inspect.lease_of(chaddr)
     decisions = node.decisions.of(chaddr)
@@ -142,7 +142,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
 
 
 def _about_address(node: Node, address: int, lease: StoredLease | None) -> list[tuple[bytes, Decision]]:
-    """Return the decisions about an address and its holder, oldest first."""
+    """Return the request outcomes for an address and its holder, oldest first."""
     found: Iterable[tuple[bytes, Decision]] = node.decisions.about(address)
     if lease is not None:
         of_holder = ((lease.chaddr, decision) for decision in node.decisions.of(lease.chaddr))

@@ -37,7 +37,7 @@ class Problem:
     text: str
 
     def as_json(self) -> dict[str, object]:
-        """Return the problem in the API's format."""
+        """Return the health problem in the API's format."""
         return {"name": self.name, "level": self.level, "text": self.text}
 
 

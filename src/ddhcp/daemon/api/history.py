@@ -53,7 +53,7 @@ class History:
         self._forget_at = math.inf
 
     def keep(self, kept_s: int, now: float, *, has_history: bool = True) -> None:
-        """Set the retention time. ``has_history``: the store may have rows to prune."""
+        """Set the lease history's retention time. ``has_history``: the store may have rows to prune."""
         self.kept_s = kept_s
         self._forget_at = now + FORGET_EVERY_S if kept_s else math.inf
         if has_history:
@@ -63,7 +63,7 @@ class History:
         self._save(SavePast(None, time.time() - self.kept_s if self.kept_s else math.inf))
 
     def note(self, arguments: tuple[str, ...]) -> None:
-        """Record an ACK or the end of a lease, given as hook arguments."""
+        """Record in the lease history an ACK or the end of a lease, given as hook arguments."""
         if not self.kept_s or arguments[0] not in ("lease", "release"):
             return
         kind, address, mac = arguments
@@ -91,22 +91,22 @@ class History:
         return at + (next(times, None) or self._node.lease_time_s) + WRITTEN_EVERY_S
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due; infinity if never."""
+        """Return when :meth:`run` is due to prune the lease history; infinity if never."""
         return self._forget_at
 
     def run(self, now: float) -> None:
-        """Prune rows older than the retention time."""
+        """Prune lease history rows older than the retention time."""
         if now >= self._forget_at:
             self._forget_at = now + FORGET_EVERY_S
             self._forget_old()
 
     def read(self, subject: int | bytes, at: float | None) -> Deferred[list[HistoryRow]]:
-        """Read the local history of an IPv4 or MAC address."""
+        """Read the local lease history of an IPv4 or MAC address."""
         path = self._path
         return self._tasks.run(lambda: read_past(path, subject, at) if path is not None and self.kept_s else [])
 
     def answer(self, arguments: Mapping[str, object]) -> Deferred[Answer]:
-        """Combine the history of all nodes for an IPv4 or MAC address. Raises :class:`RequestError`."""
+        """Combine the lease history of all nodes for an IPv4 or MAC address. Raises :class:`RequestError`."""
         subject = text(arguments, "subject", MAX_SEARCH)
         at = None if arguments.get("at") is None else number(arguments, "at", None, MAX_NUMBER)
         chaddr = parse_mac(subject)
@@ -127,7 +127,7 @@ class History:
         return {"history": rows[:MAX_ROWS], "kept_s": self.kept_s, "silent": [self._name(node) for node in silent]}
 
     def _close_ended(self, answer: dict[str, Any]) -> Deferred[Answer]:
-        """Close rows whose node missed the end of the lease, because it was down or only forwarded the renewals."""
+        """Close lease history rows whose node missed the lease's end, being down or only forwarding renewals."""
         rows: list[dict[str, Any]] = answer["history"]
 
         def close(row: dict[str, Any], results: tuple[Answer, bool]) -> Answer:

@@ -47,7 +47,7 @@ class LeaseList:
     def page(
         self, first: int, limit: int, *, search: str, state: str, copies: bool
     ) -> tuple[list[dict[str, object]], int | None]:
-        """Return up to ``limit`` rows from address ``first``, and the next cursor (None at the end)."""
+        """Return up to ``limit`` lease rows from address ``first``, and the next cursor (None at the end)."""
         wanted = _wanted(search.strip().lower(), state, self.names())
         found, following = self._node.inspect.leases(first, limit, wanted, copies=copies)
         return self._rows(found, is_copy=copies), following

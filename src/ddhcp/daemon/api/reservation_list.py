@@ -42,7 +42,7 @@ class ReservationList:
         ]
 
     def denied(self, skip: int) -> list[Answer]:
-        """Return a page of the deny list."""
+        """Return a page of the list of denied MAC addresses."""
         macs, values = sorted(self._node.config.policy.denied)[skip : skip + MAX_SHOWN], self._manager.shared.values
         return [{"mac": mac_text(mac), "shared": DENY + mac.hex(":") in values} for mac in macs]
 

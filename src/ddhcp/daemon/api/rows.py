@@ -1,4 +1,4 @@
-"""Convert blocks, leases and peers to the JSON rows of the management API."""
+"""Convert address blocks, leases and peers to the JSON rows of the management API."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def address_text(address: bytes) -> str | None:
 
 
 def node_text(name: str, address: bytes) -> str:
-    """Format a node's name and server link address for display."""
+    """Format a node's name and inter-server link address for display."""
     return f"{name} ({address_text(address)})" if name else f"the node at {address_text(address)}"
 
 
@@ -49,7 +49,7 @@ def client_id_text(lease: StoredLease) -> str:
 
 
 def block_row(block: BlockView, pool: Pool) -> dict[str, object]:
-    """Convert a block to an API row."""
+    """Convert an address block to an API row."""
     first = pool.first_address(block.index)
     return {
         "index": block.index,

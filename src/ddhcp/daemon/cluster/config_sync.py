@@ -27,7 +27,7 @@ MAX_PENDING: Final = 16  # peers waiting for a download
 
 
 class ConfigSync:
-    """Keeps this node's records equal to those of its peers. ``peers(now)`` lists the reachable ones."""
+    """Keeps this node's configuration records equal to those of its peers. ``peers(now)`` lists the reachable ones."""
 
     def __init__(
         self, manager: ConfigManager, send: Send, peers: Callable[[float], Sequence[bytes]], rng: random.Random
@@ -50,20 +50,20 @@ class ConfigSync:
         manager.on_change = self._on_change
 
     def summary(self, *, wants_reply: bool = False) -> ConfigSummary:
-        """Describe this node's state."""
+        """Describe the state of this node's shared configuration for peers."""
         manager = self._manager
         state = ConfigState.FAILED if manager.save_error else ConfigState.ACTIVE
         state = state if manager.is_enabled else ConfigState.OPTED_OUT
         return ConfigSummary(manager.shared.digests, wants_reply, state, manager.note())
 
     def compare(self, peer: bytes) -> None:
-        """Start a comparison with a peer, in the format of version 0.2 too until its version is known."""
+        """Compare the shared configuration with a peer, also in version 0.2's format until its version is known."""
         self._send(peer, self.summary(wants_reply=True))
         if peer not in self._reported:
             self.legacy.compare(peer)
 
     def handle(self, source: bytes, message: ConfigMessage, now: float) -> None:
-        """Handle a message from a trusted peer."""
+        """Handle a configuration sync message from a trusted peer."""
         if isinstance(message, ConfigSummary):
             self._handle_summary(source, message, now)
         elif not self._manager.is_enabled:
@@ -103,13 +103,13 @@ class ConfigSync:
         self._has_news = True
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due."""
+        """Return when :meth:`run` is due to synchronise the shared configuration."""
         if self._has_news or (self._pending and not self._client.is_busy):
             return 0.0
         return min(self._check_at, self._client.deadline())
 
     def run(self, now: float) -> None:
-        """Announce changes, continue downloads and compare with peers."""
+        """Announce configuration changes, continue downloads and compare with peers."""
         self._client.run(now)
         self._fetch_next(now)
         if self._has_news:

@@ -1,4 +1,4 @@
-"""Transfers the records in which two nodes differ as one compressed snapshot.
+"""Transfers the shared configuration records in which two nodes differ as one compressed snapshot.
 
 The receiver requests windows of chunks and merges only a complete snapshot, so it never runs with half of an edit.
 """
@@ -26,7 +26,7 @@ Digests = tuple[int, ...]
 
 
 class SnapshotServer:
-    """Answers requests for records."""
+    """Answers requests for shared configuration records."""
 
     def __init__(self, manager: ConfigManager, send: Send) -> None:
         self._manager = manager
@@ -35,7 +35,7 @@ class SnapshotServer:
         self._encoding: dict[tuple[Digests, Digests], dict[bytes, int]] = {}  # offsets that receivers wait for
 
     def handle_request(self, source: bytes, request: ConfigRequest) -> None:
-        """Send a window of the snapshot, encoding it first if necessary."""
+        """Send a peer the next chunks of the configuration snapshot, encoding it first if necessary."""
         shared, has_key = self._manager.shared, self._manager.has_key
         key = (shared.digests, request.digests)
 
@@ -81,7 +81,7 @@ class _Download:
 
 
 class SnapshotClient:
-    """Downloads records from one peer at a time."""
+    """Downloads shared configuration records from one peer at a time."""
 
     def __init__(self, manager: ConfigManager, send: Send) -> None:
         self._manager = manager
@@ -90,16 +90,16 @@ class SnapshotClient:
 
     @property
     def is_busy(self) -> bool:
-        """Whether a download or a merge is in progress."""
+        """Whether a download or merge of a peer's configuration is in progress."""
         return self._download is not None or self._manager.is_busy
 
     def fetch(self, source: bytes, on_merged: Callable[[], None], now: float) -> None:
-        """Start a download."""
+        """Start a download of a peer's shared configuration."""
         self._download = _Download(source, self._manager.shared.digests, on_merged)
         self._request(self._download, now)
 
     def handle_chunk(self, source: bytes, chunk: ConfigChunk, now: float) -> None:
-        """Store a chunk; request the next window or merge the snapshot when one is complete."""
+        """Store a chunk of a peer's configuration snapshot; request more, or merge the snapshot once complete."""
         download = self._download
         if download is None or source != download.source or chunk.size > MAX_SNAPSHOT_BYTES:
             return
@@ -122,11 +122,11 @@ class SnapshotClient:
         merged.then(lambda result: None if isinstance(result, Exception) else on_merged())
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due."""
+        """Return when :meth:`run` is due to retry a configuration download."""
         return self._download.retry_at if self._download else math.inf
 
     def run(self, now: float) -> None:
-        """Repeat an unanswered request, or give up."""
+        """Repeat an unanswered request for a peer's configuration, or give up."""
         download = self._download
         if download is None or now < download.retry_at:
             return

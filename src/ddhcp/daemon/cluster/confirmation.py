@@ -24,7 +24,10 @@ CONFIRMED: Final = "confirmed"
 
 @dataclass(slots=True)
 class PeerResult:
-    """``state`` is "confirmed", "unreachable", "pending", "opted-out", "older", "no-key" or "failed"."""
+    """Whether a peer has activated the shared configuration.
+
+    ``state`` is "confirmed", "unreachable", "pending", "opted-out", "older", "no-key" or "failed".
+    """
 
     peer: PeerView
     state: str = "unreachable"
@@ -42,7 +45,7 @@ class _Round:
 
 
 class Confirmations:
-    """Polls peers until each reports the same digests as this node, or time runs out."""
+    """Polls peers until each reports the same configuration digests as this node, or time runs out."""
 
     def __init__(self, manager: ConfigManager, sync: ConfigSync) -> None:
         self._manager = manager
@@ -51,7 +54,7 @@ class Confirmations:
         self._tick_at = 0.0
 
     def collect(self, peers: Iterable[PeerView], timeout_s: float, now: float) -> Deferred[list[PeerResult]]:
-        """Start polling ``peers``."""
+        """Start polling ``peers`` for whether they have activated the current shared configuration."""
         results = {peer.address: PeerResult(peer) for peer in peers}
         keys = self._manager.runtime.node.config.keys
         waiting: deque[bytes] = deque()
@@ -72,7 +75,7 @@ class Confirmations:
         return started.done
 
     def handle_summary(self, source: bytes, summary: ConfigSummary, now: float) -> None:
-        """Record a peer's state."""
+        """Record the state of a peer's shared configuration."""
         for each in self._rounds:
             if source not in each.waiting:
                 continue
@@ -90,11 +93,11 @@ class Confirmations:
         self._finish(now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due."""
+        """Return when :meth:`run` is due to poll peers for their configuration state."""
         return self._tick_at if self._rounds else math.inf
 
     def run(self, now: float) -> None:
-        """Poll the next peers and finish rounds that are over."""
+        """Poll the next peers for their configuration state, and finish rounds that are over."""
         if now < self.deadline():
             return
         self._tick_at = now + TICK_S

@@ -59,17 +59,17 @@ class ClusterDispatcher:
         self._waiting: list[tuple[float, Deferred[float]]] = []  # for the end of a lease query, with their deadlines
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due; infinity if never."""
+        """Return when :meth:`run` is due to send or retry management messages; infinity if never."""
         return min([part.deadline() for part in self._timed] + [until for until, _ in self._waiting])
 
     def run(self, now: float) -> None:
-        """Run the timers that are due."""
+        """Run the due timers of configuration sync and of queries to peers."""
         for part in self._timed:
             part.run(now)
         self._settle(now)
 
     def receive(self, effect: HeardMemo, now: float) -> None:
-        """Handle a message from another daemon."""
+        """Handle a management message from another daemon."""
         try:
             message = m.read(effect.data)
         except m.MessageError:
@@ -82,7 +82,7 @@ class ClusterDispatcher:
             self._send(effect.source, m.ClientsReply(message.number, is_private=True))
 
     def _admit(self, message: m.Message, now: float) -> bool:
-        """Apply one token bucket to the requests of all peers."""
+        """Rate-limit the management requests of all peers with one token bucket."""
         self._tokens = min(BURST, self._tokens + (now - self._filled_at) * REPLIES_PER_S)
         self._filled_at = now
         is_reply = isinstance(message, m.ConfigSummary) and not message.wants_reply
@@ -210,13 +210,13 @@ class ClusterDispatcher:
 
     @property
     def shares_history(self) -> bool:
-        """Whether lease history is exchanged. It is personal data, so this needs the swarm key."""
+        """Whether lease history is exchanged. It is personal data, so this needs peer authentication."""
         return self._node.config.keys is not None and self.shares_leases
 
     def query_history(
         self, subject: int | bytes, at: int, now: float
     ) -> Deferred[tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]]:
-        """Query all peers for the history of an IPv4 or MAC address."""
+        """Query all peers for the lease history of an IPv4 or MAC address."""
         peers = self._reachable(now) if self.shares_history else []
         return self._history_polls.begin(peers, lambda peer, n: self._send(peer, m.HistoryRequest(n, subject, at)), now)
 

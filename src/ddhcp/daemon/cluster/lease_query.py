@@ -29,7 +29,7 @@ Address = bytes  # a node's address on the server link
 
 @dataclass(slots=True, frozen=True)
 class Target:
-    """A node to query.
+    """A node to query for its leases.
 
     ``reason``: why it is skipped, if it is. ``is_doubtful``: it was unreachable, so it gets one attempt only.
     """
@@ -50,7 +50,7 @@ class NodeResult:
 
 @dataclass(slots=True, frozen=True)
 class QueryResult:
-    """The result of the round that started at ``at``.
+    """The result of the lease query to all nodes that started at ``at``.
 
     ``clients`` is in address order and keeps earlier results of unreachable nodes. ``missing`` gives the reason for
     each node without a reply. ``is_cut``: there are more than MAX_CLIENTS.
@@ -64,7 +64,7 @@ class QueryResult:
 
 @dataclass(slots=True)
 class _PendingRequest:
-    """The progress of one node: next address, attempts, reply deadline and pages received."""
+    """The progress of the lease query to one node: next address, attempts, reply deadline and pages received."""
 
     is_doubtful: bool
     first: int = 0
@@ -74,7 +74,7 @@ class _PendingRequest:
 
 
 class LeaseQuery:
-    """Runs query rounds. ``targets(now)`` lists the peers; ``ask(address, request)`` sends a request."""
+    """Queries all nodes for leases. ``targets(now)`` lists the peers; ``ask(address, request)`` sends a request."""
 
     def __init__(
         self, targets: Callable[[float], Iterable[Target]], ask: Callable[[Address, ClientsRequest], None]
@@ -99,21 +99,21 @@ class LeaseQuery:
 
     @property
     def waiting(self) -> int:
-        """The number of reachable nodes that have not sent their last page."""
+        """The number of reachable nodes that have not sent their last page of leases."""
         return sum(not request.is_doubtful for request in self._open.values())
 
     def is_silent(self, address: Address, heard_at: float) -> bool:
-        """Whether a node missed the last round and has sent nothing since."""
+        """Whether a node missed the last lease query and has sent nothing since."""
         found = self.found
         return found is not None and found.missing.get(address) == "silent" and heard_at < found.at
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due; infinity if never."""
+        """Return when :meth:`run` is due to send or retry lease queries; infinity if never."""
         forget_at = self._wanted_at + FORGET_AFTER_S if self.found is not None else math.inf
         return min(self._run_at, forget_at)
 
     def want(self, now: float) -> None:
-        """Start a round, unless one is in progress or the last result is recent."""
+        """Start a lease query to all nodes, unless one is in progress or the last result is recent."""
         self._wanted_at = now
         if self._open or now < self._rests_until:
             return
@@ -133,7 +133,7 @@ class LeaseQuery:
         self.run(now)
 
     def handle_reply(self, source: Address, reply: ClientsReply, now: float) -> None:
-        """Store a page. Unsolicited and out-of-order pages are dropped."""
+        """Store a page of a peer's leases. Unsolicited and out-of-order pages are dropped."""
         request = self._open.get(source)
         if request is None or reply.number != self._number:
             return
@@ -161,7 +161,7 @@ class LeaseQuery:
         self._end_if_done(now)
 
     def run(self, now: float) -> None:
-        """Retry overdue requests and give up on unreachable nodes."""
+        """Retry overdue lease queries and give up on unreachable nodes."""
         if now >= self._wanted_at + FORGET_AFTER_S:
             self.found = None
         if now < self._run_at:
@@ -179,7 +179,7 @@ class LeaseQuery:
         self._end_if_done(now)
 
     def _send_queued(self, now: float) -> None:
-        """Send as many queued requests as the rate limit allows."""
+        """Send as many queued lease queries as the rate limit allows."""
         self._tokens = min(BURST, self._tokens + (now - self._filled_at) * REQUESTS_PER_S)
         self._filled_at = now
         while self._queue and self._tokens > ALMOST_ONE:
@@ -207,7 +207,7 @@ class LeaseQuery:
         self._queue.clear()
 
     def _gathered(self) -> QueryResult:
-        """Combine this round's leases with earlier ones of unreachable nodes."""
+        """Combine this query's leases with earlier ones of unreachable nodes."""
         silent = self._silent | self._open.keys()
         if silent and self.found is not None:
             for reply in self.found.clients:

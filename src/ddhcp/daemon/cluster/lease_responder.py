@@ -23,7 +23,7 @@ class LeaseResponder:
         self._names = names
 
     def page(self, request: ClientsRequest, now: float) -> ClientsReply:
-        """Return as many leases as fit, and the start of the next page."""
+        """Return as many leases as fit in one message, and the start of the next page."""
         leases, following = self._node.inspect.leases(request.first, _PAGE_LEASES)
         clients: list[Client] = []
         space = CLIENTS_BYTES

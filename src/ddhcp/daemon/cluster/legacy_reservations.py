@@ -75,7 +75,7 @@ class LegacyReservations:
         self._index(EMPTY)
 
     def compare(self, peer: bytes) -> None:
-        """Ask a peer for its digests and differing reservations. Newer nodes ignore this."""
+        """Ask a peer for its reservation digests and differing reservations. Newer nodes ignore this."""
         if peer in self.peers:  # indexing a long list is not worth it for a peer that is probably newer
             self._update()
         self._send(peer, ReservationsDigest(self._digests, wants_reply=True, is_fallback=True))

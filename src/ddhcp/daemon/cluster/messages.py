@@ -48,7 +48,7 @@ HOSTS_PER_MESSAGE: Final = (MAX_MEMO_BYTES - 1) // (_HOST.size + MAX_NAME_BYTES)
 
 
 class MessageError(ValueError):
-    """A message is malformed or of an unknown type."""
+    """A management message is malformed or of an unknown type."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -104,7 +104,7 @@ class LeaseReply:
 
 @dataclass(slots=True, frozen=True)
 class HistoryRequest:
-    """Requests the history of an IPv4 address (int) or MAC address (bytes) at Unix time ``at``; 0 for all times."""
+    """Requests the lease history of an IPv4 address (int) or MAC address (bytes) at Unix time ``at``; 0 for all."""
 
     number: int
     subject: int | bytes
@@ -113,14 +113,14 @@ class HistoryRequest:
 
 @dataclass(slots=True, frozen=True)
 class HistoryReply:
-    """As many history rows as fit, newest first."""
+    """As many lease history rows as fit, newest first."""
 
     number: int
     rows: tuple[HistoryRow, ...]
 
 
 class ConfigState(enum.IntEnum):
-    """What a node has done with its records."""
+    """Whether a node has saved and activated its shared configuration."""
 
     ACTIVE = 0  # saved and in force
     OPTED_OUT = 1
@@ -139,7 +139,7 @@ class ConfigSummary:
 
 @dataclass(slots=True, frozen=True)
 class ConfigRequest:
-    """Requests, from byte ``offset`` on, a snapshot of the buckets that differ from ``digests``."""
+    """Requests, from byte ``offset`` on, a snapshot of the configuration hash buckets that differ from ``digests``."""
 
     digests: tuple[int, ...]
     offset: int
@@ -147,7 +147,7 @@ class ConfigRequest:
 
 @dataclass(slots=True, frozen=True)
 class ConfigChunk:
-    """A part of the snapshot with this CRC-32 and size."""
+    """A part of the configuration snapshot with this CRC-32 and size."""
 
     checksum: int
     size: int
@@ -322,13 +322,13 @@ _DECODERS: Final = {kind: decoder for kind, decoder, _ in _CODECS.values()}
 
 
 def write(message: Message) -> bytes:
-    """Encode a message."""
+    """Encode a management message."""
     kind, _, encoder = _CODECS[type(message)]
     return bytes((kind,)) + encoder(message)
 
 
 def read(data: bytes) -> Message:
-    """Decode a message. Raises :class:`MessageError`."""
+    """Decode a management message. Raises :class:`MessageError`."""
     if not data or data[0] not in _DECODERS:
         raise MessageError("unknown message type")
     try:

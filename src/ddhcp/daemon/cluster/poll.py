@@ -17,7 +17,7 @@ Address = bytes  # a node's address on the server link
 
 
 class _Poll(Generic[A]):
-    """The state of one request."""
+    """The state of one request sent to several nodes."""
 
     def __init__(self, nodes: Sequence[Address], ask: Callable[[Address, int], None]) -> None:
         self.queue = list(reversed(nodes))
@@ -29,7 +29,7 @@ class _Poll(Generic[A]):
 
 
 class Polls(Generic[A]):
-    """The requests in progress, by number."""
+    """The requests to peers in progress, by number."""
 
     def __init__(self) -> None:
         self._polls: dict[int, _Poll[A]] = {}
@@ -52,18 +52,18 @@ class Polls(Generic[A]):
         return poll.result
 
     def handle_reply(self, source: Address, number: int, answer: A) -> None:
-        """Record a reply. Call :meth:`run` afterwards."""
+        """Record a peer's reply to a request sent to several nodes. Call :meth:`run` afterwards."""
         poll = self._polls.get(number)
         if poll is not None and source in poll.waiting:
             poll.waiting.remove(source)
             poll.answers[source] = answer
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due; infinity if never."""
+        """Return when :meth:`run` is due to send or time out requests to peers; infinity if never."""
         return min((poll.run_at for poll in self._polls.values()), default=math.inf)
 
     def run(self, now: float) -> None:
-        """Send further requests, and finish polls that are complete or timed out."""
+        """Send further requests to peers, and finish polls that are complete or timed out."""
         for number, poll in list(self._polls.items()):
             if poll.queue and now >= poll.run_at:
                 for _ in range(min(BURST, len(poll.queue))):

@@ -1,4 +1,4 @@
-"""Format control socket responses exactly as the classic daemon does.
+"""Format control socket responses exactly as the classic (ddhcpd) daemon does.
 
 Scripts split them into columns, so tabs and trailing whitespace are part of the format.
 """
@@ -22,7 +22,7 @@ _INDENT = " " * 6
 
 
 def blocks_text(node: NodeView, blocks: Iterable[BlockView]) -> str:
-    """Format the "show blocks" response: node parameters, then one row per block.
+    """Format the "show blocks" response: node parameters, then one row per address block.
 
     Leases appear as ``offered/leased``, or ``-`` if unknown. Beyond ``MAX_BLOCK_ROWS``, this node's blocks take
     priority and an extra last line counts the omitted ones.
@@ -65,7 +65,7 @@ def options_text(options: Mapping[int, bytes], lease_time_s: int, disabled: bool
 def statistics_text(stats: Mapping[str, int]) -> str:
     """Format counters as ``name value`` lines.
 
-    All classic counters come first, in classic order and defaulting to 0; the rest are sorted by name.
+    All classic (ddhcpd) counters come first, in classic order and defaulting to 0; the rest are sorted by name.
     """
     ours = sorted(stats.keys() - set(CLASSIC_STATISTICS))
     return "".join(f"{name} {stats.get(name, 0)}\n" for name in (*CLASSIC_STATISTICS, *ours))

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 class ControlHandler:
-    """Handles classic control requests, and passes JSON requests to ``api``.
+    """Handles classic (ddhcpd) control requests, and passes JSON requests to ``api``.
 
     ``performer`` applies operator events to the node. ``statistics()`` returns all counters; ``counters`` holds the
     daemon's own, for resetting. ``stop(reason, now)`` shuts down gracefully. ``history(arguments)`` queries the lease
@@ -103,7 +103,7 @@ class ControlHandler:
         self._effect_runner.feed(event, boot_time())
 
     def statistics(self) -> dict[str, int]:
-        """All counters and gauges."""
+        """All counters and gauges of the daemon."""
         return self._statistics()
 
     def facts(self) -> Facts:
@@ -142,5 +142,5 @@ def _as_line(answer: Answer) -> str:
 
 
 def log_level(verbosity: int) -> int:
-    """The log level for a number of ``-v`` (or the classic level byte): 0 warnings, 1 events, 2 and more everything."""
+    """The log level for a number of ``-v`` (or the ddhcpd level byte): 0 warnings, 1 events, 2 and more everything."""
     return (logging.WARNING, logging.INFO)[verbosity] if verbosity < 2 else logging.DEBUG

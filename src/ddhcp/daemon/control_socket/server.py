@@ -98,14 +98,14 @@ class ControlSocket:
             self._selector.register(sock, selectors.EVENT_READ, partial(self._progress, sock))
 
     def _evict_idle(self) -> bool:
-        """Close the oldest idle connection; return whether there was one."""
+        """Close the oldest idle control connection; return whether there was one."""
         idle = next((sock for sock in self._connections if self._is_idle(sock)), None)
         if idle is not None:
             self._end(idle)
         return idle is not None
 
     def _is_idle(self, sock: socket.socket) -> bool:
-        """Return whether the request is incomplete and no input is pending."""
+        """Return whether the control request is incomplete and no input is pending."""
         watched = self._selector.get_map().get(sock)
         if watched is None or watched.events != selectors.EVENT_READ:
             return False  # the response is pending or being sent
@@ -145,7 +145,7 @@ class ControlSocket:
         self._end(sock)
 
     def _on_answer(self, sock: socket.socket, answer: str | Exception) -> None:
-        """Start sending a deferred response."""
+        """Start sending a deferred response on a control connection."""
         connection = self._connections.get(sock)
         if connection is not None:
             connection.answer = memoryview(_refusal(answer) if isinstance(answer, Exception) else answer.encode())
@@ -173,14 +173,14 @@ class ControlSocket:
             self._selector.register(self._listener, selectors.EVENT_READ, self._accept)
 
     def deadline(self) -> float | None:
-        """Return when :meth:`end_overdue` is next due, or None."""
+        """Return when :meth:`end_overdue` is next due to time out control connections, or None."""
         instants = [connection.until for connection in self._connections.values()]
         if self._accept_again_at is not None:
             instants.append(self._accept_again_at)
         return min(instants, default=None)
 
     def end_overdue(self, now: float) -> None:
-        """Close connections that took too long; accept again after a pause."""
+        """Close control connections that took too long; accept again after a pause."""
         for sock, connection in list(self._connections.items()):
             if connection.until <= now:
                 self._end(sock)
@@ -189,7 +189,7 @@ class ControlSocket:
             self._listen()
 
     def close(self) -> None:
-        """Close all connections and unlink the socket, unless another daemon has replaced it."""
+        """Close all control connections and unlink the socket, unless another daemon has replaced it."""
         for sock in list(self._connections):
             self._end(sock)
         with contextlib.suppress(KeyError):

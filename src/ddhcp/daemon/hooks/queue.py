@@ -45,7 +45,7 @@ class HookQueue:
         return sum(map(len, self._by_worth))
 
     def put(self, call: Call) -> bool:
-        """Queue a call, and return whether one was dropped on overflow.
+        """Queue a hook call, and return whether one was dropped on overflow.
 
         A duplicate of the client's latest queued call is skipped.
         """
@@ -67,14 +67,14 @@ class HookQueue:
         return room is not None
 
     def take(self, *, low_priority: bool) -> Call | None:
-        """Pop the next call, or return None. ``low_priority``: LOW_PRIORITY calls are eligible."""
+        """Pop the next hook call, or return None. ``low_priority``: LOW_PRIORITY calls are eligible."""
         heads = [next(iter(calls)) for calls in self._by_worth[1:] if calls]
         if heads:
             return self._remove(min(heads))
         return self._remove(next(iter(self._by_worth[0]))) if low_priority and self._by_worth[0] else None
 
     def _eviction_candidates(self, call: Call) -> OrderedDict[int, Call] | None:
-        """Return the calls to evict from: None if there is room, empty if ``call`` itself should be dropped."""
+        """Return the hook calls to evict from: None if there is room, empty if ``call`` itself should be dropped."""
         worth, least = _priority(call), self._by_worth[0]
         if worth == 0 and len(least) >= MAX_LOW_PRIORITY:
             return least
@@ -91,7 +91,7 @@ class HookQueue:
 
 
 def _dedup_keys(call: Call) -> list[tuple[bool, str]]:
-    """Return a call's deduplication keys. Calls with a document are never duplicates."""
+    """Return a hook call's deduplication keys. Calls with a document are never duplicates."""
     return [(call.event in LOW_PRIORITY, each) for each in call.arguments[1:]] if call.document is None else []
 
 

@@ -62,7 +62,7 @@ class Hooks:
         self.error: str | None = None
 
     def call(self, arguments: tuple[str, ...]) -> None:
-        """Queue a hook call with the classic daemon's arguments."""
+        """Queue a hook call with the classic (ddhcpd) daemon's arguments."""
         if self.command is not None:
             self._put(Call(arguments, dict(zip(_CLASSIC_NAMES, arguments, strict=False))))
 

@@ -50,7 +50,10 @@ class Acceptor:
         return host, port
 
     def start(self, factory: ProtocolFactory, report: Callable[[Exception], None]) -> None:
-        """Start accepting in the running loop. ``factory(on_close)`` creates a protocol; ``report`` logs errors."""
+        """Start accepting HTTP connections in the running loop.
+
+        ``factory(on_close)`` creates a protocol; ``report`` logs errors.
+        """
         self._loop = asyncio.get_running_loop()
         self._factory, self._report = factory, report
         for listener in self._listeners:
@@ -113,7 +116,7 @@ class Acceptor:
                     self._watch(listener)
 
     def close(self) -> None:
-        """Stop accepting. Established connections stay open."""
+        """Stop accepting HTTP connections. Established connections stay open."""
         if self._rebind_timer is not None:
             self._rebind_timer.cancel()
         for listener in self._listeners:

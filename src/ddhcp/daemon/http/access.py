@@ -31,7 +31,7 @@ class Access:
 
     @property
     def has_readers(self) -> bool:
-        """Whether reading is possible at all."""
+        """Whether any HTTP client can get read access."""
         return self.is_open or self.token is not None or self.read_token is not None
 
     def may_read(self, authorization: str) -> bool:
@@ -68,12 +68,12 @@ def _credentials(authorization: str) -> str:
 
 
 def is_private(listen: ListenAddress) -> bool:
-    """Return whether only local users can reach the address."""
+    """Return whether only local users can reach the HTTP listen address."""
     return listen.host is None or ipaddress.ip_address(listen.host).is_loopback
 
 
 def read_token(path: str) -> str:
-    """Read a token from a file that is not world-readable. Raises :class:`StartError`."""
+    """Read an HTTP access token from a file that is not world-readable. Raises :class:`StartError`."""
     content, _ = read_secret(Path(path), "token file", "openssl rand -hex 24", MAX_TOKEN + 1)
     try:
         token = content.decode("ascii").strip()

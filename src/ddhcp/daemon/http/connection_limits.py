@@ -10,21 +10,21 @@ MAX_PER_HOST = 32  # keeps one remote host from locking out the others
 
 
 class Evictable(asyncio.BaseProtocol):
-    """A connection that can be closed to make room for a new one."""
+    """An HTTP connection that can be closed to make room for a new one."""
 
     def close_if_idle(self) -> bool:
-        """Close the connection unless a request is in progress. Return whether it was closed."""
+        """Close the HTTP connection unless a request is in progress. Return whether it was closed."""
         raise NotImplementedError
 
 
 class ConnectionLimits:
-    """The open connections, oldest first, each with its source address ("" on a UNIX socket)."""
+    """The open HTTP connections, oldest first, each with its source address ("" on a UNIX socket)."""
 
     def __init__(self) -> None:
         self._hosts: dict[Evictable, str] = {}
 
     def make_room(self, host: str) -> bool:
-        """Return whether ``host`` may connect, evicting the oldest idle connection if a limit is reached."""
+        """Return whether ``host`` may connect, evicting the oldest idle HTTP connection if a limit is reached."""
         if host and not ipaddress.ip_address(host).is_loopback:  # a local reverse proxy serves many users
             from_host = [connection for connection, source in self._hosts.items() if source == host]
             if len(from_host) >= MAX_PER_HOST:
@@ -39,9 +39,9 @@ class ConnectionLimits:
         return False
 
     def add(self, connection: Evictable, host: str) -> None:
-        """Count a new connection."""
+        """Count a new HTTP connection towards the connection limits."""
         self._hosts[connection] = host
 
     def remove(self, connection: Evictable) -> None:
-        """Stop counting a connection."""
+        """Stop counting an HTTP connection towards the connection limits."""
         self._hosts.pop(connection, None)

@@ -15,7 +15,7 @@ MAX_DIGITS = 16  # enough for 2**53, the largest exact integer in JSON
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """One operation: the source of its route, its parameter validation and its OpenAPI description."""
+    """One API operation: the source of its route, its parameter validation and its OpenAPI description."""
 
     method: str
     path: str
@@ -28,15 +28,15 @@ class Endpoint:
 
     @property
     def pattern(self) -> str:
-        """The path in Starlette's syntax. A network in CIDR notation contains a slash."""
+        """The URL path in Starlette's syntax. A network in CIDR notation contains a slash."""
         return self.path.replace("{network}", "{network:path}")
 
     def is_in_path(self, name: str) -> bool:
-        """Return whether a parameter is a path segment."""
+        """Return whether an API parameter is a URL path segment."""
         return f"{{{name}}}" in self.path
 
     def arguments(self, path: Mapping[str, str], query: Iterable[tuple[str, str]], body: bytes) -> dict[str, Any]:
-        """Return the handler's keyword arguments. Raises :class:`RequestError`."""
+        """Parse an HTTP request into its handler's keyword arguments. Raises :class:`RequestError`."""
         given = {**path, **self._query(query)}
         arguments = {name: _parse(name, given.get(name), schema) for name, schema in self.parameters.items()}
         return arguments if self.body is None else arguments | _parse_body(body, self.body)

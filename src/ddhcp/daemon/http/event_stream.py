@@ -20,7 +20,7 @@ BATCH = 100
 
 
 class EventStreams:
-    """The open event streams. All methods run in the HTTP thread."""
+    """The open server-sent event streams. All methods run in the HTTP thread."""
 
     def __init__(self, recent: RecentEvents) -> None:
         self._recent = recent
@@ -29,7 +29,7 @@ class EventStreams:
         self._changed = asyncio.Event()
 
     async def handle(self, request: Request) -> Response:
-        """Open a stream, resuming after Last-Event-ID if the client sends it."""
+        """Open a server-sent event stream, resuming after Last-Event-ID if the client sends it."""
         if self._open >= MAX_STREAMS:
             return error_response(503, "busy", f"{MAX_STREAMS} streams are already open", {"retry-after": "10"})
         after = self._recent.latest
@@ -61,12 +61,12 @@ class EventStreams:
                     yield b": heartbeat\n\n"
 
     def wake(self) -> None:
-        """Notify the streams of new events."""
+        """Notify the server-sent event streams of new log events."""
         changed, self._changed = self._changed, asyncio.Event()
         changed.set()
 
     def stop(self) -> None:
-        """End all streams."""
+        """End all server-sent event streams."""
         self._is_stopping = True
         self.wake()
 

@@ -22,20 +22,20 @@ mapping = partial(_typed, "object")
 
 
 def array(items: Schema, description: str = "") -> Schema:
-    """Describe a list."""
+    """Build the JSON Schema of a list."""
     return _typed("array", description, items=items)
 
 
 def record(title: str = "", /, **properties: Schema) -> Schema:
-    """Describe an object with at least these properties. A title makes it a named OpenAPI component."""
+    """Build the JSON Schema of an object with at least these properties. A title makes it a named OpenAPI component."""
     return mapping(properties=properties, required=list(properties)) | ({"title": title} if title else {})
 
 
 def with_optional(schema: Schema, /, **properties: Schema) -> Schema:
-    """Extend a record with properties that may be absent."""
+    """Extend an object's JSON Schema with properties that may be absent."""
     return schema | {"properties": schema["properties"] | properties}
 
 
 def nullable(schema: Schema) -> Schema:
-    """Allow null as well."""
+    """Extend a JSON Schema to allow null as well."""
     return {"anyOf": [schema, {"type": "null"}]} if "title" in schema else schema | {"type": [schema["type"], "null"]}

@@ -22,19 +22,19 @@ class Listener:
 
     @property
     def is_open(self) -> bool:
-        """Whether the socket has a file descriptor."""
+        """Whether the HTTP listening socket has a file descriptor."""
         return self.socket.fileno() >= 0
 
     def open(self) -> None:
-        """Create the socket and bind it. Raises OSError."""
+        """Create the HTTP listening socket and bind it. Raises OSError."""
         raise NotImplementedError
 
     def needs_rebind(self) -> bool:
-        """Return whether the socket must be reopened. Raises OSError while its interface is missing."""
+        """Return whether the HTTP listening socket must be reopened. Raises OSError while its interface is missing."""
         return False
 
     def close(self) -> None:
-        """Close the socket."""
+        """Close the HTTP listening socket."""
         self.socket.close()
 
 
@@ -104,7 +104,7 @@ class UnixListener(Listener):
                 raise StartError(f"{self._path} is already in use; choose another with --http")
 
     def close(self) -> None:
-        """Close the socket and remove its file."""
+        """Close the HTTP listening socket and remove its file."""
         super().close()
         with contextlib.suppress(OSError):
             self._path.unlink()

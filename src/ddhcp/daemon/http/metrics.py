@@ -192,7 +192,7 @@ def _counters(found: Counters) -> Iterable[Metric]:
 
 
 def exposition(status: Mapping[str, Any], histograms: Mapping[str, Histogram], requests: Labelled) -> bytes:
-    """Render a status in the Prometheus text format. ``requests`` counts HTTP requests by status code."""
+    """Render the node's status in the Prometheus text format. ``requests`` counts HTTP requests by status code."""
     registry = CollectorRegistry(auto_describe=False)
     registry.register(_Snapshot(status, histograms, requests))
     return generate_latest(registry)

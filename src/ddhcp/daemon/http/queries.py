@@ -113,7 +113,7 @@ class Queries:
         return await self._cached(("subnets",), STATUS_TTL_S, lambda: self.command("subnets"))
 
     async def map(self, first: int | None, count: int | None, cells: int) -> Object:
-        """Return block ownership in a window of the pool."""
+        """Return address block ownership in a window of the pool."""
         blocks = (await self.status())["pool"]["blocks"]
         count = None if count is None else min(count, blocks)
         key = ("map", first, count, cells)
@@ -149,7 +149,7 @@ class Queries:
         }
 
     async def blocks(self, **arguments: Any) -> Object:
-        """Return a page of the blocks in use."""
+        """Return a page of the address blocks in use."""
         return await self._scan(self._page("blocks", **arguments))
 
     async def leases(self, **arguments: Any) -> Object:
@@ -157,7 +157,7 @@ class Queries:
         return await self._scan(self._page("leases", **arguments))
 
     async def events(self, after: int | None, limit: int) -> Object:
-        """Return recent events. The buffer is thread-safe, so this works even while the main loop is stalled."""
+        """Return recent log events. The buffer is thread-safe, so this works even while the main loop is stalled."""
         recent = self._recent
         events, missed = (recent.last(limit), 0) if after is None else recent.after(after, limit)
         return {
@@ -169,7 +169,7 @@ class Queries:
         }
 
     async def _scan(self, scan: Coroutine[object, object, Object]) -> Object:
-        """Run a scan once a slot is free."""
+        """Run a long listing query once the limit on concurrent ones allows it."""
         if self._scans >= MAX_QUEUED_SCANS:
             scan.close()
             raise Busy("too many concurrent list requests; retry shortly")
@@ -277,11 +277,11 @@ class Queries:
         return [row async for answer in self._swarm_leases() for row in answer["leases"] if wanted(row)]
 
     async def samples(self) -> Object:
-        """Return the status samples of the last hour."""
+        """Return the node's status samples of the last hour."""
         return {"api": API_VERSION, "every_s": SAMPLE_EVERY_S, "samples": list(self._samples)}
 
     async def collect_samples(self) -> None:
-        """Sample the status periodically until cancelled."""
+        """Sample the node's status periodically until cancelled."""
         while True:
             # A failure leaves a gap in the chart; direct requests report the error.
             with contextlib.suppress(ValueError, KeyError, Busy, Unavailable):

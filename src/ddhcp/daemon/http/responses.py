@@ -22,7 +22,7 @@ from .json_schema import (
 
 
 def response(title: str = "", /, **properties: Schema) -> Schema:
-    """Describe a top-level response: the properties plus the API version."""
+    """Build the JSON Schema of an API response: the properties plus the API version."""
     return record(title, api=integer("API version", const=API_VERSION), **properties)
 
 

@@ -61,7 +61,7 @@ class HttpServer:
         return self._acceptor.address
 
     def start(self) -> None:
-        """Start serving."""
+        """Start serving HTTP."""
         fields = {
             "address": str(self._listen),
             "reading": "open" if self._access.is_open else "token" if self._access.has_readers else "nobody",
@@ -74,7 +74,7 @@ class HttpServer:
         self._thread.start()
 
     def close(self) -> None:
-        """Close all connections and stop the thread."""
+        """Close all HTTP connections and stop the thread."""
         server = self._server
         if server is not None:
             server.stop()

@@ -54,7 +54,7 @@ class _Server(uvicorn.Server):
         return Connection(self.config, self.server_state, self._count_malformed, on_close)
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
-        """Stop accepting and close all connections."""
+        """Stop accepting HTTP connections and close the open ones."""
         self._acceptor.close()
         await super().shutdown(sockets)
 
@@ -117,7 +117,7 @@ class UvicornRunner:
         requests["400",] = requests.get(("400",), 0) + 1
 
     async def serve(self) -> None:
-        """Serve until :meth:`stop` is called."""
+        """Serve HTTP until :meth:`stop` is called."""
         self._loop = asyncio.get_running_loop()
         # asyncio's default handler would write to standard error once per failing connection.
         self._loop.set_exception_handler(self._on_failure)

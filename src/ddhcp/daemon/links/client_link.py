@@ -125,7 +125,7 @@ class ClientSockets:
         return events
 
     def send(self, effect: SendDhcp) -> None:
-        """Send a reply, or queue it until :meth:`flush`. Raises OSError."""
+        """Send a DHCP reply, or queue it until :meth:`flush`. Raises OSError."""
         if effect.mac is not None:
             self._send_frame(effect.payload, effect.mac, effect.source, effect.address, effect.port)
             return
@@ -141,7 +141,7 @@ class ClientSockets:
         self._frames.add(udp_frame(own, mac, source, address, constants.SERVER_PORT, port, payload, self._ip_id))
 
     def _send_to_hardware_address(self, payload: bytes, name: bytes) -> bool:
-        """Resend a reply as a raw frame after the UDP socket rejected it.
+        """Resend a DHCP reply as a raw frame after the UDP socket rejected it.
 
         Replies awaiting ARP resolution occupy the send buffer, and any host can fill it that way.
         """
@@ -152,11 +152,11 @@ class ClientSockets:
         return is_to_client
 
     def flush(self) -> list[OSError]:
-        """Send the queued replies, and return one error per lost reply."""
+        """Send the queued DHCP replies, and return one error per lost reply."""
         return self._replies.flush() + self._frames.flush()
 
     def close(self) -> None:
-        """Close the sockets."""
+        """Close the client interface's sockets."""
         self.udp.close()
         self.raw.close()
 

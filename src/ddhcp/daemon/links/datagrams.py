@@ -92,7 +92,7 @@ class Slots:
         return list(form.iter_unpack(memoryview(self.control)[: count * form.size])) if count else []
 
     def fill(self, index: int, payload: bytes) -> None:
-        """Copy ``payload`` (at most ``size`` bytes) into slot ``index``."""
+        """Copy ``payload`` (at most ``size`` bytes) into datagram buffer ``index``."""
         start, length = index * self.size, len(payload)
         self.payload[start : start + length] = payload
         if self._lengths[index] != length:  # most replies are as long as the one before
@@ -100,12 +100,12 @@ class Slots:
             self._sizes[2 * index + 1] = length
 
     def payload_of(self, index: int) -> bytes:
-        """Return the payload that :meth:`fill` stored in slot ``index``."""
+        """Return the payload that :meth:`fill` stored in datagram buffer ``index``."""
         start = index * self.size
         return bytes(self.payload[start : start + self._lengths[index]])
 
     def send(self, descriptor: int, first: int, end: int) -> int:
-        """Send slots ``first`` to ``end`` (exclusive), and return the number sent.
+        """Send datagram buffers ``first`` to ``end`` (exclusive), and return the number sent.
 
         Raises OSError if the first fails.
         """

@@ -27,11 +27,11 @@ class IcmpProber:
         self._socket.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", 0xFFFFFFFF ^ 1 << _ECHO_REPLY))
 
     def fileno(self) -> int:
-        """The descriptor to watch."""
+        """The descriptor to watch for ICMP echo replies."""
         return self._socket.fileno()
 
     def probe(self, effect: ProbeAddress, now: float) -> None:
-        """Send an echo request. Raises OSError."""
+        """Send an ICMP echo request to detect an address conflict. Raises OSError."""
         while self._pending and next(iter(self._pending.values()))[0] < now:
             self._pending.popitem(last=False)
         token = os.urandom(_TOKEN_SIZE)  # so that only a host that saw the request can take the address out of service
@@ -43,7 +43,7 @@ class IcmpProber:
         self._socket.sendto(head + checksum.to_bytes(2, "big") + token, (destination, 0))
 
     def receive(self) -> list[AddressProbed]:
-        """Read the pending replies to this node's requests. Raises OSError."""
+        """Read the pending replies to this node's ICMP echo requests. Raises OSError."""
         found = []
         for _ in range(_BATCH):
             try:
@@ -57,5 +57,5 @@ class IcmpProber:
         return found
 
     def close(self) -> None:
-        """Close the socket."""
+        """Close the ICMP socket."""
         self._socket.close()

@@ -174,7 +174,7 @@ class NetlinkClient:
                     return answer, True
 
     def close(self) -> None:
-        """Close the socket."""
+        """Close the netlink socket."""
         self._socket.close()
 
 
@@ -190,7 +190,7 @@ def _messages(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
 
 
 def read_attributes(body: bytes, position: int) -> Iterator[tuple[int, bytes]]:
-    """The attributes of a message's body, from ``position`` on: type, value."""
+    """The attributes of a netlink message's body, from ``position`` on: type, value."""
     while position + _ATTRIBUTE.size <= len(body):
         size, kind = _ATTRIBUTE.unpack_from(body, position)
         if size < _ATTRIBUTE.size:
@@ -219,11 +219,11 @@ class ChangeMonitor:
         self._socket.bind((0, _RTMGRP_LINK | _RTMGRP_IPV4_IFADDR | _RTMGRP_IPV6_IFADDR))
 
     def fileno(self) -> int:
-        """The descriptor to poll."""
+        """The descriptor to poll for interface changes."""
         return self._socket.fileno()
 
     def drain(self) -> set[int] | None:
-        """Read pending notifications, and return the indices of deleted links, or None after an overflow.
+        """Read pending netlink events, and return the indices of deleted links, or None after an overflow.
 
         A recreated link can reuse its index, so the current state does not reveal a deletion.
         """
@@ -242,5 +242,5 @@ class ChangeMonitor:
                 deleted.update(_deleted_links(data))
 
     def close(self) -> None:
-        """Close the socket."""
+        """Close the netlink socket."""
         self._socket.close()

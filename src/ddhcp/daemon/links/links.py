@@ -48,23 +48,23 @@ class RegistryChannel(Protocol):
     address_problem: str
 
     def start(self) -> None:
-        """Begin to serve requests."""
+        """Begin to serve requests to the etcd registry."""
 
     def fileno(self) -> int:
-        """Return a descriptor that is readable while responses are pending."""
+        """Return a descriptor that is readable while etcd responses are pending."""
 
     def ask(self, request: f.AskRegistry, /) -> None:
-        """Queue a request."""
+        """Queue a request to the etcd registry."""
 
     def take(self) -> list[e.RegistryAnswered]:
-        """Remove and return the pending responses."""
+        """Remove and return the pending etcd responses."""
 
     def close(self) -> None:
-        """Close the connection."""
+        """Close the connection to the etcd registry."""
 
 
 class Links:
-    """Manages the server link and the client links of one node.
+    """Manages the inter-server link and the client links of one node.
 
     Sockets are registered in ``selector`` with callbacks that take the time. The owner must set ``feed(event, now)``,
     which receives all link events.
@@ -118,12 +118,12 @@ class Links:
 
     @property
     def server_is_up(self) -> bool:
-        """Whether the server link can carry packets."""
+        """Whether the inter-server link can carry packets."""
         return self._server is not None
 
     @property
     def server_link_error(self) -> str:
-        """The reason why the server link is down, or ""."""
+        """The reason why the inter-server link is down, or ""."""
         return "" if self._server is not None else self._states.get(self.server_name, "")
 
     def clients_up(self) -> list[str]:
@@ -131,7 +131,7 @@ class Links:
         return sorted(self._clients)
 
     def adopt_client(self, sockets: ClientSockets) -> None:
-        """Serve on an interface whose sockets are open already."""
+        """Serve DHCP on an interface whose sockets are open already."""
         self._clients[sockets.interface.name] = sockets
         if sockets.shares_port:
             self._log.write(logging.WARNING, "dhcp-port-shared", {"interface": sockets.interface.name})
@@ -152,7 +152,7 @@ class Links:
             self._report_client(sockets, now)
 
     def deadline(self) -> float | None:
-        """Return when :meth:`look` is next due, or None."""
+        """Return when :meth:`look` is next due to check the interfaces, or None."""
         return self._rescan_at
 
     def _probe(self, effect: f.ProbeAddress, now: float) -> None:
@@ -230,7 +230,7 @@ class Links:
     # --- datagrams ------------------------------------------------------------------------------
 
     def send(self, effect: f.Effect, now: float) -> None:
-        """Execute a send effect if its link is up. Client replies are queued until :meth:`flush`."""
+        """Send a datagram for the core if its link is up. Client replies are queued until :meth:`flush`."""
         try:
             if isinstance(effect, f.SendDhcp):
                 self._reply(effect)

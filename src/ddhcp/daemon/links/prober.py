@@ -54,22 +54,22 @@ class Prober:
         self._requests = SendQueue(self._socket, _BATCH, _FRAME_SIZE)
 
     def fileno(self) -> int:
-        """The descriptor to watch."""
+        """The descriptor to watch for ARP replies."""
         return self._socket.fileno()
 
     def probe(self, effect: ProbeAddress, now: float) -> None:
-        """Queue a probe for :meth:`flush`."""
+        """Queue an ARP probe for :meth:`flush`."""
         self._expire(now)
         self._pending[effect.address] = now + effect.timeout_s
         self._pending.move_to_end(effect.address)
         self._requests.add(probe_frame(self._interface.mac or bytes(6), effect.address))
 
     def flush(self) -> list[OSError]:
-        """Send the queued probes and return the errors."""
+        """Send the queued ARP probes and return the errors."""
         return self._requests.flush()
 
     def receive(self, now: float) -> AddressProbed | None:
-        """The next reply to a pending probe, None if there is none yet. Raises OSError."""
+        """The next reply to a pending ARP probe, None if there is none yet. Raises OSError."""
         while True:
             try:
                 frame = self._socket.recv(_FRAME_SIZE)
@@ -81,7 +81,7 @@ class Prober:
                 return AddressProbed(self._interface.name, user[0], True, user[1])
 
     def is_done(self, now: float) -> bool:
-        """Return whether all probes have been answered or have timed out."""
+        """Return whether all ARP probes have been answered or have timed out."""
         self._expire(now)
         return not self._pending
 
@@ -90,7 +90,7 @@ class Prober:
             self._pending.popitem(last=False)
 
     def close(self) -> None:
-        """Close the socket."""
+        """Close the ARP socket."""
         self._socket.close()
 
 

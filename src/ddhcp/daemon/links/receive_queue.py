@@ -42,7 +42,7 @@ class ReceiveQueue:
         return len(self._renewing) + len(self._known) + len(self._strangers) + len(self._others)
 
     def put(self, events: Iterable[DhcpReceived], now: float) -> None:
-        """Queue messages by priority."""
+        """Queue client messages by priority."""
         shares = self._shares
         for event in events:
             data = event.data
@@ -61,7 +61,7 @@ class ReceiveQueue:
                 self.dropped += 1
 
     def take(self, now: float, *, is_flooded: bool = False) -> list[DhcpReceived]:
-        """Pop the next batch of messages. ``is_flooded``: the socket could not be drained."""
+        """Pop the next batch of client messages. ``is_flooded``: the socket could not be drained."""
         events: list[DhcpReceived] = []
         others = FLOOD_BATCH if is_flooded else AT_ONCE
         known = FLOOD_BATCH if is_flooded else KNOWN_AT_ONCE

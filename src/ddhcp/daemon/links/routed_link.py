@@ -32,11 +32,11 @@ class RoutedLink(ServerLink):
 
     @property
     def sockets(self) -> tuple[socket.socket, ...]:
-        """All sockets of this link."""
+        """All sockets of the link to peers."""
         return self.multicast, self.unicast
 
     def send(self, effect: SendMulticast | SendUnicast) -> None:
-        """Send a datagram from port 1235. Errors are returned by :meth:`flush`."""
+        """Send a peer datagram from port 1235. Errors are returned by :meth:`flush`."""
         if isinstance(effect, SendUnicast):
             self._outgoing.add(effect.data, socket_name(effect.destination, UNICAST_PORT))
             return

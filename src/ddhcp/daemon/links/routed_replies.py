@@ -17,11 +17,11 @@ class RoutedReplies:
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_RAW)
 
     def send(self, effect: SendDhcp) -> None:
-        """Send a unicast reply. Raises OSError."""
+        """Send a unicast DHCP reply. Raises OSError."""
         ports = constants.SERVER_PORT, effect.port
         frame = udp_frame(bytes(6), bytes(6), effect.source, effect.address, *ports, effect.payload, 0)
         self._socket.sendto(frame[_ETHERNET_HEADER:], (socket.inet_ntoa(effect.address.to_bytes(4, "big")), 0))
 
     def close(self) -> None:
-        """Close the socket."""
+        """Close the raw IP socket."""
         self._socket.close()

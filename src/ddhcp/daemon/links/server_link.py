@@ -103,7 +103,7 @@ class ServerLink:
         return self._incoming.take_from(sock, is_multicast=sock is not self.unicast)
 
     def send(self, effect: SendMulticast | SendUnicast) -> None:
-        """Send a datagram from port 1235. Raises OSError."""
+        """Send a peer datagram from port 1235. Raises OSError."""
         index = self.interface.index
         if isinstance(effect, SendUnicast):
             self._outgoing.add(effect.data, socket_name(effect.destination, UNICAST_PORT, index))
@@ -116,13 +116,13 @@ class ServerLink:
         return self._outgoing.flush()
 
     def close(self) -> None:
-        """Close the sockets."""
+        """Close the sockets of the link to peers."""
         for sock in self.sockets:
             sock.close()
 
     @property
     def sockets(self) -> tuple[socket.socket, ...]:
-        """All sockets of this link."""
+        """All sockets of the link to peers."""
         return self.multicast, self.ddhcp_multicast, self.unicast
 
 

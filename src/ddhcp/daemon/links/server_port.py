@@ -31,7 +31,7 @@ def bind_server_port(sock: socket.socket) -> bool:
 
 
 def _is_held_on_all_interfaces() -> bool:
-    """Test the port on the loopback interface, which no server binds on its own."""
+    """Test whether UDP port 67 is taken on the loopback interface, which no server binds on its own."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
         try:

@@ -31,7 +31,7 @@ class EventLog:
 
     @property
     def level(self) -> int:
-        """The lowest level that is written."""
+        """The lowest log level that is written."""
         return self._logger.level
 
     @level.setter

@@ -11,7 +11,7 @@ class FileHandler(WatchedFileHandler):
     """A file handler that detects rotation and ignores write errors."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Write a line. While the file cannot be written, lines are lost."""
+        """Write a log line. While the file cannot be written, lines are lost."""
         with contextlib.suppress(OSError, ValueError):
             super().emit(record)
 

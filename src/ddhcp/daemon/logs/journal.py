@@ -41,7 +41,7 @@ class JournalHandler(logging.Handler):
         self._socket.setblocking(False)
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Send a record to the journal, falling back to standard error."""
+        """Send a log record to the systemd journal, falling back to standard error."""
         line = self.format(record)
         try:
             self._socket.sendto(_encode(record, line), self._path)
@@ -50,7 +50,7 @@ class JournalHandler(logging.Handler):
                 print(line, file=sys.stderr, flush=True)
 
     def close(self) -> None:
-        """Close the socket."""
+        """Close the socket to the systemd journal."""
         self._socket.close()
         super().close()
 

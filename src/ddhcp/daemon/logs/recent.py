@@ -28,7 +28,7 @@ class Recorded:
     fields: dict[str, Plain]
 
     def as_json(self) -> dict[str, object]:
-        """Return the event in the API's format."""
+        """Return the log event in the API's format."""
         return {"seq": self.number, "time": round(self.at, 3), "level": self.level, "event": self.name, **self._named()}
 
     def _named(self) -> dict[str, object]:
@@ -36,7 +36,7 @@ class Recorded:
 
 
 class RecentEvents:
-    """A ring buffer of events, written by the loop's thread and readable from any.
+    """A ring buffer of log events, written by the loop's thread and readable from any.
 
     ``instance`` changes on every start, so that readers can detect a reset of the sequence numbers.
     """
@@ -50,11 +50,11 @@ class RecentEvents:
 
     @property
     def latest(self) -> int:
-        """The number of the latest event, 0 before the first."""
+        """The number of the latest log event, 0 before the first."""
         return self._latest
 
     def add(self, level: int, name: str, fields: Mapping[str, object] | None = None) -> None:
-        """Append an event, converting its values to JSON types and truncating long ones."""
+        """Append a log event to the ring buffer, converting its values to JSON types and truncating long ones."""
         plain = {str(key): _plain(value) for key, value in (fields or {}).items()}
         with self._lock:
             self._latest += 1
@@ -65,7 +65,7 @@ class RecentEvents:
             listener()
 
     def after(self, number: int, limit: int) -> tuple[list[Recorded], int]:
-        """Return up to ``limit`` events after ``number``, oldest first, and the count of those already overwritten."""
+        """Return up to ``limit`` log events after ``number``, oldest first, and the count of those overwritten."""
         with self._lock:
             if not self._events:
                 return [], 0
@@ -75,7 +75,7 @@ class RecentEvents:
             return [self._events[i] for i in range(start, min(len(self._events), start + limit))], missed
 
     def last(self, limit: int) -> list[Recorded]:
-        """The latest ``limit`` events, oldest first."""
+        """The latest ``limit`` log events, oldest first."""
         return self.after(max(0, self._latest - limit), limit)[0]
 
     def latest_of(self, name: str, field: str, value: str) -> Mapping[str, Plain] | None:
@@ -86,17 +86,17 @@ class RecentEvents:
             )
 
     def count_since(self, name: str, at: float) -> int:
-        """How many events of this name are in the ring since a Unix time."""
+        """How many log events of this name are in the ring buffer since a Unix time."""
         with self._lock:
             return sum(event.name == name and event.at >= at for event in self._events)
 
     def listen(self, listener: Callable[[], None]) -> None:
-        """Call ``listener`` after every event, in the thread that wrote it; it must return at once."""
+        """Call ``listener`` after every log event, in the thread that wrote it; it must return at once."""
         with self._lock:
             self._listeners = [*self._listeners, listener]
 
     def unlisten(self, listener: Callable[[], None]) -> None:
-        """Unregister ``listener``."""
+        """Stop calling ``listener`` for new log events."""
         with self._lock:
             self._listeners = [other for other in self._listeners if other is not listener]
 

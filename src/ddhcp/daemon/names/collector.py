@@ -1,4 +1,4 @@
-"""Keep the name table up to date with the configuration, local leases and reports from peers."""
+"""Keep the host name table up to date with the configuration, local leases and reports from peers."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class LoopCall(Protocol):
 
 
 class NameCollector:
-    """Feeds the name table from all sources. One thread calls its methods.
+    """Feeds the host name table from all sources. One thread calls its methods.
 
     Other threads append to ``peer_listings`` and ``peer_rankings``, and read ``rankings`` and ``domains``.
     ``holders_path``: where first-use times are persisted, if anywhere.
@@ -67,7 +67,7 @@ class NameCollector:
         self._configure(node.config)
 
     def update(self, now: float) -> dict[int, Name | None]:
-        """Return the names that changed since the last call, by address. ``now`` is on the node's clock."""
+        """Return the host names that changed since the last call, by address. ``now`` is on the node's clock."""
         wall_offset = time.time() - now
         if (config := self._node.config) is not self._config:
             self._configure(config)
@@ -93,7 +93,7 @@ class NameCollector:
         return changes
 
     def save(self) -> None:
-        """Persist the first-use times if they changed."""
+        """Persist when each client first used its host name, if that changed."""
         if self._holders_path is None or not self._holders.has_changed:
             return
         started_at = time.monotonic()

@@ -18,7 +18,7 @@ _MAKE_KEY = "tsig-keygen ddhcp"
 
 @dataclass(frozen=True, slots=True)
 class NamesConfig:
-    """Where names are published, and the default domain."""
+    """Where host names are published, and the default domain."""
 
     domain: str | None = None
     hosts_file: HostsFile | None = None

@@ -14,7 +14,10 @@ _DUID_PREFIX = b"\xff\0\0\0\0"  # type and IAID of a client identifier that hold
 
 
 class Directory:
-    """The swarm's named leases. A reservation takes precedence over a local lease, and that over a peer's report."""
+    """The swarm's leases with host names.
+
+    A reservation takes precedence over a local lease, and that over a peer's report.
+    """
 
     def __init__(self) -> None:
         self._reserved: dict[int, NamedLease] = {}
@@ -23,13 +26,16 @@ class Directory:
         self._changed: set[int] = set()
 
     def set_reservations(self, reservations: Iterable[Reservation]) -> None:
-        """Replace the reservations. Every address counts as changed, since its domain may have changed as well."""
+        """Replace the reservations in the host name directory.
+
+        Every address counts as changed, since its domain may have changed as well.
+        """
         self._changed.update(self._reserved, self._local, self._remote)
         self._reserved = {lease.address: lease for host in reservations if (lease := _as_lease(host)) is not None}
         self._changed.update(self._reserved)
 
     def set_local(self, leases: dict[int, NamedLease], released: Iterable[int]) -> None:
-        """Replace the local leases with the result of a full scan."""
+        """Replace the local leases in the host name directory with the result of a full scan."""
         self._changed.update(self._local.keys() - leases.keys())
         self._changed.update(address for address, lease in leases.items() if self._local.get(address) != lease)
         self._local = leases
@@ -38,7 +44,7 @@ class Directory:
                 self._changed.add(address)
 
     def update_local(self, changes: Mapping[int, NamedLease | None]) -> None:
-        """Apply changes to this node's own leases, which make any peer's report obsolete."""
+        """Apply host name changes of this node's own leases, which make any peer's report obsolete."""
         self._changed.update(changes)
         for address, lease in changes.items():
             self._remote.pop(address, None)
@@ -48,7 +54,10 @@ class Directory:
                 self._local[address] = lease
 
     def set_remote(self, listings: Mapping[bytes, Iterable[NamedLease]], now: float) -> None:
-        """Apply a polling round. A silent peer's leases stay until they expire or another peer reports them."""
+        """Apply the host names polled from peers.
+
+        A silent peer's leases stay until they expire or another peer reports them.
+        """
         remote: dict[int, tuple[bytes, NamedLease]] = {}
         for peer, leases in listings.items():
             for lease in leases:

@@ -1,4 +1,4 @@
-"""Send and receive name memos on the event loop, and answer peers' requests for this node's names."""
+"""Send and receive host name messages on the event loop, and answer peers' requests for this node's names."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _LEASES_PER_REPLY = 40  # about as many as fit
 
 
 class NameExchange:
-    """The node's endpoint for name memos. ``shares_leases()`` is the setting ``swarm.share-clients``.
+    """The node's endpoint for host name messages. ``shares_leases()`` is the setting ``swarm.share-clients``.
 
     A node that publishes names sets ``on_message`` to receive replies and rankings.
     """
@@ -34,12 +34,18 @@ class NameExchange:
         self._peers_up: set[bytes] = set()
 
     def send(self, peer: bytes, message: Message, now: float) -> None:
-        """Send a message to a peer. Rankings identify clients, so a node that does not share those sends none."""
+        """Send a host name message to a peer.
+
+        Rankings of contested names identify clients, so a node that does not share its clients sends none.
+        """
         if self._shares_leases() or not isinstance(message, list):
             self._feed(SendMemo(encode(message, now), peer))
 
     def receive(self, memo: HeardMemo, now: float) -> bool:
-        """Handle a memo, dropping it if it is malformed or unauthenticated. Returns False if it is not about names."""
+        """Handle a peer's host name message, dropping it if it is malformed or unauthenticated.
+
+        Returns False if it is not about names.
+        """
         if memo.data[:1] not in KINDS:
             return False
         if not memo.is_trusted:

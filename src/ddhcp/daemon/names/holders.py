@@ -14,7 +14,10 @@ Holder = tuple[str, str]  # MAC address and DUID or client identifier ("" if non
 
 
 class Holders:
-    """First-use times by name and client. ``text`` is the output of :meth:`dump`; malformed lines are skipped."""
+    """When each client first used each host name.
+
+    ``text`` is the output of :meth:`dump`; malformed lines are skipped.
+    """
 
     def __init__(self, text: str = "") -> None:
         self._entries: OrderedDict[tuple[str, str], tuple[str, int]] = OrderedDict()  # (label, MAC): (client, time)
@@ -29,7 +32,7 @@ class Holders:
         return len(self._entries)
 
     def record(self, label: str, holder: Holder, seen_ms: int) -> int:
-        """Record that ``holder`` used a name at a Unix time, and return the earliest such time.
+        """Record that the client ``holder`` used a host name at a Unix time, and return the earliest such time.
 
         A client is recognised by either its MAC address or its identifier.
         """
@@ -53,7 +56,7 @@ class Holders:
         return first_ms
 
     def dump(self) -> str:
-        """Serialise all entries, one per line."""
+        """Serialise the first-use times of all host names, one per line."""
         return "".join(f"{label} {mac} {client} {ms}\n" for (label, mac), (client, ms) in self._entries.items())
 
     def _forget(self, label: str, mac: str) -> None:

@@ -39,7 +39,7 @@ class NamedLease:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """Part of a scan: named leases, addresses whose lease ended early, and the next cursor (0 at the end)."""
+    """Part of a lease scan: named leases, addresses whose lease ended early, and the next cursor (0 at the end)."""
 
     leases: list[NamedLease]
     released: list[int]
@@ -47,7 +47,10 @@ class Page:
 
 
 class LocalLeases:
-    """The named leases that this node stores. ``configured_name(lease)`` returns its reservation's host name."""
+    """The leases with host names that this node stores.
+
+    ``configured_name(lease)`` returns its reservation's host name.
+    """
 
     def __init__(self, node: Node, configured_name: Callable[[StoredLease], bytes], clock: Callable[[], float]) -> None:
         self._node = node
@@ -56,7 +59,7 @@ class LocalLeases:
         self._changed: dict[str, None] = {}
 
     def note_hook(self, arguments: tuple[str, ...]) -> None:
-        """Mark the address of a lease or release hook as changed."""
+        """Mark the address of a lease or release hook call for a host name update."""
         if arguments[0] in _LEASE_HOOKS and len(self._changed) < MAX_CHANGED:
             self._changed[arguments[1]] = None
 
@@ -71,7 +74,7 @@ class LocalLeases:
         return changes, bool(self._changed)
 
     def page(self, cursor: int, limit: int = PAGE_SIZE, skip_owners: Container[bytes] = ()) -> Page:
-        """Scan own leases, then replicas except those of ``skip_owners``. The first ``cursor`` is 0."""
+        """Scan own leases for host names, then replicas except those of ``skip_owners``. The first ``cursor`` is 0."""
         inspect, part = self._node.inspect, cursor & REPLICAS
 
         def is_wanted(lease: StoredLease) -> bool:

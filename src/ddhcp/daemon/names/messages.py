@@ -1,4 +1,4 @@
-"""Encode and decode the memos with which nodes share host names. Integers are big-endian."""
+"""Encode and decode the messages with which nodes share host names. Integers are big-endian."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ RANKINGS_PER_MEMO = (MAX_MEMO_BYTES - 1) // _RANKING.size
 
 @dataclass(frozen=True, slots=True)
 class NamesRequest:
-    """Asks a peer for its named leases, starting at ``cursor`` (0 at first)."""
+    """Asks a peer for its leases with host names, starting at ``cursor`` (0 at first)."""
 
     number: int
     cursor: int
@@ -32,7 +32,7 @@ class NamesRequest:
 
 @dataclass(frozen=True, slots=True)
 class NamesReply:
-    """Answers request ``number``. ``cursor`` is the one to request next, or 0 at the end."""
+    """A page of host names for request ``number``. ``cursor`` is the one to request next, or 0 at the end."""
 
     number: int
     cursor: int
@@ -41,7 +41,10 @@ class NamesReply:
 
 @dataclass(frozen=True, slots=True)
 class Ranking:
-    """The Unix times by which the sender ranks the winner of a contested name. ``label_crc``: CRC-32 of the label."""
+    """The Unix times by which the sender ranks the winner of a contested host name.
+
+    ``label_crc``: CRC-32 of the label.
+    """
 
     address: int
     mac: bytes
@@ -54,12 +57,12 @@ Message = NamesRequest | NamesReply | list[Ranking]
 
 
 def encoded_size(lease: NamedLease) -> int:
-    """Return the bytes that ``lease`` takes in a reply."""
+    """Return the bytes that ``lease`` takes in a host name reply to a peer."""
     return _LEASE.size + len(lease.label) + len(lease.client_id)
 
 
 def encode(message: Message, now: float) -> bytes:
-    """Encode a message; lease times become durations relative to ``now``."""
+    """Encode a host name message for a peer; lease times become durations relative to ``now``."""
     if isinstance(message, list):
         return _RANKINGS + b"".join(_RANKING.pack(*astuple(ranking)) for ranking in message)
     if isinstance(message, NamesRequest):
@@ -74,7 +77,7 @@ def encode(message: Message, now: float) -> bytes:
 
 
 def decode(data: bytes, now: float) -> Message:
-    """Decode a memo whose first byte is in ``KINDS``. Raises ValueError if it is malformed."""
+    """Decode a host name message whose first byte is in ``KINDS``. Raises ValueError if it is malformed."""
     try:
         if data[:1] == _RANKINGS:
             return [Ranking(*fields) for fields in _RANKING.iter_unpack(data[1:])]

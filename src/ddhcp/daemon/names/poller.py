@@ -1,4 +1,4 @@
-"""Fetch the named leases of every peer, one page at a time. Blocks, so it runs in a thread of its own."""
+"""Fetch the leases with host names of every peer, one page at a time. Blocks, so it runs in a thread of its own."""
 
 from __future__ import annotations
 
@@ -21,7 +21,10 @@ _MAX_QUEUED = 16  # replies; only one request is outstanding
 
 
 class PeerPoller:
-    """Polls peers in rounds. ``send(peer, message)`` transmits a memo; replies come in through :meth:`receive`."""
+    """Polls peers for their clients' host names.
+
+    ``send(peer, message)`` transmits a message; replies come in through :meth:`receive`.
+    """
 
     def __init__(self, send: Callable[[bytes, Message], None]) -> None:
         self._send = send
@@ -32,16 +35,16 @@ class PeerPoller:
 
     @property
     def interval_s(self) -> float:
-        """The pause that is due after the last round."""
+        """The seconds to wait before polling the peers for host names again."""
         return max(MIN_INTERVAL_S, self._sent / MEMOS_PER_S)
 
     def receive(self, source: bytes, reply: NamesReply) -> None:
-        """Accept a reply from any thread, without blocking."""
+        """Accept a peer's host name reply from any thread, without blocking."""
         with contextlib.suppress(Full):
             self._replies.put_nowait((source, reply))
 
     def poll(self, peers: Sequence[bytes], rankings: list[Ranking]) -> dict[bytes, list[NamedLease]]:
-        """Return the leases of each peer that answered in full, and send ``rankings`` to those peers."""
+        """Fetch the leases with host names of each peer that answers in full, and send it the name ``rankings``."""
         self._round += 1
         self._sent = 0
         self._backoff = {peer: self._backoff[peer] for peer in peers if peer in self._backoff}

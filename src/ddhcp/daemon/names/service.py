@@ -35,7 +35,7 @@ T = TypeVar("T")
 
 
 class NameService:
-    """Publishes the swarm's names between :meth:`start` and :meth:`close`.
+    """Publishes the swarm's host names between :meth:`start` and :meth:`close`.
 
     ``store``: the path of the lease store, beside which state is persisted; None for no persistence. ``error``: why
     the hosts file cannot be written, if so.
@@ -96,14 +96,14 @@ class NameService:
         return {f"ddhcp.ddns.{name}": getattr(self.ddns, name) for name in ("registered", "backlog", "conflicts")}
 
     def start(self) -> None:
-        """Start the threads."""
+        """Start the threads that collect and publish host names."""
         shorten_switch_interval()
         self._discovered_at = self._clock() + DISCOVERY_S
         for thread in self._threads:
             thread.start()
 
     def close(self) -> None:
-        """Stop publishing. File and DNS records stay, since the leases outlive the daemon."""
+        """Stop publishing host names. Hosts file and DNS records stay, since the leases outlive the daemon."""
         self._stopping.set()
         publisher = self._threads[0]  # the other threads hold nothing that is not yet persisted
         if publisher.is_alive():
@@ -112,7 +112,7 @@ class NameService:
             self._collector.save()
 
     def publish(self) -> float:
-        """Pass changed names to the hosts file and to dynamic DNS. Returns the pause before the next call."""
+        """Pass changed host names to the hosts file and to dynamic DNS. Returns the pause before the next call."""
         started_at, is_complete = time.thread_time(), self._has_polled
         changes = self._collector.update(self._clock())
         if self._reconciler is not None:

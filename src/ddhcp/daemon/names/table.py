@@ -25,7 +25,10 @@ _DUID_AT = 5  # in a client identifier of type 255 (RFC 4361 6.1)
 
 @dataclass(frozen=True, slots=True)
 class Name:
-    """A name to publish. ``owns_label``: the unqualified label means this host, not a namesake in another domain."""
+    """A host name to publish.
+
+    ``owns_label``: the unqualified label means this host, not a namesake in another domain.
+    """
 
     label: str
     domain: str
@@ -36,13 +39,13 @@ class Name:
 
     @property
     def fqdn(self) -> str:
-        """The name with its domain, if any, and without a trailing dot."""
+        """The host name with its domain, if any, and without a trailing dot."""
         return f"{self.label}.{self.domain}" if self.domain else self.label
 
 
 @dataclass(slots=True)
 class _Candidate:
-    """A lease that asks for a name, with the Unix times that rank it."""
+    """A lease that asks for a host name, with the Unix times that rank it."""
 
     lease: NamedLease
     domain: str
@@ -54,7 +57,7 @@ class _Candidate:
 
 
 class NameTable:
-    """The published names by address. :meth:`resolve` applies what the other methods changed."""
+    """The published host names by address. :meth:`resolve` applies what the other methods changed."""
 
     def __init__(self, holders: Holders) -> None:
         self.names: dict[int, Name] = {}
@@ -67,13 +70,16 @@ class NameTable:
         self._removed: set[int] = set()
 
     def protect(self, labels: Mapping[str, frozenset[int]]) -> None:
-        """Set the labels that clients cannot choose, each with the addresses that are exempt."""
+        """Set the host names that clients cannot choose, each with the addresses that are exempt."""
         if labels != self._protected:
             self._dirty_labels.update(labels, self._protected)
             self._protected = labels
 
     def put(self, lease: NamedLease, domain: str, now: float, wall_offset: float = 0.0) -> None:
-        """Add or update a lease. ``wall_offset`` converts ``now`` and the lease's times to Unix time."""
+        """Add or update a lease in the host name table.
+
+        ``wall_offset`` converts ``now`` and the lease's times to Unix time.
+        """
         before = self._candidates.get(lease.address)
         if before is None and len(self._candidates) >= MAX_NAMES and not lease.is_configured:
             return
@@ -90,7 +96,7 @@ class NameTable:
         self._dirty_labels.add(lease.label)
 
     def remove(self, address: int) -> None:
-        """Remove the lease of ``address``, if any."""
+        """Remove the lease of ``address`` from the host name table, if any."""
         if (candidate := self._candidates.pop(address, None)) is None:
             return
         label = candidate.lease.label
@@ -101,11 +107,11 @@ class NameTable:
         self._removed.add(address)
 
     def rankings(self) -> list[Ranking]:
-        """Return the winners of contested names, for peers to :meth:`merge`."""
+        """Return the winning clients of host names that several want, for peers to :meth:`merge`."""
         return [ranking for rankings in self._contested.values() for ranking in rankings]
 
     def merge(self, rankings: Iterable[Ranking]) -> None:
-        """Adopt a peer's times where they rank a known lease higher."""
+        """Adopt a peer's timestamps where they rank a known lease higher for a contested host name."""
         for ranking in rankings:
             if (candidate := self._candidates.get(ranking.address)) is None:
                 continue
@@ -117,7 +123,7 @@ class NameTable:
             self._dirty_labels.add(lease.label)
 
     def resolve(self) -> dict[int, Name | None]:
-        """Update ``names`` and return the differences; None means that an address lost its name."""
+        """Update the published host ``names`` and return the differences; None means that an address lost its name."""
         results: dict[int, Name | None] = dict.fromkeys(self._removed)
         for label in self._dirty_labels:
             results.update(dict.fromkeys(self._by_label.get(label, ())))
@@ -133,7 +139,7 @@ class NameTable:
         return changes
 
     def _assign(self, label: str) -> dict[int, Name]:
-        """Pick the winner of ``label`` in each domain."""
+        """Pick the client that gets the host name ``label`` in each domain."""
         candidates = [each for each in self._by_label.get(label, {}).values() if self._is_allowed(each.lease)]
         for each in candidates:  # the leases of one client share its earliest time
             each.first_seen_ms = self._holders.record(label, _holder(each.lease), each.first_seen_ms)

@@ -61,7 +61,7 @@ def create_directories(paths: Iterable[Path], identity: Identity) -> None:
 
 
 def drop(identity: Identity) -> None:
-    """Switch to ``identity``. Call before starting threads. Raises :class:`StartError`."""
+    """Drop root privileges to ``identity``. Call before starting threads. Raises :class:`StartError`."""
     try:
         if os.geteuid() == 0:
             _drop_bounding_set()

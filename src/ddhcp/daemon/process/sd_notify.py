@@ -22,23 +22,23 @@ class ServiceManager:
         self._alive_at: float | None = None
 
     def ready(self) -> None:
-        """Report that startup or a reload has finished."""
+        """Tell systemd that startup or a reload has finished."""
         self._notify("READY=1")
 
     def reloading(self) -> None:
-        """Report that a reload has begun; :meth:`ready` ends it."""
+        """Tell systemd that a reload has begun; :meth:`ready` ends it."""
         self._notify(f"RELOADING=1\nMONOTONIC_USEC={time.monotonic_ns() // 1000}")
 
     def stopping(self) -> None:
-        """Report that shutdown has begun."""
+        """Tell systemd that shutdown has begun."""
         self._notify("STOPPING=1")
 
     def deadline(self) -> float | None:
-        """Return when the next watchdog ping is due, or None without a watchdog."""
+        """Return when the next systemd watchdog ping is due, or None without a watchdog."""
         return self._alive_at if self._period_s is not None else None
 
     def alive(self, now: float) -> None:
-        """Send a watchdog ping if one is due."""
+        """Send a systemd watchdog ping if one is due."""
         if self._period_s is not None and (self._alive_at is None or now >= self._alive_at):
             self._alive_at = now + self._period_s
             self._notify("WATCHDOG=1")

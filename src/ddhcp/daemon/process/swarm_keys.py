@@ -19,7 +19,7 @@ KeySource = Callable[[], KeyRing]
 
 
 def load_keys(path: Path, *, is_mixed: bool) -> KeyRing:
-    """Load a key file or directory. Raises :class:`StartError`.
+    """Load peer authentication keys from a file or directory. Raises :class:`StartError`.
 
     All keys verify, and the last by name signs. Dot files and names ending in a tilde are ignored.
     """

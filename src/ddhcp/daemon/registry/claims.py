@@ -1,4 +1,4 @@
-"""Claim and release blocks in etcd transactions.
+"""Claim and release address blocks in etcd transactions.
 
 Each write is guarded by the revision of the read before it, so a delayed request cannot overwrite a later claim.
 """
@@ -22,7 +22,7 @@ _ATTEMPTS: Final = 3  # a transaction also fails when a neighbouring block is cl
 
 @dataclass(frozen=True, slots=True)
 class _Snapshot:
-    """What etcd holds about one block at one revision."""
+    """What etcd holds about one address block at one revision."""
 
     revision: int
     guards: list[KeyRange]
@@ -33,7 +33,10 @@ class _Snapshot:
 
 
 class BlockClaims:
-    """The blocks of the node at ``address``, each named by its first address. Methods raise :class:`EtcdError`."""
+    """The etcd block claims of the node at ``address``, each named by its first address.
+
+    Methods raise :class:`EtcdError`.
+    """
 
     def __init__(self, etcd: Etcd, pool: Pool, address: bytes) -> None:
         self._etcd = etcd
@@ -42,7 +45,9 @@ class BlockClaims:
         self._value = f"{address_text(address)} {mac_for(address).hex()}"
 
     def claim(self, first: int, giver: bytes, lease: int, own_leases: Container[int]) -> tuple[bytes, bytes] | None:
-        """Attach a block to ``lease`` if it is free, ours or ``giver``'s. Otherwise return its owner's id and address.
+        """Attach an address block to the etcd ``lease`` if it is free, ours or ``giver``'s.
+
+        Otherwise return its owner's id and address.
 
         Only :meth:`held` confirms a claim.
         """
@@ -62,14 +67,14 @@ class BlockClaims:
         return None
 
     def release(self, first: int, own_leases: Container[int]) -> None:
-        """Delete those of a block's keys that are still ours."""
+        """Delete those of an address block's etcd keys that are still ours."""
         block = self._read(first)
         ours = [entry.key for entry in block.entries if entry.lease in own_leases]
         if ours:
             self._etcd.commit(map(KeyRange, ours), block.revision, dict.fromkeys(ours), 0)
 
     def held(self, lease: int) -> tuple[set[int], set[int]]:
-        """Return the blocks attached to a lease, and those that a version 0.2 node has taken over from it."""
+        """Return the blocks attached to an etcd lease, and those that a version 0.2 node has taken over from it."""
         attached = set(self._etcd.keys_of(lease))
         blocks = {keys.parse_block_key(key).start for key in attached if key.startswith(keys.BLOCKS)}
         home = self._home
@@ -101,7 +106,7 @@ class BlockClaims:
 
 
 def block_size_error(node: str, theirs: str, ours: int) -> EtcdError:
-    """Describe a node with another block size."""
+    """Build the error about a node in etcd with another address block size."""
     return EtcdError(f"{node} has blocks of {theirs} addresses, this node of {ours}; block-bits must be equal")
 
 

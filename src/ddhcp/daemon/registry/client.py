@@ -23,7 +23,7 @@ DISCOVERY_RETRY_S: Final = 1.0
 
 
 class RegistryClient:
-    """The event loop's handle on the registry. ``fileno()`` becomes readable when there are results or an address.
+    """The event loop's handle on the etcd registry. ``fileno()`` becomes readable when there are results or an address.
 
     ``address`` (16 bytes) is this node's. If it is not configured it is None until it has been read from
     ``address_file`` or discovered; ``address_problem`` says why.
@@ -43,26 +43,26 @@ class RegistryClient:
         self._thread = threading.Thread(target=self._run, name="registry", daemon=True)
 
     def fileno(self) -> int:
-        """Return the descriptor to poll."""
+        """Return the descriptor to poll for etcd results."""
         return self._event
 
     def start(self) -> None:
-        """Start the thread. Call this after privileges have been dropped."""
+        """Start the etcd client thread. Call this after privileges have been dropped."""
         self._thread.start()
 
     def ask(self, request: AskRegistry) -> None:
-        """Queue a request. It supersedes one that is still waiting."""
+        """Queue an etcd request. It supersedes one that is still waiting."""
         with contextlib.suppress(Empty):
             self._requests.get_nowait()
         self._requests.put(request)
 
     def take(self) -> list[RegistryAnswered]:
-        """Return the results that have arrived."""
+        """Return the etcd results that have arrived."""
         os.eventfd_read(self._event)
         return [self._results.popleft() for _ in range(len(self._results))]
 
     def close(self) -> None:
-        """Stop the thread, allowing it a moment to finish the last request."""
+        """Stop the etcd client thread, allowing it a moment to finish the last request."""
         if self._thread.is_alive():
             self._closing.set()
             self._requests.put(None)

@@ -19,7 +19,7 @@ _ID_KEY: Final = encode("ddhcp/cluster-id")
 
 
 class Cluster:
-    """Routes requests to a working endpoint of the verified cluster."""
+    """Routes requests to a working endpoint of the verified etcd cluster."""
 
     def __init__(self, endpoints: Sequence[Endpoint]) -> None:
         self._endpoints = deque(endpoints)
@@ -29,11 +29,11 @@ class Cluster:
 
     @property
     def urls(self) -> list[str]:
-        """The configured URLs, beginning with the one in use."""
+        """The configured etcd URLs, beginning with the one in use."""
         return [endpoint.url for endpoint in self._endpoints]
 
     def call(self, method: str, request: dict[str, Any]) -> Any:
-        """Call an API method on the first endpoint that works. Raises :class:`EtcdError`."""
+        """Call an etcd API method on the first endpoint that works. Raises :class:`EtcdError`."""
         is_single = len(self._endpoints) == 1
         if not self._id and not is_single:
             self._select()
@@ -54,12 +54,12 @@ class Cluster:
         raise _most_telling(errors)
 
     def check_foreign(self) -> None:
-        """Raise :class:`EtcdError` if an endpoint that was found in another cluster has not joined this one."""
+        """Raise :class:`EtcdError` if an endpoint that was found in another etcd cluster has not joined this one."""
         for endpoint in list(self._foreign):
             self._verify(endpoint)
 
     def close(self) -> None:
-        """Close all connections."""
+        """Close all connections to etcd."""
         for endpoint in self._endpoints:
             endpoint.close()
 
@@ -70,7 +70,7 @@ class Cluster:
         self._foreign.discard(endpoint)
 
     def _select(self) -> None:
-        """Choose the cluster to which a majority of the endpoints belongs."""
+        """Choose the etcd cluster to which a majority of the endpoints belongs."""
         ids: dict[Endpoint, str] = {}
         errors = []
         for endpoint in self._endpoints:
@@ -98,12 +98,12 @@ class Cluster:
 
 
 def client_urls(member_list: dict[str, Any]) -> list[str]:
-    """Extract the advertised client URLs from a member list response."""
+    """Extract the advertised client URLs from an etcd member list response."""
     return [url for member in member_list.get("members", ()) for url in member.get("clientURLs", ())]
 
 
 def _cluster_id(endpoint: Endpoint) -> str:
-    """Read the cluster's random id, creating it on first use."""
+    """Read the etcd cluster's random id, creating it on first use."""
     entries = endpoint.post("kv/range", {"key": _ID_KEY}).get("kvs")
     if not entries:
         absent = {"key": _ID_KEY, "target": "MOD", "result": "EQUAL", "mod_revision": 0}

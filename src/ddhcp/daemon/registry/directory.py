@@ -12,7 +12,7 @@ from .node_address import parse_address
 
 
 class _Listing:
-    """A copy of the values below a prefix, by key suffix, that is updated incrementally."""
+    """A copy of the values below an etcd key prefix, by key suffix, that is updated incrementally."""
 
     def __init__(self, etcd: Etcd, prefix: str) -> None:
         self._etcd = etcd
@@ -21,7 +21,7 @@ class _Listing:
         self.revision = 0
 
     def update(self) -> None:
-        """Fetch what has changed. Deletions show only in the count, and take a full read."""
+        """Fetch the etcd keys that have changed. Deletions show only in the count, and take a full read."""
         entries, count, revision = self._etcd.changed(self.prefix, self.revision)
         self.values |= {entry.key.removeprefix(self.prefix): entry.value for entry in entries}
         if len(self.values) != count or revision < self.revision:
@@ -31,7 +31,10 @@ class _Listing:
 
 
 class NodeDirectory:
-    """The nodes of one swarm, including those of version 0.2 with the same pool. Methods raise :class:`EtcdError`."""
+    """The nodes of one swarm in etcd, including those of version 0.2 with the same pool.
+
+    Methods raise :class:`EtcdError`.
+    """
 
     def __init__(self, etcd: Etcd, pool: Pool, address: bytes, swarm: str) -> None:
         self._etcd = etcd
@@ -41,12 +44,15 @@ class NodeDirectory:
         self._legacy = _Listing(etcd, keys.legacy_nodes_prefix(pool))
 
     def addresses(self) -> tuple[bytes, ...]:
-        """Return the addresses of the nodes with our block size, as of the last :meth:`update`."""
+        """Return the addresses of the nodes in etcd with our block size, as of the last :meth:`update`."""
         nodes = self._legacy.values | self._current.values
         return tuple(parse_address(name) for name, size in nodes.items() if size == str(self._block_size))
 
     def update(self) -> None:
-        """Read the node list. Within one pool all block sizes must be equal, as legacy keys are block indices."""
+        """Read the node list from etcd.
+
+        Within one pool all block sizes must be equal, as legacy keys are block indices.
+        """
         self._current.update()
         self._legacy.update()
         for name, size in self._legacy.values.items():
@@ -54,7 +60,7 @@ class NodeDirectory:
                 raise block_size_error(name, size, self._block_size)
 
     def register(self, lease: int) -> None:
-        """Attach this node's keys to a lease. Call :meth:`update` first."""
+        """Attach this node's keys to an etcd lease. Call :meth:`update` first."""
         own = {listing.prefix + self._name: str(self._block_size) for listing in (self._current, self._legacy)}
         if not self._etcd.commit(map(KeyRange, own), self._legacy.revision, own, lease):
             raise EtcdError(f"another node registers as {self._name}; give each its own registry.address")

@@ -34,26 +34,26 @@ class EtcdRefusal(EtcdError):
 
 
 def encode(text: str) -> str:
-    """Encode a key or value for the JSON gateway."""
+    """Encode a key or value for etcd's JSON gateway."""
     return b64encode(text.encode()).decode()
 
 
 class _Transport(HTTPAdapter):
-    """Applies the trust store, timeout and size limit to every request."""
+    """Applies the trust store, timeout and size limit to every etcd request."""
 
     def cert_verify(self, conn: Any, *_: Any) -> None:
         """Trust only the CAs of the SSL context; requests would add its own bundle."""
         conn.ca_certs = None
 
     def send(self, request: PreparedRequest, *_: Any, **options: Any) -> Response:
-        """Send a request and read a response of limited size."""
+        """Send an HTTP request to etcd and read a response of limited size."""
         response = super().send(request, **options | {"timeout": TIMEOUT_S})
         response.raw = io.BytesIO(response.raw.read(_MAX_RESPONSE_BYTES, decode_content=True))
         return response
 
 
 class Endpoint:
-    """A persistent connection to one URL. ``user`` is the name and password, if etcd requires them."""
+    """A persistent connection to one etcd URL. ``user`` is the name and password, if etcd requires them."""
 
     def __init__(self, url: str, context: ssl.SSLContext | None, user: tuple[str, str] | None) -> None:
         self.url = url
@@ -71,14 +71,14 @@ class Endpoint:
         self._client.session = self._session
 
     def post(self, method: str, request: dict[str, Any]) -> Any:
-        """Call an API method, logging in first if needed. Raises :class:`EtcdError`."""
+        """Call an etcd API method, logging in first if needed. Raises :class:`EtcdError`."""
         if self._user is not None and "Authorization" not in self._session.headers:
             login = dict(zip(("name", "password"), self._user, strict=True))
             self._session.headers["Authorization"] = self._post("auth/authenticate", login)["token"]
         return self._post(method, request)
 
     def close(self) -> None:
-        """Close the connection and forget the login."""
+        """Close the connection to etcd and forget the login."""
         self._session.close()
         self._session.headers.pop("Authorization", None)
 

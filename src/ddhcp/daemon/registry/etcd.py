@@ -14,7 +14,7 @@ from .endpoint import Endpoint, encode
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A key with its value, the revision of its last change (0 if it does not exist) and its etcd lease."""
+    """An etcd key with its value, the revision of its last change (0 if it does not exist) and its etcd lease."""
 
     key: str
     value: str = ""
@@ -24,7 +24,7 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class KeyRange:
-    """The keys from ``start`` up to but excluding ``end``, or only ``start``. A read returns at most ``limit``."""
+    """The etcd keys from ``start`` up to but excluding ``end``, or only ``start``. A read returns at most ``limit``."""
 
     start: str
     end: str = ""
@@ -32,11 +32,11 @@ class KeyRange:
 
     @classmethod
     def below(cls, prefix: str, limit: int = 0) -> KeyRange:
-        """Return the range of all keys with a prefix."""
+        """Return the range of all etcd keys with a prefix."""
         return cls(prefix, prefix[:-1] + chr(ord(prefix[-1]) + 1), limit)
 
     def fields(self) -> dict[str, Any]:
-        """Return the range as request fields."""
+        """Return the key range as etcd request fields."""
         return {"key": encode(self.start)} | ({"range_end": encode(self.end)} if self.end else {})
 
 
@@ -58,7 +58,7 @@ def _change(key: str, value: str | None, lease: int) -> dict[str, Any]:
 
 
 class Etcd:
-    """A client of the cluster at ``endpoints``. Every method raises :class:`EtcdError`.
+    """A client of the etcd cluster at ``endpoints``. Every method raises :class:`EtcdError`.
 
     ``context`` is used for TLS. ``user`` is the name and password, if etcd requires them.
     """
@@ -70,40 +70,43 @@ class Etcd:
         self.cluster = Cluster([Endpoint(url, context, user) for url in urls])
 
     def member_urls(self) -> list[str]:
-        """Return the client URLs that the members advertise."""
+        """Return the client URLs that the etcd members advertise."""
         return client_urls(self.cluster.call("cluster/member/list", {}))
 
     def grant(self, ttl_s: int) -> tuple[int, int]:
-        """Create a lease; return its id and TTL."""
+        """Create an etcd lease; return its id and TTL."""
         response = self.cluster.call("lease/grant", {"TTL": ttl_s})
         return int(response["ID"]), int(response["TTL"])
 
     def keep_alive(self, lease: int) -> int:
-        """Refresh a lease; return its TTL, or 0 if it has expired."""
+        """Refresh an etcd lease; return its TTL, or 0 if it has expired."""
         return int(self.cluster.call("lease/keepalive", {"ID": lease})["result"].get("TTL", 0))
 
     def keys_of(self, lease: int) -> list[str]:
-        """Return the keys attached to a lease."""
+        """Return the keys attached to an etcd lease."""
         return [*map(_decode, self.cluster.call("lease/timetolive", {"ID": lease, "keys": True}).get("keys", ()))]
 
     def get(self, key: str) -> Entry:
-        """Read one key."""
+        """Read one etcd key."""
         return next(iter(_entries(self.cluster.call("kv/range", {"key": encode(key)}))), Entry(key))
 
     def changed(self, prefix: str, since: int = 0) -> tuple[list[Entry], int, int]:
-        """Return the entries below a prefix changed after revision ``since``, the count of all, and the revision."""
+        """Return the etcd keys below a prefix changed after revision ``since``, the count of all, and the revision."""
         response = self.cluster.call("kv/range", KeyRange.below(prefix).fields() | {"min_mod_revision": since + 1})
         return _entries(response), int(response.get("count", 0)), int(response["header"]["revision"])
 
     def read(self, ranges: Sequence[KeyRange]) -> tuple[dict[KeyRange, list[Entry]], int]:
-        """Read several ranges atomically; return their entries and the revision."""
+        """Read several etcd key ranges atomically; return their entries and the revision."""
         reads = [{"request_range": keys.fields() | {"limit": keys.limit}} for keys in ranges]
         response = self.cluster.call("kv/txn", {"success": reads})
         found = (_entries(each["response_range"]) for each in response["responses"])
         return dict(zip(ranges, found, strict=True)), int(response["header"]["revision"])
 
     def commit(self, guards: Iterable[KeyRange], revision: int, changes: Mapping[str, str | None], lease: int) -> bool:
-        """Put keys, or delete them (None), atomically. Return False if a guarded key is newer than ``revision``."""
+        """Put etcd keys, or delete them (None), atomically.
+
+        Return False if a guarded key is newer than ``revision``.
+        """
         unchanged = {"target": "MOD", "result": "LESS", "mod_revision": revision + 1}
         request = {
             "compare": [keys.fields() | unchanged for keys in guards],

@@ -1,4 +1,4 @@
-"""Build the registry client from the settings."""
+"""Build the etcd registry client from the settings."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _MAX_PASSWORD_BYTES = 4096
 
 
 def open_registry(settings: Settings, pool: Pool, store: Path | None) -> RegistryClient:
-    """Create the registry client, which saves its address beside ``store``. Raises :class:`StartError`."""
+    """Create the etcd registry client, which saves the node's address beside ``store``. Raises :class:`StartError`."""
     configured = settings[schema.REGISTRY_ADDRESS]
     address = parse_address(configured) if configured else None
     file = store.with_name(f"{store.name}.address") if store is not None else None

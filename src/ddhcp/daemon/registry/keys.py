@@ -1,4 +1,4 @@
-"""The layout of the registry's keys.
+"""The layout of the etcd registry's keys.
 
     ddhcp/blocks/010.000.000.064/32     a block, by first address and size: the owner's address and node id
     ddhcp/nodes/SWARM/10.1.0.1          a node: its block size
@@ -21,41 +21,41 @@ BLOCKS: Final = "ddhcp/blocks/"
 
 
 def block_key(first: int, size: int) -> str:
-    """Return a block's key. Octets are padded so that keys sort by address."""
+    """Return an address block's etcd key. Octets are padded so that keys sort by address."""
     return f"{BLOCKS}{'.'.join(f'{octet:03}' for octet in first.to_bytes(4, 'big'))}/{size}"
 
 
 def parse_block_key(key: str) -> range:
-    """Return the addresses of the block with this key. Raises ValueError."""
+    """Return the addresses of the block with this etcd key. Raises ValueError."""
     address, size = key.removeprefix(BLOCKS).split("/")
     first = int.from_bytes(bytes(map(int, address.split("."))), "big")
     return range(first, first + int(size))
 
 
 def blocks_around(first: int) -> KeyRange:
-    """Return a range with every block, of any size, that may overlap the one at ``first``."""
+    """Return an etcd key range with every address block, of any size, that may overlap the one at ``first``."""
     start = first - first % MAX_BLOCK_SIZE
     return KeyRange(block_key(start, 0), block_key(start + MAX_BLOCK_SIZE, 0))
 
 
 def nodes_prefix(swarm: str) -> str:
-    """Return the prefix of a swarm's node keys."""
+    """Return the etcd key prefix of a swarm's nodes."""
     return f"ddhcp/nodes/{swarm}/"
 
 
 def legacy_pools(first: int, size: int) -> list[Pool]:
-    """Return every pool in which version 0.2 could have claimed a block."""
+    """Return every pool in which version 0.2 could have claimed an address block."""
     lengths = (length for length in range(MIN_PREFIX_LEN, MAX_PREFIX_LEN + 1) if 1 << (32 - length) >= size)
     return [Pool(first - first % (1 << (32 - length)), length, size) for length in lengths]
 
 
 def legacy_block_key(pool: Pool, first: int) -> str:
-    """Return a block's legacy key in a pool."""
+    """Return an address block's etcd key in a pool, in the layout of ddhcp 0.2."""
     return f"{_legacy_prefix(pool)}blocks/{pool.index_of(first)}"
 
 
 def legacy_nodes_prefix(pool: Pool) -> str:
-    """Return the prefix of a pool's legacy node keys."""
+    """Return the prefix of a pool's node keys in etcd, in the layout of ddhcp 0.2."""
     return f"{_legacy_prefix(pool)}nodes/"
 
 

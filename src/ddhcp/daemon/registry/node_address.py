@@ -1,4 +1,4 @@
-"""Determine the address at which peers reach this node, which is also its identity in the registry."""
+"""Determine the address at which peers reach this node, which is also its identity in the etcd registry."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def _is_loopback(address: bytes) -> bool:
 
 
 def saved_address(file: Path | None) -> bytes | None:
-    """Return the address of the previous run, if this machine has it now."""
+    """Return the address at which peers reached this node in its previous run, if this machine has it now."""
     if file is not None:
         with contextlib.suppress(OSError, ValueError):
             address = parse_address(file.read_text().strip())

@@ -21,7 +21,7 @@ _T = TypeVar("_T")
 
 
 class Session:
-    """One run of a node in the registry.
+    """One run of a node in the etcd registry.
 
     All its keys are attached to one etcd lease. A longer TTL takes a new lease; the old one is kept alive, and its TTL
     is the one reported, until the last block has moved.
@@ -39,7 +39,7 @@ class Session:
         self._deadline = 0.0
 
     def handle(self, request: AskRegistry) -> RegistryAnswered:
-        """Refresh, claim and release; report what etcd then holds. Raises :class:`EtcdError` if that is unknown.
+        """Refresh, claim and release blocks; report what etcd then holds. Raises :class:`EtcdError` if that is unknown.
 
         A failed write only becomes a warning: an etcd over its quota still keeps existing claims alive.
         """
@@ -71,7 +71,7 @@ class Session:
             self._releasing.remove(first)
 
     def _ensure_lease(self, ttl_s: int) -> None:
-        """Attach all keys to a lease with at least this TTL."""
+        """Attach all of this node's keys to an etcd lease with at least this TTL."""
         if self._ttls.get(self._lease, 0) < ttl_s:
             self._lease, granted_s = self._etcd.grant(ttl_s)
             self._ttls[self._lease] = granted_s
@@ -88,7 +88,7 @@ class Session:
                 refused.append((index, *owner))
 
     def _confirm(self) -> tuple[int, ...]:
-        """Return the indices of the blocks that etcd holds for this node, and drop the leases left empty."""
+        """Return the indices of the blocks that etcd holds for this node, and drop the etcd leases left empty."""
         held: set[int] = set()
         for lease in list(self._ttls):
             blocks, taken = self._claims.held(lease)

@@ -26,7 +26,7 @@ class BackgroundTask(Generic[T]):
         threading.Thread(target=self._run, name="ddhcp-errand", daemon=True).start()
 
     def fileno(self) -> int:
-        """The descriptor to poll."""
+        """The descriptor to poll for the end of the background task."""
         return self._done
 
     def _run(self) -> None:

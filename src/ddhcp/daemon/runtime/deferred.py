@@ -17,20 +17,20 @@ class Deferred(Generic[T]):
         self._outcome: tuple[T | Exception] | None = None
 
     def then(self, done: Callable[[T | Exception], None]) -> None:
-        """Call ``done`` with the value or exception; immediately if it has already arrived."""
+        """Call ``done`` with the deferred value or exception; immediately if it has already arrived."""
         if self._outcome is None:
             self._callbacks.append(done)
         else:
             done(self._outcome[0])
 
     def settle(self, outcome: T | Exception) -> None:
-        """Deliver the value or exception."""
+        """Deliver the value or exception of this deferred result to its callbacks."""
         callbacks, self._callbacks, self._outcome = self._callbacks, [], (outcome,)
         for done in callbacks:
             done(outcome)
 
     def unwrapped(self) -> T | Deferred[T]:
-        """Return the value or raise the exception if it has arrived; otherwise return this object."""
+        """Return the deferred value or raise the exception if it has arrived; otherwise return this object."""
         if self._outcome is None:
             return self
         if isinstance(self._outcome[0], Exception):
@@ -38,7 +38,7 @@ class Deferred(Generic[T]):
         return self._outcome[0]
 
     def made(self, make: Callable[[T], U]) -> Deferred[U]:
-        """Transform the value."""
+        """Return a deferred result whose value is a function of this one's."""
         return self.chain(lambda value: settled(make(value)))
 
     def chain(self, step: Callable[[T], Deferred[U]]) -> Deferred[U]:
@@ -56,19 +56,19 @@ class Deferred(Generic[T]):
         return result
 
     def map_error(self, convert: Callable[[Exception], Exception]) -> Deferred[T]:
-        """Transform the exception."""
+        """Return a deferred result whose exception, if any, is a function of this one's."""
         result: Deferred[T] = Deferred()
         self.then(lambda outcome: result.settle(convert(outcome) if isinstance(outcome, Exception) else outcome))
         return result
 
 
 def settled(outcome: T | Exception) -> Deferred[T]:
-    """Return a deferred whose outcome is already known."""
+    """Return a deferred result whose outcome is already known."""
     result: Deferred[T] = Deferred()
     result.settle(outcome)
     return result
 
 
 def both(first: Deferred[T], second: Deferred[U]) -> Deferred[tuple[T, U]]:
-    """Combine two values, or pass on the first exception."""
+    """Combine two deferred values, or pass on the first exception."""
     return first.chain(lambda one: second.made(lambda other: (one, other)))

@@ -47,7 +47,7 @@ class BootTimer:
         self._at: float | None = None
 
     def fileno(self) -> int:
-        """The descriptor to poll."""
+        """The descriptor to poll for the timer's expiry."""
         return self._descriptor
 
     def arm(self, at: float | None) -> None:
@@ -67,5 +67,5 @@ class BootTimer:
             return
 
     def close(self) -> None:
-        """Close the descriptor."""
+        """Close the timer's descriptor."""
         os.close(self._descriptor)

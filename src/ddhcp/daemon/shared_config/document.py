@@ -21,7 +21,7 @@ _LISTS = (dhcp.OPTIONS_OF_ALL.key, dhcp.DENY.key)  # settings with one entry per
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """The shareable content of a file, and the names of the local settings that were left out."""
+    """The part of a configuration file that nodes share, and the names of the local settings that were left out."""
 
     values: Values
     ignored: list[str]
@@ -56,7 +56,7 @@ def read(text: str, source: str) -> Document:
 
 
 def values_of(settings: Settings) -> Values:
-    """Extract the shareable part of parsed settings."""
+    """Extract the part of the parsed settings that all nodes share."""
     return _values(settings, lambda place, parsed: plain(parsed))
 
 
@@ -76,7 +76,7 @@ def _values(settings: Settings, raw: Callable[[tuple[str | int, ...], object], A
 
 
 def write(values: Values) -> str:
-    """Format entries as a configuration file that :func:`read` turns back into the same entries."""
+    """Format shared configuration entries as a TOML file that :func:`read` turns back into the same entries."""
     sections: dict[str, dict[str, object]] = {"": {}}
     for key in (*(key for key in SCALARS if key in values), *sorted(key for key in values if key.startswith(OPTION))):
         section, _, name = key.rpartition(".")

@@ -37,7 +37,7 @@ class HostEdit:
 
 
 def replace_all(current: Values, wanted: Values, *, prune: bool) -> Changes:
-    """Replace the configuration with that of a file.
+    """Replace the shared configuration with that of a file.
 
     Reservations and the deny list are often maintained by command, so a file that has none keeps them, unless
     ``prune`` is set.
@@ -63,7 +63,7 @@ def set_values(values: Mapping[str, object]) -> Changes:
 
 
 def rollback(shared: RecordMap) -> Changes:
-    """Undo the most recent edit, whichever node made it."""
+    """Undo the most recent configuration edit, whichever node made it."""
     latest = shared.latest
     if latest is None or not latest.edited_at:
         raise ValueError("there is no previous version to restore; apply a backup with: ddhcpctl config apply FILE")
@@ -75,7 +75,7 @@ def rollback(shared: RecordMap) -> Changes:
 
 
 def reservations_by_mac(values: Values) -> dict[bytes, list[str]]:
-    """Index the keys of the shared reservations by MAC address."""
+    """Index the configuration keys of the shared reservations by MAC address."""
     index: dict[bytes, list[str]] = {}
     for key in sorted(key for key in values if key.startswith(RESERVATION)):
         for mac in (try_parse(key, values[key]) or {}).get(dhcp.HOST_MAC.name, ()):
@@ -90,7 +90,7 @@ def unreserve(current: Values, mac: bytes, address: IPv4Address | None) -> Chang
 
 
 def reserve(current: Values, hosts: Sequence[HostEdit]) -> tuple[Changes, list[str]]:
-    """Add or update reservations, keeping their options. Returns the changes and the key of each host."""
+    """Add or update reservations, keeping their options. Returns the changes and the configuration key of each host."""
     index, values = reservations_by_mac(current), dict(current)
     changes: dict[str, str | None] = {}
     keys = []

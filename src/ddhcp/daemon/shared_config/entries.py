@@ -45,19 +45,19 @@ FIELDS: Final = {
 
 
 def option_key(code: int) -> str:
-    """Return the key of a global DHCP option."""
+    """Return the configuration key of a global DHCP option."""
     return OPTION + (option_name(code) if code in OPTIONS else str(code))
 
 
 def table_key(table: Entries, entry: Entry) -> str:
-    """Return the key of a subnet, class or reservation."""
+    """Return the configuration key of a subnet, class or reservation."""
     value = next(filter(None, map(entry.values.get, _IDENTIFIERS)), "unnamed")
     first = value[0] if isinstance(value, tuple) else value
     return f"{table.name} {first.hex(':') if isinstance(first, bytes) else first}"
 
 
 def unused_key(key: str, taken: Mapping[str, object]) -> str:
-    """Number a key if it is taken: a host may have a reservation in each subnet."""
+    """Add a number to a configuration key if it is taken: a host may have a reservation in each subnet."""
     number, candidate = 1, key
     while candidate in taken:
         number += 1
@@ -66,7 +66,7 @@ def unused_key(key: str, taken: Mapping[str, object]) -> str:
 
 
 def keys_of(table: Entries, values: Values) -> list[str]:
-    """List the keys of one kind of table in the order of the applied file; later additions follow."""
+    """List the configuration keys of one kind of table in the order of the applied file; later additions follow."""
     prefix, order_key = f"{table.name} ", ORDER + table.name
     positions = try_parse(order_key, values.get(order_key)) or {}
     keys = (key for key in values if key.startswith(prefix))
@@ -106,28 +106,28 @@ def try_parse(key: str, value: str | None) -> Any:
 
 
 def reserved_address(key: str, value: str | None) -> IPv4Address | None:
-    """Return the address that an entry reserves, if any."""
+    """Return the address that a shared configuration entry reserves, if any."""
     fields = try_parse(key, value) if key.startswith(RESERVATION) else None
     return fields.get(dhcp.HOST_ADDRESS.name) if fields else None
 
 
 def is_equivalent(key: str, first: str | None, second: str | None) -> bool:
-    """Whether two values mean the same, as "1h" and 3600 do."""
+    """Whether two configuration values mean the same, as "1h" and 3600 do."""
     return first == second or ((parsed := try_parse(key, first)) is not None and parsed == try_parse(key, second))
 
 
 def is_basic(key: str, value: str | None) -> bool:
-    """Whether this sets or removes a reservation of MAC, address and host name only, which needs no swarm key."""
+    """Whether an entry sets or removes a reservation of MAC, address and host name only, which needs no swarm key."""
     if not key.startswith(RESERVATION):
         return False
     return value is None or ((fields := try_parse(key, value)) is not None and fields.keys() <= _BASIC_FIELDS)
 
 
 def is_basic_record(record: Record) -> bool:
-    """Whether a record may be exchanged without the swarm key."""
+    """Whether a shared configuration record may be exchanged without the peer authentication key."""
     return is_basic(record.key, record.value) and is_basic(record.key, record.previous)
 
 
 def display(value: str | None) -> str | None:
-    """Format a value as TOML."""
+    """Format a configuration value as TOML."""
     return None if value is None else toml(json.loads(value))

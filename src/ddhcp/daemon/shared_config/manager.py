@@ -25,12 +25,12 @@ NEEDS_KEY: Final = "this change needs a swarm key; create one with: ddhcpctl key
 
 
 class NotEditable(ValueError):
-    """An edit was refused because of the state of the node, not its content."""
+    """A configuration edit was refused because of the state of the node, not its content."""
 
 
 @dataclass(frozen=True, slots=True)
 class Edit:
-    """The changes that an edit made, or would make, to ``before``."""
+    """The changes that a configuration edit made, or would make, to ``before``."""
 
     before: RecordMap
     changes: Changes
@@ -38,7 +38,7 @@ class Edit:
 
 @dataclass(frozen=True, slots=True)
 class Runtime:
-    """What the manager needs from the running daemon."""
+    """What the shared configuration manager needs from the running daemon."""
 
     node: Node
     background: Callable[[Callable[[], Any]], Deferred[Any]]  # runs a function in a thread
@@ -69,37 +69,37 @@ class ConfigManager:
         self.on_change: Callable[[], None] = lambda: None
 
     def start(self, runtime: Runtime) -> None:
-        """Attach to the running daemon."""
+        """Attach the shared configuration manager to the running daemon."""
         self.runtime = runtime
         if self._file.set_aside is not None:
             runtime.log(logging.ERROR, "config-corrupt", {"set_aside": str(self._file.set_aside)})
 
     @property
     def shared(self) -> RecordMap:
-        """The current records."""
+        """The current shared configuration records."""
         return self.effective.shared
 
     @property
     def is_enabled(self) -> bool:
-        """Whether this node takes part."""
+        """Whether this node takes part in the configuration shared by all nodes."""
         return _takes_part(self.effective.local)
 
     @property
     def has_key(self) -> bool:
-        """Whether a swarm key is in force. Without one only basic reservations are shared."""
+        """Whether a peer authentication key is in force. Without one only basic reservations are shared."""
         return self.runtime.node.config.keys is not None
 
     @property
     def is_busy(self) -> bool:
-        """Whether a change is in progress."""
+        """Whether a configuration change is in progress."""
         return bool(self._queue)
 
     def inactive(self) -> Mapping[str, str]:
-        """Return the reason for each shared entry that is not fully in force on this node."""
+        """Return the reason for each shared configuration entry that is not fully in force on this node."""
         return {**self.effective.rejected, **self.effective.overridden}
 
     def note(self) -> str:
-        """Summarise for an operator what is wrong or overridden on this node; empty if nothing is."""
+        """Summarise what is wrong or overridden in this node's shared configuration; empty if nothing is."""
         inactive = self.inactive()
         if self.save_error or not inactive:
             return self.save_error
@@ -115,7 +115,7 @@ class ConfigManager:
         return self._reloaded.config
 
     def finish_reload(self) -> None:
-        """Note that the result of :meth:`prepare_reload` is in force."""
+        """Note that the configuration built by :meth:`prepare_reload` is in force."""
         shared = self.shared
         self.effective = replace(self._reloaded, shared=shared)
         if shared is not self._reloaded.shared:
@@ -125,7 +125,10 @@ class ConfigManager:
     # --- changes --------------------------------------------------------------------------------
 
     def edit(self, make: Callable[[RecordMap], Changes], *, dry_run: bool = False) -> Deferred[Edit]:
-        """Apply all of an operator's changes or none. ``make`` runs in a thread. May end in ValueError."""
+        """Apply all of an operator's configuration changes or none.
+
+        ``make`` runs in a thread. May end in ValueError.
+        """
         if not self.is_enabled:
             return settled(NotEditable(_OPTED_OUT))
         if len(self._queue) >= MAX_QUEUED:
@@ -162,7 +165,7 @@ class ConfigManager:
         return self._submit(work)
 
     def refresh(self) -> None:
-        """Rebuild and save the current configuration."""
+        """Rebuild and save the current shared configuration."""
         self._submit(lambda current: self._adopt(current.local, current.shared))
 
     def _adopt(self, local: Settings, shared: RecordMap) -> _Outcome:
@@ -235,7 +238,7 @@ class ConfigManager:
 
 
 def _require_valid(before: Effective, after: Effective, changes: Changes) -> None:
-    """Raise ValueError, beginning with the key to blame, if an edit makes any entry invalid."""
+    """Raise ValueError, beginning with the key to blame, if a configuration edit makes any entry invalid."""
     for key, reason in after.rejected.items():
         if key in changes:
             raise ValueError(f"{key}: {reason}")

@@ -30,7 +30,7 @@ Place = tuple[str | int, ...]
 
 @dataclass(frozen=True, slots=True)
 class Effective:
-    """The result of overlaying ``local`` on ``shared``."""
+    """The result of overlaying the node's ``local`` settings on the ``shared`` configuration."""
 
     local: Settings
     shared: RecordMap
@@ -65,7 +65,7 @@ def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
 
 
 def _suspects(local: Settings, shared: RecordMap, parsed: Mapping[str, Any], build: Build) -> list[str]:
-    """Find the cause of an error that names no shared entry, by trying the configuration without each suspect."""
+    """Find the cause of a configuration error that names no shared entry, by leaving out each suspect in turn."""
     tables = [[key for key in parsed if key.startswith(f"{name} ")] for name in entries.TABLES]
     scalars = sorted(parsed.keys() & entries.SCALARS, key=lambda key: (-shared.records[key].version, key))
     policy = {key: value for key, value in parsed.items() if not key.startswith(entries.RESERVATION)}
@@ -80,7 +80,7 @@ def _suspects(local: Settings, shared: RecordMap, parsed: Mapping[str, Any], bui
 
 
 class _Merge:
-    """One attempt at merging parsed shared entries into the local settings."""
+    """One attempt at merging parsed shared configuration entries into the local settings."""
 
     def __init__(self, local: Settings, shared: RecordMap, parsed: Mapping[str, Any]) -> None:
         self._local = local
@@ -145,7 +145,7 @@ class _Merge:
         return tuple(found)
 
     def _tables(self, table: Entries, keys: Iterable[str]) -> tuple[Entry, ...]:
-        """Merge subnets or classes field by field, keeping the order of both lists."""
+        """Merge shared and local subnets or classes field by field, keeping the order of both lists."""
         own = list(self._local.all_of(table))
         positions = {entries.table_key(table, entry): position for position, entry in enumerate(own)}
         # The first matching subnet wins, but the last matching class.
@@ -175,7 +175,7 @@ class _Merge:
         return Entry(values, own.place)
 
     def blame(self, problems: Iterable[Problem]) -> dict[str, str]:
-        """Map validation problems to the shared entries that cause them."""
+        """Map validation problems to the shared configuration entries that cause them."""
         labels = {
             f"{name}[{int(entry.place[1]) + 1}]": _label(table, entry)
             for name, table in entries.TABLES.items()

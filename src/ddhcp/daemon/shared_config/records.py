@@ -1,4 +1,4 @@
-"""A replicated last-writer-wins map with one record per setting, subnet, class, reservation and denied device.
+"""The shared configuration: a last-writer-wins map with a record per setting, subnet, class, reservation or denial.
 
 Merging is commutative and idempotent, so nodes converge whatever the order of delivery. A map is immutable, so a
 background thread can build the next one while the event loop reads the current one.
@@ -33,7 +33,7 @@ Changes = Mapping[str, str | None]  # None removes the key
 
 
 class Record(NamedTuple):
-    """The latest edit of one key."""
+    """The latest edit of one configuration key."""
 
     key: str
     value: str | None  # JSON text; None is a tombstone
@@ -46,36 +46,39 @@ class Record(NamedTuple):
 
     @property
     def rank(self) -> tuple[int, str, int, str]:
-        """The greater rank wins. The value only breaks ties if a node reused a version after losing its disk."""
+        """The sort key among edits of one configuration entry; the greater wins.
+
+        The value only breaks ties if a node reused a version after losing its disk.
+        """
         return self.version, self.author, self.edited_at, self.value or ""
 
 
 @dataclass(frozen=True)
 class RecordMap:
-    """All records by key, with one digest per bucket of keys for anti-entropy."""
+    """All shared configuration records by key, with one digest per bucket of keys for anti-entropy."""
 
     records: Mapping[str, Record]
     digests: tuple[int, ...] = (0,) * BUCKETS
 
     @cached_property
     def values(self) -> Values:
-        """The live entries."""
+        """The entries of the shared configuration that are not deleted."""
         return {k: r.value for k, r in self.records.items() if r.value is not None and not k.startswith(CONFLICT)}
 
     @cached_property
     def latest(self) -> Record | None:
-        """A record of the most recent edit."""
+        """A record of the most recent configuration edit."""
         edits = (record for key, record in self.records.items() if not key.startswith(CONFLICT))
         return max(edits, key=lambda record: record.rank, default=None)
 
     @property
     def version(self) -> int:
-        """The version of the most recent edit, 0 if there is none."""
+        """The version of the most recent configuration edit, 0 if there is none."""
         return self.latest.version if self.latest else 0
 
     @cached_property
     def conflicts(self) -> list[tuple[Record, Record]]:
-        """Pairs of winner and loser of concurrent edits, until the key is edited again or the conflict is cleared."""
+        """The winner and loser of each concurrent configuration edit, until it is edited again or cleared."""
         return [
             (winner, loser._replace(value=loser.previous))
             for key, loser in self.records.items()
@@ -84,12 +87,15 @@ class RecordMap:
         ]
 
     def differing(self, digests: Sequence[int]) -> list[Record]:
-        """Return the records of all buckets in which another node's digests differ."""
+        """Return the shared configuration records of all hash buckets in which another node's digests differ."""
         differs = [ours != theirs for ours, theirs in zip(self.digests, digests, strict=True)]
         return [record for key, record in self.records.items() if differs[_bucket(key)]]
 
     def edited(self, changes: Changes, author: str, author_name: str, at: int) -> RecordMap:
-        """Return the map after a local edit at Unix time ``at``. Raises ValueError if it would be too large."""
+        """Return the records after a local configuration edit at Unix time ``at``.
+
+        Raises ValueError if it would be too large.
+        """
         version = max(self.version + 1, min(at, self.version + MAX_LEAP))
         records = []
         for key, value in changes.items():
@@ -102,7 +108,7 @@ class RecordMap:
         return result
 
     def merged(self, incoming: Iterable[Record]) -> RecordMap:
-        """Return the map with every incoming record that wins; this same object if nothing changes."""
+        """Return the map with every incoming configuration record that wins; this same object if nothing changes."""
         records, digests = dict(self.records), list(self.digests)
         highest = min(self.version + MAX_LEAP, MAX_VERSION) if self.version else MAX_VERSION
         pending = [record for record in incoming if 0 < record.version <= highest]
@@ -134,7 +140,7 @@ def _version_vector(record: Record) -> tuple[tuple[str, int], ...]:
 
 
 def _is_conflict(winner: Record, loser: Record) -> bool:
-    """Whether the winner replaces a different value that its author had not seen."""
+    """Whether the winning configuration edit replaces a different value that its author had not seen."""
     if winner.key.startswith((CONFLICT, ORDER)) or winner.value == loser.value:
         return False
     is_lineage_known = winner.edited_at and loser.edited_at and len(winner.ancestors) < MAX_ANCESTORS
@@ -142,7 +148,10 @@ def _is_conflict(winner: Record, loser: Record) -> bool:
 
 
 def _conflict_record(winner: Record, loser: Record) -> Record:
-    """Preserve the losing edit. Every node that notices the conflict derives the same record."""
+    """Preserve the losing one of two concurrent configuration edits.
+
+    Every node that notices the conflict derives the same record.
+    """
     return loser._replace(key=CONFLICT + loser.key, value="true", version=winner.version, previous=loser.value)
 
 
@@ -156,12 +165,12 @@ def _digest(record: Record) -> int:
 
 
 def encode(records: Iterable[Record]) -> bytes:
-    """Serialise records for the disk or the wire: a format number, then one JSON array per line, compressed."""
+    """Serialise configuration records for disk or wire: a format number, then one JSON array per line, compressed."""
     return zlib.compress("\n".join((str(_FORMAT), *map(json.dumps, records))).encode())
 
 
 def decode(data: bytes) -> list[Record]:
-    """Parse the output of :func:`encode`. Raises ValueError."""
+    """Parse configuration records from the output of :func:`encode`. Raises ValueError."""
     try:
         stream = zlib.decompressobj()
         header, *lines = stream.decompress(data, MAX_ENCODED_BYTES).split(b"\n", MAX_RECORDS)

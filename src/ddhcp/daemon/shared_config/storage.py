@@ -10,14 +10,17 @@ from .records import EMPTY, RecordMap, decode, encode
 
 
 class ConfigFile:
-    """The file ``STORE.config``. With ``store`` None, nothing is persisted."""
+    """The shared configuration file ``STORE.config``. With ``store`` None, nothing is persisted."""
 
     def __init__(self, store: Path | None) -> None:
         self._path = store and store.with_name(f"{store.name}.config")
         self.set_aside: Path | None = None  # where a corrupt file was moved
 
     def load(self) -> RecordMap:
-        """Read the file. A corrupt one is renamed, and peers supply its content again. Raises :class:`StartError`."""
+        """Read the shared configuration file.
+
+        A corrupt one is renamed, and peers supply its content again. Raises :class:`StartError`.
+        """
         if self._path is None:
             return EMPTY
         try:
@@ -32,7 +35,7 @@ class ConfigFile:
         return EMPTY
 
     def save(self, shared: RecordMap) -> None:
-        """Replace the file atomically and durably. Raises OSError."""
+        """Replace the shared configuration file atomically and durably. Raises OSError."""
         if self._path is None:
             return
         temporary = Path(f"{self._path}.new")

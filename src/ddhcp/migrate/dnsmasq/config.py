@@ -47,7 +47,7 @@ _EVERYWHERE = IPv4Network("0.0.0.0/0")
 
 
 class Dnsmasq:
-    """Reads the files of one server. Call :meth:`finish` after the last."""
+    """Reads the files of one dnsmasq server. Call :meth:`finish` after the last."""
 
     def __init__(self, findings: Findings, machine: Machine, files: Files) -> None:
         self.findings, self.machine, self._files = findings, machine, files
@@ -60,13 +60,13 @@ class Dnsmasq:
         self._other_services: set[str] = set()
 
     def read(self, text: str, name: str, prefix: str = "") -> None:
-        """Read a configuration file, or with a ``prefix`` such as "dhcp-host=" a file of values."""
+        """Read a dnsmasq configuration file, or with a ``prefix`` such as "dhcp-host=" a file of values."""
         for number, line in enumerate(text.split("\n"), 1):
             if line.partition("#")[0].strip():
                 self.read_line(Place(name, number), prefix + line.removeprefix(prefix))
 
     def read_line(self, place: Place, line: str) -> None:
-        """Read one setting, or report it."""
+        """Read one dnsmasq setting, or report it as not imported."""
         key = ""
         try:
             key, values = fields_of(line)
@@ -85,7 +85,10 @@ class Dnsmasq:
     # --- files ---
 
     def _include(self, place: Place, values: list[str], prefix: str = "") -> None:
-        """Read a file or directory. Further values are suffixes: to include if starred, else to exclude."""
+        """Read an included dnsmasq file or directory.
+
+        Further values are suffixes: to include if starred, else to exclude.
+        """
         wanted = tuple(value[1:] for value in values[1:] if value[:1] == "*")
         unwanted = tuple(value for value in values[1:] if value[:1] not in ("", "*"))
         path = locate(values[0], place.file)
@@ -256,7 +259,7 @@ class Dnsmasq:
     # --- after the last file ---
 
     def finish(self) -> None:
-        """Resolve names, tags and ranges into subnets and hosts."""
+        """Resolve dnsmasq's names, tags and ranges into subnets and hosts."""
         findings = self.findings
         findings.lease_file = findings.lease_file or LEASE_FILE
         self._read_hosts_files()
@@ -334,7 +337,7 @@ def _contains(code: int, data: bytes) -> Condition:
 
 
 def _option_fields(values: list[str]) -> tuple[list[str], str, list[str]]:
-    """Split a dhcp-option into its tags, its encapsulation, and the option with its values."""
+    """Split a dnsmasq dhcp-option into its tags, its encapsulation, and the option with its values."""
     required, space = list[str](), ""
     for at, value in enumerate(values):
         if value.isdecimal() or value.startswith(("option:", "option6:")):

@@ -39,5 +39,5 @@ CAUSES = {
 
 
 def has_no_effect(key: str) -> bool:
-    """Return whether a setting leaves the DHCPv4 service unchanged."""
+    """Return whether a dnsmasq setting leaves the DHCPv4 service unchanged."""
     return key in _NO_EFFECT or key.startswith(_NO_EFFECT_PREFIXES)

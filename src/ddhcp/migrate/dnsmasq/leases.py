@@ -15,13 +15,13 @@ _NOTHING = "*"
 
 
 def is_lease(line: str) -> bool:
-    """Return whether a line looks like one from a lease file."""
+    """Return whether a line looks like one from a dnsmasq lease file."""
     words = line.split()
     return words[:1] == ["duid"] or (4 <= len(words) <= 5 and words[0].isdecimal() and is_address(words[2]))
 
 
 def read(text: str, name: str, findings: Findings, now: float) -> None:
-    """Read the leases. ``now`` is wall-clock time."""
+    """Read dnsmasq's lease file. ``now`` is wall-clock time."""
     for number, line in enumerate(text.split("\n"), 1):
         words = line.split()
         if words[:1] == ["duid"]:

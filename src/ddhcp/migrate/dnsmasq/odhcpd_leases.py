@@ -23,7 +23,7 @@ def is_lease_file(text: str) -> bool:
 
 
 def read(text: str, findings: Findings) -> None:
-    """Read the DHCPv4 leases."""
+    """Read the DHCPv4 leases from odhcpd's lease file."""
     for found in _LEASE.finditer(text):
         mac, end = colon_bytes(found["mac"]), int(found["end"])
         name = found["name"] if found["name"] != "-" and not found["name"].startswith(_BROKEN) else ""

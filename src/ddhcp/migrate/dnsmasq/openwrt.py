@@ -43,21 +43,21 @@ _NO_EFFECT = frozenset((
 
 @dataclass
 class OpenWrt:
-    """Reads the files of one router. Call :meth:`finish` after the last, and before that of ``dnsmasq``."""
+    """Reads the files of one OpenWrt router. Call :meth:`finish` after the last, and before that of ``dnsmasq``."""
 
     dnsmasq: Dnsmasq
     _sections: list[Section] = field(default_factory=list)
     _interfaces: dict[str, Section] = field(default_factory=dict)
 
     def read(self, text: str, name: str) -> None:
-        """Read a file."""
+        """Read an OpenWrt UCI configuration file."""
         sections = parse(text, name, self.dnsmasq.findings)
         interfaces = {each.name: each for each in sections if each.kind == "interface"}
         self._interfaces |= interfaces
         self._sections += [each for each in sections if each.kind in _SECTIONS or not interfaces]
 
     def finish(self) -> None:
-        """Translate all sections, and report the options that were not used."""
+        """Translate all UCI sections to dnsmasq settings, and report the options that were not used."""
         findings = self.dnsmasq.findings
         servers = [each for each in self._sections if each.kind == "dnsmasq"]
         disabled = {each.name for each in servers if each.is_on("disabled")} - {""}
@@ -113,7 +113,7 @@ class OpenWrt:
         return is_static and (any(listens) or not servers)
 
     def _interface(self, name: str) -> tuple[str, IPv4Interface]:
-        """Return the device and address of a logical interface."""
+        """Return the device and address of an OpenWrt logical interface."""
         section = self._interfaces.get(name)
         if section is None or not section.words("ipaddr"):
             found = self.dnsmasq.machine.of_interface(f"br-{name}")

@@ -17,7 +17,10 @@ _HEX = re.compile(r"[0-9a-fA-F]*(?::[0-9a-fA-F]+)+")
 
 
 def value_of(code: int, values: list[str]) -> tuple[bytes, Kind]:
-    """Return an option's bytes and the type they were read as. ``code`` is 0 for a sub-option. Raises ValueError."""
+    """Return a dnsmasq option's bytes and the type they were read as.
+
+    ``code`` is 0 for a sub-option. Raises ValueError.
+    """
     text = ",".join(values)
     is_text = code in _TEXTS or any(isinstance(value, Quoted) for value in values)
     if code in (RENEWAL_TIME, REBINDING_TIME) and (seconds := duration_s(text)) is not None:

@@ -19,7 +19,7 @@ _SWITCHES = {
 
 
 def read(text: str, name: str, dnsmasq: Dnsmasq) -> None:
-    """Read the file. Raises :class:`ImportFailed`."""
+    """Read Pi-hole's pihole.toml. Raises :class:`ImportFailed`."""
     try:
         document = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
@@ -44,7 +44,7 @@ def read(text: str, name: str, dnsmasq: Dnsmasq) -> None:
 
 
 def _dhcp_lines(dhcp: dict[str, Any], dns: dict[str, Any]) -> list[tuple[str, str]]:
-    """Return dnsmasq's lines, each with the key it comes from. Consumed keys are removed from ``dhcp``."""
+    """Return dnsmasq's lines, each with the Pi-hole setting it comes from. Consumed keys are removed from ``dhcp``."""
     lines = [("dhcp.active", f"dhcp-leasefile={LEASE_FILE}"), ("dhcp.active", "dhcp-authoritative")]
     fields = [str(dhcp.pop(key, "")) for key in ("start", "end", "netmask", "leaseTime")]
     if fields[0]:

@@ -45,7 +45,7 @@ DEFAULT_DOMAIN = "default-domain"  # the value of option 15 unless a dhcp-option
 
 @dataclass
 class Range:
-    """A dhcp-range. ``last`` is None for a static one."""
+    """A dnsmasq dhcp-range. ``last`` is None for a static one."""
 
     place: Place
     sets: list[str]
@@ -71,14 +71,14 @@ class Service:
 
 
 class SubnetBuilder:
-    """Adds the subnets of a service to the findings."""
+    """Adds the subnets of a dnsmasq configuration to the import result."""
 
     def __init__(self, service: Service, findings: Findings, machine: Machine) -> None:
         self._service, self._findings, self._machine = service, findings, machine
         self._set_tags = {*service.tags.evaluate(()), *(tag for each in service.ranges for tag in each.sets)}
 
     def build(self) -> None:
-        """Group the ranges by network and evaluate the settings for each."""
+        """Group dnsmasq's ranges by network and evaluate the settings for each."""
         service, findings = self._service, self._findings
         findings.derive, findings.pools_of_reserved, findings.last_host_wins = _derive, _ranges_of_reserved, True
         findings.class_names |= {condition: tag for tag, condition in reversed(list(service.tags.evaluate(()).items()))}
@@ -103,7 +103,7 @@ class SubnetBuilder:
         return network
 
     def _interface_of(self, network: IPv4Network, ranges: list[Range]) -> str:
-        """Return the old server's interface for a network; dnsmasq sets its name as a tag."""
+        """Return the imported DHCP server's interface for a network; dnsmasq sets its name as a tag."""
         listed, here = self._findings.interfaces, self._machine.interface_in(network)
         required = [tag for each in ranges for tag in each.requires if tag not in self._set_tags and tag[:1] != "!"]
         if here and (here in listed or here in required):
@@ -147,7 +147,7 @@ class SubnetBuilder:
         return None
 
     def _own_address(self, network: IPv4Network, role: int) -> IPv4Address | None:
-        """Return the old server's address for the option ``role``; None if it is unknown."""
+        """Return the imported DHCP server's address for the option ``role``; None if it is unknown."""
         own = self._machine.address_in(network)
         return own if own and role not in self._machine.missing_roles(own) else None
 

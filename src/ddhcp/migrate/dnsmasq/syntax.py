@@ -29,7 +29,7 @@ def duration_s(text: str) -> int | None:
 
 
 def fields_of(line: str) -> tuple[str, list[str]]:
-    """Split a line into its key and comma-separated fields, without the comment. Raises ValueError."""
+    """Split a dnsmasq line into its key and comma-separated fields, without the comment. Raises ValueError."""
     code = _BEFORE_COMMENT.match(f" {line}")
     text = code[0] if code else ""
     if f" {line}"[len(text) :].startswith('"'):

@@ -15,7 +15,7 @@ Assigned = Mapping[str, Condition]  # for each tag, which clients have it
 
 @dataclass
 class Tagged:
-    """Rules for the clients that have all ``tags``; a leading "!" negates a tag."""
+    """Rules for the clients that have all dnsmasq ``tags``; a leading "!" negates a tag."""
 
     place: Place
     tags: list[str]
@@ -25,7 +25,7 @@ class Tagged:
 
 @dataclass
 class Tags:
-    """The statements that set tags."""
+    """The statements that set dnsmasq tags."""
 
     direct: dict[str, list[Condition]] = field(
         default_factory=lambda: {"known": [KNOWN], "known-othernet": [all_of(DECLARED, negate(KNOWN))]}
@@ -33,11 +33,11 @@ class Tags:
     derived: list[tuple[list[str], list[str]]] = field(default_factory=list)  # tag-if: required and added tags
 
     def set(self, tag: str, condition: Condition) -> None:
-        """Give a tag to the clients that meet a condition."""
+        """Give a dnsmasq tag to the clients that meet a condition."""
         self.direct.setdefault(tag, []).append(condition)
 
     def evaluate(self, local: Iterable[tuple[str, Condition]]) -> Assigned:
-        """Return all tags, given those of the interface and range."""
+        """Return all dnsmasq tags, given those of the interface and range."""
         found = {tag: any_of(conditions) for tag, conditions in self.direct.items()}
         for tag, condition in local:
             found[tag] = any_of((found.get(tag, NEVER), condition))
@@ -48,7 +48,7 @@ class Tags:
 
 
 def matches(tags: list[str], assigned: Assigned) -> Condition:
-    """Return the condition that a client has all these tags."""
+    """Return the condition that a client has all these dnsmasq tags."""
     return all_of(*(negate(_has(tag[1:], assigned)) if tag[:1] == "!" else _has(tag, assigned) for tag in tags))
 
 
@@ -59,7 +59,10 @@ def _has(tag: str, assigned: Assigned) -> Condition:
 
 
 def select(settings: list[Tagged], *assignments: Assigned) -> list[Rule]:
-    """Return the rules of the settings that match under all assignments. Tagged ones win, then later ones."""
+    """Return the rules of the dnsmasq settings that match under all tag assignments.
+
+    Tagged ones win, then later ones.
+    """
     return [
         rule
         for each in sorted(settings, key=lambda each: bool(each.tags))
@@ -69,13 +72,13 @@ def select(settings: list[Tagged], *assignments: Assigned) -> list[Rule]:
 
 
 def tag_of(text: str) -> str:
-    """Strip ``tag:``, ``net:`` or ``set:``, and spell negation as "!"."""
+    """Strip ``tag:``, ``net:`` or ``set:`` from a dnsmasq tag, and spell negation as "!"."""
     tag = re.sub("^(tag|net|set):", "", text)
     return f"!{tag[1:]}" if tag[:1] == "#" else tag
 
 
 def split(values: list[str]) -> tuple[list[str], list[str]]:
-    """Split the leading ``tag:`` fields from the rest."""
+    """Split the leading ``tag:`` fields from the rest of a dnsmasq setting."""
     at = 0
     while at < len(values) and values[at].startswith(("tag:", "net:")):
         at += 1

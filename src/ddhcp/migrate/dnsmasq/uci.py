@@ -13,7 +13,7 @@ _OFF = ("", "0", "off", "false", "no", "disabled")
 
 @dataclass
 class Section:
-    """``config KIND 'NAME'`` with the values of its options and lists."""
+    """A UCI section ``config KIND 'NAME'`` with the values of its options and lists."""
 
     place: Place
     kind: str
@@ -24,26 +24,26 @@ class Section:
     read: set[str] = field(default_factory=set)
 
     def get(self, name: str, default: str = "") -> str:
-        """Return an option, or the values of a list separated by spaces."""
+        """Return a UCI option, or the values of a list separated by spaces."""
         self.read.add(name)
         return " ".join(self.options.get(name, ())) or default
 
     def words(self, name: str) -> list[str]:
-        """Return the values of a list or of a space-separated option."""
+        """Return the values of a UCI list or of a space-separated option."""
         return self.get(name).split()
 
     def items(self, name: str) -> list[str]:
-        """Like :meth:`words`, but keep spaces within the values of a list."""
+        """Return a UCI option's values like :meth:`words`, but keep spaces within the values of a list."""
         words = self.words(name)
         return self.options[name] if name in self.lists else words
 
     def is_on(self, name: str, default: str = "0") -> bool:
-        """Return a Boolean option."""
+        """Return a Boolean UCI option."""
         return self.get(name, default).lower() not in _OFF
 
 
 def parse(text: str, name: str, findings: Findings) -> list[Section]:
-    """Return the sections of a file, and report invalid lines."""
+    """Return the sections of an OpenWrt UCI file, and report invalid lines."""
     found: list[Section] = []
     for number, line in enumerate(text.split("\n"), 1):
         place = Place(name, number)

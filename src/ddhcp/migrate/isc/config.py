@@ -75,7 +75,7 @@ def interfaces_of(text: str) -> list[str]:
 
 
 class Isc:
-    """Reads the files of one server. Call :meth:`finish` after the last."""
+    """Reads the files of one ISC dhcpd server. Call :meth:`finish` after the last."""
 
     def __init__(self, findings: Findings, machine: Machine, files: Files) -> None:
         self._findings, self._machine, self._files = findings, machine, files
@@ -93,11 +93,11 @@ class Isc:
         self._file, self._scope, self._condition, self._depth = "", self._global, ALWAYS, 0
 
     def read(self, text: str, name: str) -> None:
-        """Read a configuration file. Raises :class:`ImportFailed`."""
+        """Read an ISC dhcpd configuration file. Raises :class:`ImportFailed`."""
         self.read_statements(parse(text, name), name)
 
     def read_statements(self, statements: list[Statement], name: str) -> None:
-        """Read parsed statements of the file ``name`` into the current scope."""
+        """Read parsed dhcpd.conf statements of the file ``name`` into the current scope."""
         outer, self._file = self._file, name
         try:
             self._block(statements, self._scope)
@@ -449,7 +449,7 @@ class Isc:
     # --- after the last file ---
 
     def finish(self) -> None:
-        """Resolve the scopes into subnets and hosts."""
+        """Resolve the dhcpd.conf scopes into subnets and hosts."""
         findings = self._findings
         findings.lease_file = findings.lease_file or LEASE_FILE
         findings.derive = self._derive

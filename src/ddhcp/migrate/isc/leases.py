@@ -15,7 +15,7 @@ _ENDED = ("free", "backup", "expired", "released", "reset")
 
 
 def read(text: str, name: str, findings: Findings, now: float) -> list[Statement]:
-    """Read the leases, and return the host declarations added through OMAPI. ``now`` is wall-clock time."""
+    """Read dhcpd.leases, and return the host declarations added through OMAPI. ``now`` is wall-clock time."""
     hosts: dict[str, Statement] = {}
     for number, statement in enumerate(parse(text, name)):
         if number % PROGRESS_LINES == 0:

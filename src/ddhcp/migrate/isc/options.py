@@ -32,7 +32,7 @@ _SITE_CODES = range(128, 255)
 
 
 class Options:
-    """The options that a configuration defines, on top of the standard ones."""
+    """The options that a dhcpd.conf defines, on top of the standard ones."""
 
     def __init__(self) -> None:
         # dhcpd still has the captive portal at the code of RFC 7710.
@@ -40,7 +40,7 @@ class Options:
         self._containers: dict[str, Key] = {}  # the option that encapsulates each space
 
     def define(self, statement: Statement) -> None:
-        """Read ``option NAME code N = TYPE``. Raises ValueError."""
+        """Read dhcpd's option definition ``option NAME code N = TYPE``. Raises ValueError."""
         name, code, kind = statement.words[1].lower(), int(statement.words[3]), statement.text(5).lower()
         if not 0 <= code <= (0xFFFFFFFF if name.startswith(f"{_ENTERPRISES}.") else 255):
             raise ValueError("option codes range from 0 to 255")
@@ -50,11 +50,11 @@ class Options:
             self._containers[kind.split()[1].strip('"')] = Suboption(space, code) if space else code
 
     def is_encapsulated(self, space: str) -> bool:
-        """Return whether an option is defined to contain a space."""
+        """Return whether an option is defined to contain an option space."""
         return space in self._containers
 
     def code(self, name: str) -> int:
-        """Return an option's code within its space. Raises ValueError."""
+        """Return an option's code within its option space. Raises ValueError."""
         if name not in self._defined and "." in name:
             raise ValueError("the file does not define this sub-option")
         return self._defined[name][0] if name in self._defined else code_of(name)
@@ -86,7 +86,7 @@ class Options:
         return data
 
     def derive(self, parameters: Parameters) -> None:
-        """Put the options of each space where clients receive them."""
+        """Put the options of each option space into the container option in which clients receive them."""
         for space, key in sorted(self._containers.items(), key=lambda each: isinstance(each[1], int)):
             packed = encapsulate(parameters, space)
             if isinstance(key, Suboption) and key.space == _ENTERPRISES:

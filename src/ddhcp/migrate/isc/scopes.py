@@ -32,7 +32,7 @@ _DEFAULT_LEASE_S, _DEFAULT_MIN_S, _DEFAULT_MAX_S = 43200, 300, 86400
 
 @dataclass(eq=False)
 class Scope:
-    """The global scope, or the block of a declaration."""
+    """The global dhcpd.conf scope, or the block of a declaration."""
 
     place: Place
     parent: Scope | None = None
@@ -43,28 +43,28 @@ class Scope:
     repeated: list[Rule] = field(default_factory=list)  # applied once more, for hosts and classes declared inside
 
     def chain(self) -> list[Scope]:
-        """Return this scope and those around it, outermost first."""
+        """Return this dhcpd.conf scope and those around it, outermost first."""
         return [*(self.parent.chain() if self.parent else ()), self]
 
     def rules_outside(self, applied: list[Scope]) -> list[Rule]:
-        """Return own and inherited rules, except those of scopes that have been applied already."""
+        """Return own and inherited rules, except those of dhcpd.conf scopes that have been applied already."""
         return [rule for scope in self.chain() if scope not in applied for rule in scope.rules]
 
 
 class SharedNetwork(Scope):
-    """A ``shared-network`` block."""
+    """A dhcpd.conf ``shared-network`` block."""
 
 
 @dataclass(eq=False)
 class PoolScope(Scope):
-    """A ``pool`` block, or the ranges of a subnet that are outside any."""
+    """A dhcpd.conf ``pool`` block, or the ranges of a subnet that are outside any."""
 
     ranges: list[Range] = field(default_factory=list)
     allowed: list[Condition | ClassScope] = field(default_factory=list)
     denied: list[Condition | ClassScope] = field(default_factory=list)
 
     def condition(self) -> Condition:
-        """Evaluate the permit lists."""
+        """Evaluate a dhcpd pool's allow and deny lists to a match condition."""
         allowed, denied = (
             any_of(each.condition() if isinstance(each, ClassScope) else each for each in permits)
             for permits in (self.allowed, self.denied)
@@ -74,7 +74,7 @@ class PoolScope(Scope):
 
 @dataclass(eq=False)
 class ClassScope(Scope):
-    """A ``class`` block with its ``match if`` test, its ``match`` selector and its subclasses."""
+    """A dhcpd.conf ``class`` block with its ``match if`` test, its ``match`` selector and its subclasses."""
 
     test: Condition | None = None
     selector: Value | None = None
@@ -82,7 +82,7 @@ class ClassScope(Scope):
     subclasses: list[tuple[Condition, Scope]] = field(default_factory=list)
 
     def condition(self) -> Condition:
-        """Return the condition for membership."""
+        """Return the condition for membership of a dhcpd class."""
         if self.selector is None or self.spawns:
             return self.test or NEVER
         return all_of(self.test or ALWAYS, any_of(condition for condition, _ in self.subclasses))
@@ -90,13 +90,13 @@ class ClassScope(Scope):
 
 @dataclass(eq=False, kw_only=True)
 class HostScope(Scope):
-    """A ``host`` block."""
+    """A dhcpd.conf ``host`` block."""
 
     host: Host
     addresses: list[IPv4Address] = field(default_factory=list)
 
     def reservations(self) -> list[Host]:
-        """Return one reservation per fixed address."""
+        """Return one reservation per fixed address of a dhcpd host declaration."""
         host = replace(self.host, scopes=[rules for each in self.chain() for rules in (each.repeated, each.rules)])
         rules = self.rules_outside([])
         naming = [rule.value for rule in rules if rule.key == NAME_HOSTS]
@@ -106,7 +106,7 @@ class HostScope(Scope):
 
 
 def fill(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: dict[ClassScope, Condition]) -> None:
-    """Give a subnet its pools and all rules that apply in it."""
+    """Give an imported dhcpd subnet its pools and all rules that apply in it."""
     chain = scope.chain()
     subnet.scopes = [each.rules for each in chain]
     subnet.interface = next((each.interface for each in reversed(chain) if each.interface), "")
@@ -131,7 +131,7 @@ def fill(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: dict[Cla
 
 
 def derive(parameters: Parameters) -> None:
-    """Compute lease times, admission and the DDNS domain."""
+    """Compute lease times, admission and the DDNS domain from dhcpd's parameters."""
     for key in (LEASE_TIME, NAME_HOSTS):  # dhcpd overwrites option 51
         parameters.pop(key, None)
     times = [parameters.pop(key, UNSET) for key in (*LEASE_TIMES, RENEWAL_TIME, REBINDING_TIME)]

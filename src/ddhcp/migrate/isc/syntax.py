@@ -18,13 +18,13 @@ class Quoted(str):
 
     @property
     def data(self) -> bytes:
-        """The bytes of the string."""
+        """The bytes of the quoted dhcpd.conf string."""
         return self.encode("latin-1")
 
 
 @dataclass
 class Statement:
-    """A statement, the line where it starts, and the block in its braces if it has one."""
+    """A dhcpd.conf statement, the line where it starts, and the block in its braces if it has one."""
 
     line: int
     words: list[str] = field(default_factory=list)
@@ -32,15 +32,15 @@ class Statement:
 
     @property
     def keyword(self) -> str:
-        """The first word, in lower case."""
+        """The first word of the dhcpd.conf statement, in lower case."""
         return self.words[0].lower() if self.words else ""
 
     def expression(self, start: int) -> str:
-        """Return the words from ``start`` on for the expression parser, with binary strings in hexadecimal."""
+        """Return a statement's words from ``start`` on for the expression parser, with binary strings in hex."""
         return " ".join(map(_literal, self.words[start:]))
 
     def values(self, start: int) -> list[str]:
-        """Return the comma-separated values from word ``start`` on."""
+        """Return a statement's comma-separated values from word ``start`` on."""
         found: list[list[str]] = [[]]
         for word in self.words[start:]:
             if word == "," and not isinstance(word, Quoted):
@@ -50,7 +50,7 @@ class Statement:
         return [" ".join(words) for words in found if words]
 
     def text(self, start: int = 0) -> str:
-        """Return the words from ``start`` on, for messages."""
+        """Return a statement's words from ``start`` on, for messages."""
         text = " ".join(f'"{word}"' if isinstance(word, Quoted) else word for word in self.words[start:])
         return re.sub(r"(?<=\() | (?=[,)])", "", text)
 
@@ -71,7 +71,7 @@ def _unescaped(text: str) -> str:
 
 
 def parse(text: str, name: str) -> list[Statement]:
-    """Parse a file, ignoring a truncated last lease. Raises :class:`ImportFailed` if braces do not match."""
+    """Parse a dhcpd file, ignoring a truncated last lease. Raises :class:`ImportFailed` if braces do not match."""
     found: list[Statement] = []
     around: list[list[Statement]] = []
     current = Statement(0)

@@ -65,7 +65,7 @@ class _Class:
 
 
 class Kea:
-    """Reads the configuration of one server."""
+    """Reads the configuration of one Kea server."""
 
     def __init__(self, findings: Findings, files: Files) -> None:
         self._findings, self._files = findings, files
@@ -78,7 +78,7 @@ class Kea:
         self._reserved: set[tuple[Condition, Subnet]] = set()
 
     def read(self, text: str, name: str) -> None:
-        """Read a configuration file, or the reply to config-get. Raises :class:`ImportFailed`."""
+        """Read a Kea configuration file, or the reply to config-get. Raises :class:`ImportFailed`."""
         parsed = parse(text, name, self._files)
         top = parsed[0] if isinstance(parsed, list) and len(parsed) == 1 else parsed
         document = top.get("arguments", Node) or top if isinstance(top, Node) else Node(Place(name))
@@ -99,7 +99,7 @@ class Kea:
 
     @contextlib.contextmanager
     def _reporting(self, node: Node, what: object, severity: Severity = Severity.OPTIONS) -> Iterator[None]:
-        """Report an error in the key ``what``, or else in the whole object."""
+        """Report an error in the Kea configuration key ``what``, or else in the whole object."""
         try:
             yield
         except (ValueError, ImportFailed) as error:
@@ -308,7 +308,10 @@ class Kea:
                 self._add_host(host, subnets, is_global=len(chain) == 1)
 
     def _add_host(self, host: Host, subnets: list[Subnet], *, is_global: bool) -> None:
-        """Add a host once for each qualified name that it has. A subnet's reservation hides a global one."""
+        """Add a Kea host to the import once for each qualified name that it has.
+
+        A subnet's reservation hides a global one.
+        """
         identity, by_name = host.identity, dict[str, list[Subnet]]()
         home = [each for each in subnets if host.address and host.address in each.network]
         for subnet in home or subnets:
@@ -346,7 +349,7 @@ def _lifetimes(chain: list[Node], default_s: int = 0) -> list[Rule]:
 
 
 def _implicit_member(name: str) -> Condition:
-    """Return the membership that needs no test: by vendor class, or by a reservation's client-classes."""
+    """Return the Kea class membership that needs no test: by vendor class, or by a reservation's client-classes."""
     vendor = name.removeprefix(_VENDOR_PREFIX)
     return Atom(Test.EQUALS, VENDOR_CLASS, vendor.encode()) if vendor not in (name, "") else Atom(Test.TAG, name)
 
@@ -377,7 +380,7 @@ def _derive(parameters: Parameters) -> None:
 
 
 def _times(times: Times, *timers: float | None) -> Times:
-    """Compute T1 and T2 as Dhcpv4Srv::setTeeTimes does."""
+    """Compute T1 and T2 as Kea's Dhcpv4Srv::setTeeTimes does."""
     renew_s, rebind_s, calculates, renew_share, rebind_share, renew_option, rebind_option = timers
     if calculates:
         renew_s = times.lease_s * (renew_share or 0.5) if renew_s is None else renew_s

@@ -1,4 +1,4 @@
-"""The Kea keys that are not carried over. Any key that is neither read nor listed is reported."""
+"""The Kea settings that are not imported. Any that is neither read nor listed is reported."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ MANAGEMENT_HOOKS = ("_cmds", "legal_log", "run_script", "perfmon", "lease_query"
 
 
 def report_unread(root: Node, findings: Findings) -> None:
-    """Report every key that no reader has consumed."""
+    """Report every Kea configuration key that was not imported."""
     for node in root.walk():
         for key, place in node.repeated:
             findings.note(place, key, "the key is repeated; only its last value is imported")

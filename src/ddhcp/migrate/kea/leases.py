@@ -33,14 +33,14 @@ def is_lease_file(text: str) -> bool:
 
 
 def older(path: Path) -> Iterator[Path]:
-    """Yield the files that lease file cleanup has moved earlier entries to, oldest first."""
+    """Yield the files that Kea's lease file cleanup has moved earlier entries to, oldest first."""
     completed = path.with_name(f"{path.name}.completed")
     names = [completed] if completed.exists() else [path.with_name(f"{path.name}{end}") for end in (".2", ".1")]
     yield from (each for each in names if each.exists())
 
 
 def read(text: str, name: str, findings: Findings, now: float) -> None:
-    """Read the leases; the last row for an address wins. ``now`` is wall-clock time. Raises :class:`ImportFailed`."""
+    """Read Kea's leases; the last row for an address wins. ``now`` is wall-clock time. Raises :class:`ImportFailed`."""
     header = _HEADER.search(text[:_HEADER_WITHIN])
     if header is None:
         raise ImportFailed(f"{name} has no header row; is it Kea's kea-leases4.csv?")

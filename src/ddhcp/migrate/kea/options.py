@@ -39,7 +39,7 @@ class _Definition:
 
 @dataclass(frozen=True)
 class _Container:
-    """The value of an option that is followed by the options of a space."""
+    """The value of a Kea option that encapsulates an option space."""
 
     data: bytes
     space: str
@@ -62,12 +62,12 @@ _BUILT_IN: dict[tuple[str, str | int], _Definition] = {
 
 @dataclass
 class Options:
-    """The option definitions of a scope, by space and name or code."""
+    """The option definitions of a Kea scope, by space and name or code."""
 
     definitions: dict[tuple[str, str | int], _Definition] = field(default_factory=_BUILT_IN.copy)
 
     def define(self, node: Node) -> None:
-        """Read an element of option-def. Raises ValueError."""
+        """Read an element of Kea's option-def. Raises ValueError."""
         space, code, kind = node.text("space") or _TOP, node.get("code", int), node.text("type")
         if code is None:
             raise ValueError("the definition has no code")
@@ -77,7 +77,7 @@ class Options:
         )
 
     def code(self, name: str, space: str = _TOP) -> int:
-        """Return the code of an option. Raises ValueError."""
+        """Return the code of an option in Kea's configuration. Raises ValueError."""
         if (space, name) in self.definitions:
             return self.definitions[space, name].code
         if space != _TOP:
@@ -85,7 +85,7 @@ class Options:
         return code_of(name)
 
     def rules(self, node: Node) -> list[Rule]:
-        """Read an element of option-data. Raises ValueError."""
+        """Read an element of Kea's option-data. Raises ValueError."""
         space, name, code = node.text("space") or _TOP, node.text("name"), node.get("code", int)
         code = self.code(name, space) if code is None else code
         text, is_csv, is_top = node.text("data"), node.get("csv-format", bool) is not False, space == _TOP
@@ -111,14 +111,14 @@ class Options:
 
 
 def orphaned_spaces(rules: list[Rule]) -> list[str]:
-    """Return the option spaces that have values but no container in a scope."""
+    """Return the option spaces that have values but no encapsulating option in a Kea scope."""
     spaces = {rule.key.space for rule in rules if isinstance(rule.key, Suboption)} - {SUPPRESSED}
     spaces -= {rule.value.space for rule in rules if isinstance(rule.value, _Container)}
     return sorted(space for space in spaces if not _ENTERPRISE.fullmatch(space))
 
 
 def close_scope(rules: list[Rule]) -> list[Rule]:
-    """Fill each container with the sub-options of the same scope, which is all that Kea puts into it."""
+    """Fill each container option with the sub-options of the same scope, which is all that Kea puts into it."""
     values = {rule.key: rule.value for rule in rules if isinstance(rule.key, Suboption)}
 
     def fill(rule: Rule) -> Rule:
@@ -130,7 +130,7 @@ def close_scope(rules: list[Rule]) -> list[Rule]:
 
 
 def derive(parameters: Parameters) -> None:
-    """Build option 125 and apply never-send."""
+    """Build option 125 and apply Kea's never-send."""
     for space in spaces_of(parameters):
         if vendor := _ENTERPRISE.fullmatch(space):
             existing = parameters.get(VENDOR_IDENTIFYING, UNSET)

@@ -25,7 +25,7 @@ _Token = tuple[str, Place]
 
 @dataclass(eq=False)
 class Node:
-    """A JSON object. A key counts as read once it has been fetched with the type that it has."""
+    """A JSON object of Kea's configuration. A key counts as read once it has been fetched with the type that it has."""
 
     place: Place
     values: dict[str, object] = field(default_factory=dict)
@@ -35,7 +35,7 @@ class Node:
     _children: dict[Node, None] = field(default_factory=dict)
 
     def get(self, key: str, kind: type[T]) -> T | None:
-        """Return a value; None if it is missing or has another type."""
+        """Return a value of a Kea JSON object; None if it is missing or has another type."""
         value = self.values.get(key)
         if not isinstance(value, kind):
             return None
@@ -43,11 +43,11 @@ class Node:
         return value
 
     def text(self, key: str) -> str:
-        """Return a string; "" if it is missing."""
+        """Return a string value of a Kea JSON object; "" if it is missing."""
         return self.get(key, str) or ""
 
     def items(self, key: str, kind: type[T]) -> list[T]:
-        """Return the elements of a list, or a single value as a list."""
+        """Return the elements of a Kea JSON list, or a single value as a list."""
         value = self.values.get(key, [])
         given = value if isinstance(value, list) else [value]
         found = [each for each in given if isinstance(each, kind)]
@@ -56,28 +56,28 @@ class Node:
         return found
 
     def children(self, key: str) -> list[Node]:
-        """Return nested objects, whose own keys must be read in turn."""
+        """Return nested Kea JSON objects, whose own keys must be read in turn."""
         found = self.items(key, Node)
         self._children |= dict.fromkeys(found)
         return found
 
     def skip(self) -> None:
-        """Mark all keys as read."""
+        """Mark all keys of this Kea JSON object as read."""
         self._read.update(self.values)
 
     def unread(self) -> list[str]:
-        """Return the keys that no reader has fetched."""
+        """Return the keys of this Kea JSON object that no reader has fetched."""
         return [key for key in self.values if key not in self._read]
 
     def walk(self) -> Iterator[Node]:
-        """Yield this object and all nested ones that were fetched with :meth:`children`."""
+        """Yield this Kea JSON object and all nested ones that were fetched with :meth:`children`."""
         yield self
         for child in self._children:
             yield from child.walk()
 
 
 def parse(text: str, name: str, files: Files) -> object:
-    """Parse a file. Raises :class:`ImportFailed`."""
+    """Parse a Kea JSON file. Raises :class:`ImportFailed`."""
     tokens = _tokens(text, name, files, 0)
     try:
         document = _value(next(tokens), tokens, 0)

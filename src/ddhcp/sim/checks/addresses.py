@@ -1,4 +1,4 @@
-"""Check that no address is leased to two clients at once (I1)."""
+"""Check that no address is leased to two clients at once (invariant I1)."""
 
 from __future__ import annotations
 
@@ -53,12 +53,12 @@ class Duplicate:
 
     @property
     def is_by_classic(self) -> bool:
-        """Whether a classic node granted one of the two."""
+        """Whether a classic (ddhcpd) node granted one of the two overlapping leases."""
         return self.first_then.is_by_classic or self.second_then.is_by_classic
 
     @property
     def cause(self) -> str:
-        """The classic node's mistake, or "" if none was involved."""
+        """The classic (ddhcpd) node's mistake behind a duplicate lease, or "" if none was involved."""
         first, second = self.first_then, self.second_then
         if not second.is_by_classic:
             return LEFT_BEHIND if first.is_by_classic else ""
@@ -67,7 +67,7 @@ class Duplicate:
         return FORGOTTEN if first.granter == second.granter else CLAIMED_IN_USE
 
     def as_dict(self) -> dict[str, object]:
-        """Return the JSON representation."""
+        """Return the JSON representation of the duplicate lease."""
         return {
             "address": dotted(self.address), "began_at": round(self.began_at, 3), "seconds": round(self.seconds, 3),
             "first": self.first.text(), "second": self.second.text(), "by_classic": self.is_by_classic,
@@ -86,7 +86,7 @@ class AddressChecker:
 
     @property
     def duplicate_seconds(self) -> float:
-        """The total duration of all duplicates so far."""
+        """The total duration of all duplicate leases so far."""
         for address in list(self._open):
             self._settle(address)
         return sum(duplicate.seconds for duplicate in self.duplicates)
@@ -97,7 +97,7 @@ class AddressChecker:
         return [binding for binding in self._holders.get(address, {}).values() if binding.until > now]
 
     def bound(self, client: int, address: int, until: float, host: Host, granter: int, why: str) -> None:
-        """Record that a client accepted an ACK."""
+        """Record that a simulated client accepted an ACK."""
         observer = self._observer
         now = observer.engine.now
         if address in self._open:
@@ -117,7 +117,7 @@ class AddressChecker:
         holders[client] = binding
 
     def unbound(self, client: int, address: int) -> None:
-        """Record that a client stopped using an address."""
+        """Record that a simulated client stopped using an address."""
         if address in self._open:
             self._settle(address)
             others = [
@@ -143,7 +143,7 @@ class AddressChecker:
             observer.violation("I1", text, duplicate.context, address=duplicate.address)
 
     def _settle(self, address: int) -> None:
-        """Update the durations of an address's duplicates and close those that have ended."""
+        """Update the durations of an address's duplicate leases and close those that have ended."""
         now = self._observer.engine.now
         still_open = []
         for duplicate in self._open[address]:

@@ -1,4 +1,4 @@
-"""Check that no lease outlasts the claim of its block (I2)."""
+"""Check that no lease outlasts the claim of its address block (invariant I2)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ MARGIN_S = 1.0  # at the moment of granting; the nodes keep a wider one for tran
 
 
 class ClaimChecker:
-    """Compares every lease that a ddhcp node grants with the claims announced for its block."""
+    """Compares every lease that a ddhcp node grants with the claims announced for its address block."""
 
     def __init__(self, observer: Observer, classic: frozenset[int]) -> None:
         self._observer = observer

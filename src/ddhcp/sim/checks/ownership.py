@@ -1,4 +1,4 @@
-"""Check block ownership (I3, I7) and multicast rates (I4, I8) once the network is stable."""
+"""Check address block ownership (I3, I7) and multicast rates (I4, I8) once the network is stable."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ ADOPTION_TURNS = 10  # tentative timeouts until every survivor has had its turn 
 
 
 class OwnerChecker:
-    """Checks that no two nodes alternately claim one block after ``settled_at`` (I3)."""
+    """Checks that no two nodes alternately claim one address block after ``settled_at`` (invariant I3)."""
 
     def __init__(self, observer: Observer, classic: frozenset[int]) -> None:
         self._observer = observer
@@ -47,14 +47,14 @@ class OwnerChecker:
         )  # fmt: skip
 
     def reset(self) -> None:
-        """Suspend the check because faults resume."""
+        """Suspend the check for disputed address blocks because simulated faults resume."""
         self.settled_at = None
         self._owners.clear()
 
 
 @dataclass(slots=True)
 class Healing:
-    """The multicasts sent and allowed just after the faults end."""
+    """The multicasts sent and allowed just after a simulation's faults end."""
 
     disputed: int
     waiting: int
@@ -64,7 +64,7 @@ class Healing:
 
 
 class HealChecker:
-    """Checks that recovery takes a constant number of multicasts per disputed block and node (I4)."""
+    """Checks that recovery takes a constant number of multicasts per disputed address block and node (invariant I4)."""
 
     WINDOW_S = 60.0
 
@@ -74,7 +74,7 @@ class HealChecker:
         self.result: Healing | None = None
 
     def begin(self, waiting: int) -> None:
-        """Start counting. ``waiting`` is the number of clients without an address."""
+        """Start counting the multicasts of recovery. ``waiting`` is the number of clients without an address."""
         now = self._observer.engine.now
         disputed = sum(len(record.claimants(now)) > 1 for record in self._observer.blocks.values())
         self.result = Healing(disputed, waiting, self._observer.multicasts)
@@ -97,7 +97,7 @@ class HealChecker:
 
 @dataclass(slots=True)
 class IdleTraffic:
-    """The multicasts sent and allowed in an idle period."""
+    """The multicasts sent and allowed in a simulation's idle period."""
 
     seconds: float
     multicasts: int
@@ -105,12 +105,12 @@ class IdleTraffic:
 
     @property
     def packets_per_s(self) -> float:
-        """The idle multicast rate."""
+        """The idle multicast rate of a simulation, in packets per second."""
         return self.multicasts / self.seconds if self.seconds else 0.0
 
 
 class IdleChecker:
-    """Checks that idle nodes only refresh their claims (I8).
+    """Checks that idle nodes only refresh their address block claims (invariant I8).
 
     A node announces all its blocks in one packet, as rarely as its shortest claim allows; one without blocks sends
     three packets per claim lifetime. Extra packets are allowed for adopted blocks, new claims and client lookups.
@@ -125,7 +125,7 @@ class IdleChecker:
         observer.on_claims.append(self._on_claims)
 
     def begin(self) -> None:
-        """Start the idle period."""
+        """Start the idle period in which the simulated nodes' multicasts are counted."""
         self._shortest = {}
         now = self._observer.engine.now
         self._held = {
@@ -144,7 +144,7 @@ class IdleChecker:
             self._begun.update({(number, index) for index, _ in claims} - self._held)
 
     def end(self, *, check: bool) -> IdleTraffic:
-        """End the idle period and return its counts."""
+        """End the simulation's idle period and return its multicast counts."""
         began_at, began_with, discovers_before = self._began
         setup = self._observer.setup
         seconds = self._observer.engine.now - began_at
@@ -167,7 +167,7 @@ class IdleChecker:
         return idle
 
     def _orphaned(self, since: float) -> int:
-        """Count the blocks with a claim that expired after ``since`` without being released."""
+        """Count the address blocks with a claim that expired after ``since`` without being released."""
         now = self._observer.engine.now
         return sum(
             any(since <= until <= now for _, until in record.claims.values())
@@ -184,7 +184,7 @@ class LeakChecker:
     _empty: dict[int, set[int]] = field(default_factory=dict)
 
     def known(self, number: int, held: list[int], alive: frozenset[int]) -> None:
-        """Check that each block that a node regards as taken has a live or recently expired claim."""
+        """Check that each address block that a node regards as taken has a live or recently expired claim."""
         now = self.observer.engine.now
         for index in held:
             record = self.observer.block(index)
@@ -198,8 +198,10 @@ class LeakChecker:
                 )  # fmt: skip
 
     def empty(self, number: int, empty: set[int], allowed: int) -> None:
-        """Check that a node keeps at most ``allowed`` empty blocks. Call twice, more than the needless timeout
-        apart."""
+        """Check that a node keeps at most ``allowed`` empty address blocks.
+
+        Call twice, more than the needless timeout apart.
+        """
         before = self._empty.get(number)
         self._empty[number] = empty
         if before is None:

@@ -1,4 +1,4 @@
-"""Check that clients get timely offers (I5) and no NAK for a valid lease (I6)."""
+"""Check that clients get timely offers (invariant I5) and no NAK for a valid lease (I6)."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ PLENTY = 8  # free blocks per node, so that no node's share is empty
 
 
 class OfferChecker:
-    """Checks that a DISCOVER gets an OFFER within a bound while blocks are free and the network is stable (I5).
+    """Checks that a DISCOVER gets an OFFER within a bound while address blocks are free and the network is stable (I5).
 
-    A classic node whose wall clock was set back is exempt: its timers stop until the clock catches up.
+    A classic (ddhcpd) node whose wall clock was set back is exempt: its timers stop until the clock catches up.
     """
 
     def __init__(self, observer: Observer, nodes: int, bound_s: float) -> None:
@@ -28,7 +28,7 @@ class OfferChecker:
         self.latencies: list[float] = []
 
     def has_plenty(self) -> bool:
-        """Return whether enough blocks are free that no client should wait."""
+        """Return whether enough address blocks are free that no client should wait."""
         now = self._observer.engine.now
         closed_s = self._observer.setup.claim_lifetime_s  # the quarantine of an orphaned block
         pool = self._observer.setup.pool
@@ -39,11 +39,11 @@ class OfferChecker:
         return pool.block_count - taken >= PLENTY * self._nodes
 
     def offered(self, client: Client) -> None:
-        """Check how long a client waited for its OFFER."""
+        """Check how long a simulated client waited for its OFFER."""
         self._check(client, is_still_waiting=False)
 
     def still_waiting(self, client: Client) -> None:
-        """Check a client that has no address at the end of the run."""
+        """Check a client that has no address at the end of the simulation run."""
         self._check(client, is_still_waiting=True)
 
     def _check(self, client: Client, *, is_still_waiting: bool) -> None:
@@ -64,7 +64,7 @@ class OfferChecker:
 
 
 class NakChecker:
-    """Checks that a valid lease gets no NAK while its block's owner is reachable (I6)."""
+    """Checks that a valid lease gets no NAK while its address block's owner is reachable (invariant I6)."""
 
     def __init__(self, observer: Observer, network: Network, addresses: AddressChecker, hosts: dict[int, Host]) -> None:
         self._observer = observer
@@ -79,7 +79,7 @@ class NakChecker:
         self._declined_at[address] = self._observer.engine.now
 
     def refused(self, client: Client, address: int, host: Host) -> None:
-        """Check a NAK for an unexpired lease."""
+        """Check whether a NAK for an unexpired lease violates an invariant."""
         if host.is_classic or address not in self._observer.setup.pool:
             return
         now = self._observer.engine.now

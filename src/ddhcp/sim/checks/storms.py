@@ -1,4 +1,4 @@
-"""Check that no two nodes exchange messages in an endless loop (I17)."""
+"""Check that no two nodes exchange messages in an endless loop (invariant I17)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class StormChecker:
         self._began_at = 0.0
 
     def on_unicast(self, sender: int, receiver: bytes) -> None:
-        """Count a message between two nodes."""
+        """Count a message between two nodes, to detect message storms in a simulation."""
         engine = self._observer.engine
         if engine.now > self._began_at + WINDOW_S:
             self._began_at = engine.now

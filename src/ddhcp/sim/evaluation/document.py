@@ -42,7 +42,7 @@ quiet for {LARGE_QUIET_S:.0f} s, and watched for {LARGE_HEALING_S:.0f} s after t
 
 
 def cell_text(values: Sequence[float | None], form: str) -> str:
-    """The median of the runs of a cell; a run without a value counts as 'never'."""
+    """The median of the simulation runs of a table cell; a run without a value counts as 'never'."""
     known = [value for value in values if value is not None]
     return form.format(statistics.median(known)) if 2 * len(known) > len(values) else "never"
 
@@ -52,7 +52,7 @@ def _runs(paths: Iterable[Path]) -> list[dict[str, Any]]:
 
 
 def campaign_lines(paths: Sequence[Path]) -> list[str]:
-    """The section about campaigns of random faults: a row for each family."""
+    """The report section about simulations of random faults: a row for each scenario family."""
     by_family: dict[str, list[dict[str, Any]]] = {}
     for run in _runs(paths):
         by_family.setdefault(run["family"], []).append(run)
@@ -76,7 +76,7 @@ def campaign_lines(paths: Sequence[Path]) -> list[str]:
 
 
 def mixed_lines(paths: Sequence[Path]) -> list[str]:
-    """The section about campaigns with classic nodes in the swarm: what gave an address to two clients."""
+    """The report section about simulations with ddhcpd nodes in the swarm: what gave an address to two clients."""
     runs = _runs(paths)
     if not runs:
         return []
@@ -99,7 +99,7 @@ def mixed_lines(paths: Sequence[Path]) -> list[str]:
 
 
 def write(results: list[Measurement], path: Path, campaign: Sequence[str]) -> None:
-    """Write the document. ``campaign``: lines about campaigns."""
+    """Write docs/evaluation.md. ``campaign``: the lines about simulations with random faults."""
     build = "a compiled" if str(node.__file__).endswith(".so") else "an interpreted"
     lines = [
         _INTRODUCTION,
@@ -119,6 +119,6 @@ def write(results: list[Measurement], path: Path, campaign: Sequence[str]) -> No
 
 
 def _seeds(results: Sequence[Measurement]) -> str:
-    """How many seeds each size was run with."""
+    """How many seeds each swarm size was simulated with."""
     by_size = {m.nodes: len({other.seed for other in results if other.nodes == m.nodes}) for m in results}
     return ", ".join(f"{count} seed{'s' * (count != 1)} with {nodes} nodes" for nodes, count in sorted(by_size.items()))

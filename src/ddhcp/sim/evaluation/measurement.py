@@ -32,7 +32,7 @@ CLIENTS_PER_NODE = 2
 
 @dataclass(frozen=True)
 class Measurement:
-    """The results of one run. ``converged_s`` is None if the swarm did not converge.
+    """The results of one simulation run. ``converged_s`` is None if the swarm did not converge.
 
     ``kept_after_death`` and ``kept_for_good`` are the shares of the dead owner's clients that have their addresses
     three minutes later and at the end.
@@ -57,7 +57,7 @@ class Measurement:
 
 
 def setup_for(kind: str, nodes: int, loss: float, clients: int) -> Setup:
-    """Return a setup with default timers, ``clients`` per node and four times the pool that is needed."""
+    """Return a simulation setup with default timers, ``clients`` per node and four times the pool that is needed."""
     prefix_len = 32 - math.ceil(math.log2(4 * nodes * 32))
     return Setup(
         nodes=nodes, clients=clients * nodes, classic=KINDS[kind], pool_prefix_len=max(9, prefix_len),

@@ -1,4 +1,4 @@
-"""Families of runs, each aimed at one kind of weakness.
+"""Families of simulation scenarios, each aimed at one kind of weakness.
 
 A targeted family finds within hundreds of seeds what ordinary seeds find once in ten thousand.
 """
@@ -59,5 +59,5 @@ FAMILIES = {
 
 
 def draw(name: str, seed: int, fixed: Fixed) -> Setup:
-    """Draw the setup of a family and seed. ``fixed`` overrides fields. Raises ValueError."""
+    """Randomly generate the setup of a scenario family and seed. ``fixed`` overrides fields. Raises ValueError."""
     return FAMILIES[name].setup_of(seed, fixed)

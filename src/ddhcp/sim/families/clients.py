@@ -1,4 +1,4 @@
-"""Mesh families with bursts of clients and few faults."""
+"""Mesh scenario families with bursts of clients and few faults."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ BUSY = 3  # nodes that receive the burst
 
 
 def draw_crowd(seed: int, fixed: Fixed) -> Setup:
-    """Draw a burst of new clients at three nodes. In half of the runs another node fails first."""
+    """Randomly generate a burst of new clients at three nodes. In half of the runs another node fails first."""
     rng = random.Random(f"{seed}/crowd")
     nodes = chosen(fixed, "nodes", rng.choice((5, 8, 12, 20, 30)))
     busy = tuple(range(min(BUSY, nodes)))
@@ -34,7 +34,7 @@ def draw_crowd(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_full(seed: int, fixed: Fixed) -> Setup:
-    """Draw a full pool whose clients are all replaced at once, without releasing their leases."""
+    """Randomly generate a full pool whose clients are all replaced at once, without releasing their leases."""
     rng = random.Random(f"{seed}/full")
     nodes = chosen(fixed, "nodes", rng.choice((2, 3, 5, 10)))
     prefix_len = prefix_len_for(max(16, 10 * nodes))
@@ -55,7 +55,7 @@ def draw_full(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_roam(seed: int, fixed: Fixed) -> Setup:
-    """Draw ten clients per node that all roam to three nodes, sometimes during a crash, reboot or partition."""
+    """Generate ten clients per node that all roam to three nodes, sometimes during a crash, reboot or partition."""
     rng = random.Random(f"{seed}/roam")
     nodes = chosen(fixed, "nodes", rng.choice((5, 10, 20, 30)))
     clients = chosen(fixed, "clients", 10 * nodes)
@@ -81,7 +81,7 @@ def draw_roam(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_lend(seed: int, fixed: Fixed) -> Setup:
-    """Draw a fully claimed pool in which busy nodes must borrow addresses during a crash or partition."""
+    """Randomly generate a fully claimed pool in which busy nodes must borrow addresses during a crash or partition."""
     rng = random.Random(f"{seed}/lend")
     nodes = chosen(fixed, "nodes", rng.choice((2, 3, 3, 4, 6)))
     block_bits = rng.choice((2, 3))
@@ -115,7 +115,7 @@ def draw_lend(seed: int, fixed: Fixed) -> Setup:
 
 
 def _served(fixed: Fixed, nodes: int, clients: int, rng: random.Random) -> Setup:
-    """Return a setup with fast disks and scripted clients that only renew."""
+    """Return a simulation setup with fast disks and scripted clients that only renew."""
     return Setup(
         nodes=nodes, clients=clients, lease_s=chosen(fixed, "lease_s", 300),
         acts_randomly=False, join_s=float("inf"), loss=rng.choice((0.0, 0.0, 0.05)), looks_for_leaks=False,

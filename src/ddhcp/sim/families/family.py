@@ -1,4 +1,4 @@
-"""The definition of a family, and helpers for drawing setups."""
+"""The definition of a scenario family, and helpers for drawing simulation setups."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Family:
-    """A named generator of setups. Unless ``has_drawn_faults`` is set, it scripts its own faults."""
+    """A named generator of simulation setups. Unless ``has_drawn_faults`` is set, it scripts its own faults."""
 
     name: str
     summary: str
@@ -28,7 +28,7 @@ class Family:
     has_drawn_faults: bool = False
 
     def setup_of(self, seed: int, fixed: Fixed) -> Setup:
-        """Draw the setup of a seed. Raises ValueError if ``fixed`` overrides what the family scripts."""
+        """Randomly generate the setup of a seed. Raises ValueError if ``fixed`` overrides what the family scripts."""
         if not self.has_drawn_faults and (
             taken := [_OF_DRAWN_FAULTS[name] for name in fixed if name in _OF_DRAWN_FAULTS]
         ):
@@ -38,7 +38,7 @@ class Family:
 
 
 def chosen(fixed: Fixed, name: str, drawn: T) -> T:
-    """Return a field's override, or else the drawn value."""
+    """Return the user's override of a simulation parameter, or else the randomly drawn value."""
     value = fixed.get(name, drawn)
     assert isinstance(value, type(drawn))
     return value

@@ -28,7 +28,7 @@ ANY = (*MAINTENANCE, *DISKS, *PARTITIONS, Script.peer_down)
 
 @dataclass(frozen=True)
 class LanFamily:
-    """Draws setups with one outage out of each of ``steps``. The shares are probabilities per run."""
+    """Draws simulation setups with one outage out of each of ``steps``. The shares are probabilities per run."""
 
     name: str
     steps: tuple[tuple[Outage, ...], ...]
@@ -39,7 +39,7 @@ class LanFamily:
     segments: int = 1
 
     def __call__(self, seed: int, fixed: Fixed) -> Setup:
-        """Draw the setup of a seed. Raises ValueError."""
+        """Randomly generate the simulation setup of a seed. Raises ValueError."""
         rng = random.Random(f"{seed}/{self.name}")
         script = Script(self._draw_site(rng, fixed), rng)
         for outages in self.steps:

@@ -13,7 +13,7 @@ SILENCES = 3  # in a run of the family "rush"
 
 
 def draw_cuts(seed: int, fixed: Fixed) -> Setup:
-    """Draw frequent link faults in a swarm with a tight pool."""
+    """Randomly generate frequent link faults in a swarm with a tight pool."""
     rng = random.Random(f"{seed}/cuts")
     aimed: dict[str, object] = {
         "rushes": 1.0,
@@ -37,7 +37,7 @@ def draw_cuts(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_sites(seed: int, fixed: Fixed) -> Setup:
-    """Draw faults for nodes that claim blocks in a registry. Partitions may outlast every claim."""
+    """Generate faults for nodes that claim address blocks in an etcd registry. Partitions may outlast every claim."""
     rng = random.Random(f"{seed}/sites")
     aimed: dict[str, object] = {"fault_length": rng.choice((0.75, 3.0, 10.0)), "faults": FAULT_KINDS}
     setup = draw_cuts(seed, {**aimed, **fixed})
@@ -45,7 +45,7 @@ def draw_sites(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_rush(seed: int, fixed: Fixed) -> Setup:
-    """Draw three partitions, each beginning with the replacement of half or all clients."""
+    """Randomly generate three partitions, each beginning with the replacement of half or all clients."""
     rng = random.Random(f"{seed}/rush")
     nodes = chosen(fixed, "nodes", rng.choice((3, 4, 4, 5, 6, 8)))
     clients = chosen(fixed, "clients", nodes * rng.choice((2, 3, 4)))
@@ -78,7 +78,7 @@ def draw_rush(seed: int, fixed: Fixed) -> Setup:
 
 
 def _silence(setup: Setup, at: float, silence_s: float, rng: random.Random) -> list[Fault]:
-    """Draw one partition with the client bursts and crashes during it."""
+    """Randomly generate one partition with client bursts and crashes during it."""
     everybody = range(setup.nodes)
     kind = rng.choice(("partition", "partition", "one-way", "link-by-link", "flapping"))
     some = tuple(sorted(rng.sample(everybody, rng.randint(1, max(1, setup.nodes // 2)))))

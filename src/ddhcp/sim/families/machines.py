@@ -1,4 +1,4 @@
-"""Mesh families in which a node has stale state after a restart, a freeze or a partition."""
+"""Mesh scenario families in which a node has stale state after a restart, a freeze or a partition."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ FREEZES = 2  # in a run of the family "paused"
 
 
 def draw_paused(seed: int, fixed: Fixed) -> Setup:
-    """Draw machines that are frozen, mostly beyond claim expiry, and resume as new clients arrive."""
+    """Generate machines that are frozen, mostly beyond address block claim expiry, and resume as new clients arrive."""
     rng = random.Random(f"{seed}/paused")
     nodes = chosen(fixed, "nodes", rng.choice((2, 3, 3, 4, 6)))
     clients = chosen(fixed, "clients", nodes * rng.choice((2, 4, 6)))
@@ -47,7 +47,7 @@ def draw_paused(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_update(seed: int, fixed: Fixed) -> Setup:
-    """Draw a rolling restart, which upgrades older nodes, while clients roam without requesting their addresses."""
+    """Generate a rolling upgrade of older nodes while clients roam without requesting their addresses."""
     rng = random.Random(f"{seed}/update")
     nodes = chosen(fixed, "nodes", rng.choice((3, 4, 6, 10)))
     clients = chosen(fixed, "clients", 4 * nodes)
@@ -75,7 +75,7 @@ def draw_update(seed: int, fixed: Fixed) -> Setup:
 
 
 def draw_adoption(seed: int, fixed: Fixed) -> Setup:
-    """Draw a client that requests its long-expired address while the partitioned owner leases it to another."""
+    """Generate a client that requests its long-expired address while the partitioned owner leases it to another."""
     rng = random.Random(f"{seed}/adoption")
     nodes = max(2, chosen(fixed, "nodes", rng.choice((3, 4, 6, 6, 8))))
     block_bits = 2

@@ -1,4 +1,4 @@
-"""The default family: random mesh sizes, pool sizes and timers."""
+"""The default scenario family: random mesh sizes, pool sizes and timers."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ SIZE_WEIGHTS = (900, 80, 17, 3)  # of swarms of 2 to 5, 6 to 10, 11 to 30, and m
 
 
 def draw_setup(seed: int, fixed: Mapping[str, object]) -> Setup:
-    """Draw the setup of a seed. ``fixed`` overrides fields."""
+    """Randomly generate the simulation setup of a seed. ``fixed`` overrides fields."""
     rng = random.Random(f"{seed}/setup")
     # Mostly small swarms: they fail in the same ways, and faster.
     sizes = (rng.randint(2, 5), rng.randint(6, 10), rng.randint(11, 30), rng.randint(31, LARGEST))

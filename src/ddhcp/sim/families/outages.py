@@ -15,7 +15,7 @@ BELOW_TIMER = (0.2, 0.6, 1.2)  # too short for the peer-down timer to declare a 
 
 
 class Script:
-    """Builds the faults of one run. Each public method appends one outage and advances ``at`` to its end."""
+    """Builds the faults of one simulation run. Each public method appends one outage and advances ``at`` to its end."""
 
     def __init__(self, setup: Setup, rng: random.Random) -> None:
         assert setup.lan is not None
@@ -33,7 +33,7 @@ class Script:
         self.at += arrival_s + 900.0
 
     def finish(self) -> Setup:
-        """Return the setup with this script."""
+        """Return the simulation setup with this script of outages."""
         end = max(self.at, *(fault.until for fault in self._faults if fault.until < math.inf))
         faults = sorted(self._faults, key=lambda fault: fault.at)
         return self._setup.replaced(
@@ -45,12 +45,12 @@ class Script:
         self.at += self._calm_s + self._rng.choice((0.0, 900.0, self._setup.lease_s * self._rng.uniform(0.1, 0.6)))
 
     def restart(self) -> None:
-        """A server is stopped cleanly and started again."""
+        """A simulated server is stopped cleanly and started again."""
         self._outage("stop", self._server(), self._length())
         self.at += STOP_S
 
     def power_loss(self) -> None:
-        """A server loses power. Another one may restart while it is down."""
+        """A simulated server loses power. Another one may restart while it is down."""
         self._power_off(self._server(), self._length())
 
     def blackout(self) -> None:
@@ -60,36 +60,36 @@ class Script:
         self.at = until + 20.0
 
     def death(self) -> None:
-        """A server never returns. Of three, a second one may follow."""
+        """A simulated server never returns. Of three, a second one may follow."""
         servers = self._rng.sample(range(self._setup.nodes), self._rng.randint(1, max(1, self._setup.nodes - 1)))
         for server in servers:
             self._power_off(server, self._setup.lease_s * self._rng.choice((0.6, 2.5)), is_permanent=True)
             self.calm()
 
     def peer_down(self) -> None:
-        """A server loses power, the operator declares it down, and it returns later with its old disk."""
+        """A simulated server loses power, the operator declares it down, and it returns later with its old disk."""
         server = self._server()
         length_s = 2 * self._calm_s + self._setup.lease_s * self._rng.choice((0.6, 1.5, 2.5))
         self._add(PEER_DOWN, server, self.at + self._calm_s)
         self._power_off(server, length_s)
 
     def empty_disk(self) -> None:
-        """A server returns with an empty disk."""
+        """A simulated server returns with an empty disk."""
         self._outage("wipe", self._server(), self._length())
 
     def rollback(self) -> None:
-        """A server returns with a snapshot of its disk from before some clients arrived."""
+        """A simulated server returns with a snapshot of its disk from before some clients arrived."""
         server = self._server()
         self._add(SNAPSHOT, server, self.at)
         self._pass(self._length(BELOW_TIMER))
         self._outage(ROLLBACK, server, self._length(BELOW_TIMER))
 
     def full_disk(self) -> None:
-        """A server keeps running but cannot commit."""
+        """A simulated server keeps running but cannot commit."""
         self._outage("disk-errors", self._server(), self._length())
 
     def server_link_failure(self) -> None:
-        """A server cannot exchange messages with the others, while clients still reach all of them."""
+        """A simulated server cannot exchange messages with the others, while clients still reach all of them."""
         server, length_s = self._server(), self._length()
         kind = self._rng.choice(("link-down", "partition") if self._lan.has_sync_cable else ("partition", "one-way"))
         if kind == "link-down":
@@ -132,7 +132,10 @@ class Script:
         self._pass(length_s)
 
     def _pass(self, length_s: float) -> None:
-        """Advance. New clients arrive at the start, in between or at the end, and the reserved hosts boot."""
+        """Advance the outage script's time.
+
+        New clients arrive at the start, in between or at the end, and the reserved hosts boot.
+        """
         rng = self._rng
         for offset_s in (rng.choice((-1.0, length_s)), length_s * rng.random()):
             count = math.ceil(len(self._dynamic) * rng.choice((0.03, 0.1, 0.2)))

@@ -1,4 +1,4 @@
-"""Check that reserved hosts get their addresses (I13) and that new clients are served (I14)."""
+"""Check that reserved hosts get their addresses (invariant I13) and that new clients are served (I14)."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class AllocationChecker:
         self._free_then = 0
 
     def acknowledged(self, client: Client) -> None:
-        """Check and record an ACK."""
+        """Check and record the address in an ACK to a simulated client."""
         address = client.address
         reserved = self._reserved.get(client.number)
         if address in self._free_at:
@@ -54,7 +54,7 @@ class AllocationChecker:
             self._free_then = self._free(self._complete_at)
 
     def waiting(self, client: Client, servers: list[int]) -> None:
-        """Check a client that still has no address and can reach these servers."""
+        """Check a simulated client that still has no address and can reach these servers."""
         availability, now = self._availability, self._observer.engine.now
         if client.waiting_since is None or now - client.waiting_since < PATIENCE_S:
             return

@@ -32,7 +32,7 @@ class Availability:
         self.declared_down_at: dict[int, float] = {}
 
     def update(self) -> None:
-        """Take note of the servers' and links' present state."""
+        """Take note of the simulated servers' and links' present state."""
         now = self._engine.now
         working = [
             host for host in self.hosts if host.is_up and not (host.is_stopping or host.is_paused or host.disk_fails)
@@ -55,17 +55,17 @@ class Availability:
         return a.link_is_up and b.link_is_up and not is_cut and a.release is None and b.release is None
 
     def is_ready(self, number: int) -> bool:
-        """Return whether a server has been working long enough to answer."""
+        """Return whether a simulated server has been working long enough to answer."""
         since = self.working_since.get(number, math.inf)
         return self._engine.now - since >= STARTUP_S
 
     def is_current(self, number: int) -> bool:
-        """Return whether a server runs the current release. The mistakes of older ones are not violations."""
+        """Return whether a simulated server runs the current release. The mistakes of older ones are not violations."""
         return self.hosts[number].release is None
 
     @property
     def stable_s(self) -> float:
-        """The time since a server or link last failed or returned."""
+        """The time since a simulated server or link last failed or returned."""
         return self._engine.now - self.changed_at
 
     @property

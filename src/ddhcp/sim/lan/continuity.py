@@ -1,4 +1,4 @@
-"""Check that clients keep their leases (I12), that these are replicated (I15) and renewed in full (I16)."""
+"""Check that clients keep their leases (invariant I12), that these are replicated (I15) and renewed in full (I16)."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class ContinuityChecker:
         self._grants: dict[int, _Grant] = {}
 
     def requested(self, client: Client, servers: list[int]) -> None:
-        """Count a request that reaches these servers."""
+        """Count a simulated client's request that reaches these servers."""
         if self._responsible(client, servers):
             self._grants[client.number].ignored += 1
 
@@ -54,7 +54,7 @@ class ContinuityChecker:
         )
 
     def refused(self, client: Client, sender: int, servers: list[int]) -> None:
-        """Check a NAK for an unexpired lease."""
+        """Check whether a NAK for an unexpired lease violates an invariant."""
         if (responsible := self._responsible(client, servers)) and self._availability.is_current(sender):
             self._lost(client, f"gets a NAK from n{sender}", responsible)
         self.released(client)
@@ -67,11 +67,11 @@ class ContinuityChecker:
         self.released(client)
 
     def released(self, client: Client) -> None:
-        """Forget a client's lease."""
+        """Stop checking the lease that a simulated client released."""
         self._grants.pop(client.number, None)
 
     def disk_lost(self, number: int) -> None:
-        """Expect nothing of a server until it has synchronised again."""
+        """Exempt a simulated server that lost its disk from lease checks until it has synchronised again."""
         for grant in self._grants.values():
             grant.known_since.pop(number, None)
 
@@ -99,7 +99,7 @@ class ContinuityChecker:
                     known[target] = at
 
     def _responsible(self, client: Client, servers: list[int]) -> list[int]:
-        """Return those of the servers that must be able to renew the client's lease."""
+        """Return those of the servers that must be able to renew the simulated client's lease."""
         grant = self._grants.get(client.number)
         if grant is None or grant.chaddr != client.chaddr:
             return []

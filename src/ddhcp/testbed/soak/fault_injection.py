@@ -74,11 +74,11 @@ class FaultInjector:
         )
 
     def is_disturbed(self) -> bool:
-        """Whether a fault is under way, or was a moment ago."""
+        """Whether an injected fault is under way, or was a moment ago."""
         return self._under_way is not None or time.monotonic() < self._settled_at
 
     def watch(self) -> None:
-        """End the fault under way, or begin the next one, if it is time to."""
+        """End the injected fault under way, or begin the next one, if it is time to."""
         now = time.monotonic()
         if now < self._next_at:
             return
@@ -96,7 +96,7 @@ class FaultInjector:
         self._next_at = now + kind.lasts_s
 
     def close(self) -> None:
-        """End the fault under way, if there is one."""
+        """End the injected fault under way, if there is one."""
         if self._under_way is not None:
             self._under_way.close()
             self._under_way = None

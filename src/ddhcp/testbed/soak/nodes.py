@@ -1,4 +1,4 @@
-"""Monitor the nodes' processes, blocks, logs and memory."""
+"""Monitor the nodes' processes, address blocks, logs and memory."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class Samples:
     files: list[int] = field(default_factory=list)
 
     def take(self) -> None:
-        """Take a sample. Raises :class:`OSError` if the process has exited."""
+        """Take a sample of memory use and open files. Raises :class:`OSError` if the process has exited."""
         pages = int(Path(f"/proc/{self.pid}/statm").read_text().split()[1])
         files = len(os.listdir(f"/proc/{self.pid}/fd"))
         if time.monotonic() >= self.from_at:
@@ -56,12 +56,12 @@ class Samples:
 
     @staticmethod
     def ends(values: Sequence[int]) -> tuple[float, float]:
-        """Medians of the first and the last quarter."""
+        """Medians of the first and the last quarter of a process's resource samples."""
         quarter = max(1, len(values) // 4)
         return statistics.median(values[:quarter]), statistics.median(values[-quarter:])
 
     def judge(self, name: str, verdict: Verdict) -> str:
-        """Summarize the growth in one line, and record a failure if it exceeds noise."""
+        """Summarize a process's memory and descriptor growth in one line, and record a failure if it exceeds noise."""
         if len(self.memory) < FEWEST_SAMPLES:
             return f"{name}: ran too briefly to judge its memory"
         first, last = self.ends(self.memory)
@@ -99,7 +99,7 @@ class Nodes:
         self._samples[realm] = Samples(node.process.pid, time.monotonic() + WARM_UP_S)
 
     def watch(self) -> None:
-        """Run all checks, and restart a node when that is due."""
+        """Run all soak test checks of the nodes, and restart a node when that is due."""
         self.injector.watch()
         for realm, node in self._mesh.nodes.items():
             if realm in self.injector.away:
@@ -127,7 +127,7 @@ class Nodes:
                 self._verdict.fail_if_calm(f"node {realm} logged: {line}")
 
     def _watch_blocks(self) -> None:
-        """Fail if a block has two owners in two consecutive samples; a single one may show a handover."""
+        """Fail if an address block has two owners in two consecutive samples; a single one may show a handover."""
         asked = (node for realm, node in self._mesh.nodes.items() if realm not in self.injector.away)
         owners = Counter(block for node in asked for block in node.blocks())
         contested = {block for block, count in owners.items() if count > 1}

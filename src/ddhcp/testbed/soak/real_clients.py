@@ -36,7 +36,7 @@ class RealClients:
         self.moves = 0
 
     def watch(self) -> None:
-        """Check new hook events, and move the clients that are due."""
+        """Check new lease events of the real DHCP clients, and move those that are due to roam."""
         since_boot_s = time.clock_gettime(time.CLOCK_BOOTTIME) - time.monotonic()
         for client, program in self.programs.items():
             events = self._mesh.clients.events(client)

@@ -59,7 +59,7 @@ class RoamingClients:
             crowd.close()
 
     def held(self) -> list[audit.Holding]:
-        """Return the leases that the clients recorded, for the audit."""
+        """Return the leases that the clients recorded, for the duplicate address audit."""
         return [holding for name, records in self._records.items() for holding in audit.holdings(name, records)]
 
     def live(self, until: float) -> None:
@@ -110,7 +110,7 @@ class RoamingClients:
         return self._rng.choice([other for other in range(REALMS) if other != realm])
 
     def _roam(self, wanderer: RoamingClient, now: float) -> None:
-        """Move the client to another realm and renew there."""
+        """Move the client to another realm (one node's client network) and renew there."""
         self.done["roam"] += 1
         assert wanderer.realm is not None
         del self._crowds[wanderer.realm].clients[wanderer.client.mac]
@@ -120,7 +120,7 @@ class RoamingClients:
         self._crowds[wanderer.realm].flush(wanderer.client)
 
     def _restart(self, wanderer: RoamingClient, now: float) -> None:
-        """Reboot the client (INIT-REBOOT), possibly in another realm."""
+        """Reboot the client (INIT-REBOOT), possibly in another realm (one node's client network)."""
         self.done["restart"] += 1
         realm = wanderer.realm if self._rng.random() < 0.5 else self._elsewhere(wanderer.realm)
         self._switch_off(wanderer)

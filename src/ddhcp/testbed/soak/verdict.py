@@ -18,14 +18,14 @@ class Verdict:
         self.excused = 0
 
     def fail_if_calm(self, text: str) -> None:
-        """Record a failure unless an active fault excuses it."""
+        """Record a soak test failure unless an active fault excuses it."""
         if self.is_disturbed():
             self.excused += 1
         else:
             self.fail(text)
 
     def fail(self, text: str) -> None:
-        """Record and print a failure."""
+        """Record and print a soak test failure."""
         line = f"{time.monotonic() - self._started_at:7.1f} s  {text}"
         self.failures.append(line)
         print(f"FAILED {line}", flush=True)

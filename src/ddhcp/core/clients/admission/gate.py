@@ -21,7 +21,7 @@ _CHADDR_SIZE: Final = 16
 
 
 class Admission(Component):
-    """Turns accepted messages into exchanges, and records why the others are dropped."""
+    """Resolves the policy for each accepted client message, and records why the others are dropped."""
 
     def __init__(
         self,
@@ -52,7 +52,7 @@ class Admission(Component):
         return any(self._rate_limits.is_known(chaddr, zone) for zone in zones)
 
     def admit(self, request: Message, key: bytes, link: ClientLink, event: DhcpReceived, now: float) -> Exchange | None:
-        """Return the exchange for a message, or None if its relay, client or subnet is not served."""
+        """Return a client message with its resolved policy, or None if its relay, client or subnet is not served."""
         reason = self._relays.check(request.giaddr, link, event.is_astray, now) if request.giaddr else ""
         policy: ClientPolicy | None = None
         if not reason and self._policies.is_denied(request):
@@ -108,6 +108,6 @@ class Admission(Component):
         return self._load_balancer.take_due(now)
 
     def configure(self) -> None:
-        """Apply a changed policy."""
+        """Apply a changed DHCP policy to the admission of client messages."""
         self._relays.forget()
         self._rate_limits.configure()

@@ -100,7 +100,7 @@ class AddressSearch(Component):
         return lease.granted_s > 0 and lease.expires_at - now < lease.granted_s / 4
 
     def _reclaim_quarantined(self, exchange: Exchange, now: float, then: Then) -> int | None:
-        """Reclaim the address that has been quarantined longest, if a probe finds it unused."""
+        """Reclaim the address that has been quarantined longest, if a conflict probe finds it unused."""
         for _ in range(MAX_TRIED):
             lease = self._leases.oldest_quarantined(exchange.policy.zone, now)
             if lease is None:

@@ -110,7 +110,7 @@ class Allocator(Component):
         return self._context.can_commit and self._authority.may_grant(address, shortest_s, now)
 
     def is_valid_for(self, address: int, exchange: Exchange) -> bool:
-        """Return whether ``address`` is in the client's zone, and either dynamic or reserved for it."""
+        """Return whether ``address`` is in the client's address range group, and either dynamic or reserved for it."""
         plan = self._leases.plan
         if plan.zone_count == 1:
             return True
@@ -119,7 +119,7 @@ class Allocator(Component):
         )
 
     def ensure_supply(self, zone: int, now: float) -> None:
-        """Probe a zone's free addresses in advance, and claim more blocks if they run short."""
+        """Probe an address range group's free addresses in advance, and claim more blocks if they run short."""
         self._conflicts.probe_ahead(zone, now)
         self._inquirer.ensure_supply(now, zone)
 

@@ -38,7 +38,7 @@ class LeaseCommitter(Component):
         self._replies = replies
 
     def hold(self, exchange: Exchange, address: int, now: float) -> None:
-        """Hold an address that is about to be offered to a client."""
+        """Set aside an address that is about to be offered to a client."""
         self._granting.offer(address, exchange.key, exchange.chaddr, exchange.request.name, now)
 
     def withdraw_offer(self, exchange: Exchange) -> None:
@@ -48,7 +48,7 @@ class LeaseCommitter(Component):
             self._granting.withdraw_offer(lease)
 
     def send_offer(self, exchange: Exchange, address: int, now: float) -> None:
-        """Send the OFFER for a held address, or lease it at once with Rapid Commit (RFC 4039)."""
+        """Send the OFFER for an address set aside, or lease it at once with Rapid Commit (RFC 4039)."""
         lease_s = exchange.policy.lease_time_s(exchange.request.lease_time_s)
         is_rapid = self._context.config.policy.rapid_commit and exchange.request.rapid_commit
         if is_rapid and self.commit(exchange, address, lease_s, now, is_rapid=True):
@@ -57,7 +57,7 @@ class LeaseCommitter(Component):
         self._replies.offer(exchange, address, int(min(self._authority.limit_s(address, lease_s, now), longest_s)), now)
 
     def send_unheld_offer(self, exchange: Exchange, address: int, lease_s: int, now: float) -> None:
-        """Send an OFFER that binds nothing here: of a peer's address, or of none (0)."""
+        """Send an OFFER without recording a local binding: of a peer's address, or of no address (0)."""
         self._replies.offer(exchange, address, lease_s, now)
 
     def commit(
@@ -93,7 +93,7 @@ class LeaseCommitter(Component):
             self._allocator.ensure_supply(exchange.policy.zone, now)
 
     def lease_time_s(self, exchange: Exchange, address: int) -> int:
-        """For how long a client is to have ``address``."""
+        """Return the lease time, in seconds, to grant a client for ``address``."""
         lease_s, reserved = exchange.policy.lease_time_s(exchange.request.lease_time_s), exchange.policy.reserved
         if reserved is None or reserved == address:
             return lease_s

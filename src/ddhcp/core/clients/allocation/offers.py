@@ -15,7 +15,7 @@ from .wait_queue import WaitQueue
 
 
 class Offers(Component):
-    """Makes offers: at once, after a probe, or when an address becomes free."""
+    """Makes DHCP offers: at once, after a conflict probe, or when an address becomes free."""
 
     def __init__(
         self,

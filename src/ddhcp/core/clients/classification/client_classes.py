@@ -27,7 +27,7 @@ class Classifier:
         ]
 
     def of(self, names: Sequence[str]) -> int:
-        """Return the bit mask of the named classes."""
+        """Return the bit mask of the named client classes."""
         return sum(self._bits[name] for name in set(names))
 
     def memberships(self, request: Message, host: Reservation | None, relay: Mapping[int, bytes]) -> int:
@@ -41,7 +41,7 @@ class Classifier:
         return found
 
     def named(self, memberships: int) -> tuple[ClientClass, ...]:
-        """Return the classes in a bit mask."""
+        """Return the client classes in a bit mask."""
         return tuple(each for number, each in enumerate(self._classes) if memberships >> number & 1)
 
 

@@ -27,7 +27,7 @@ class _Identifiers:
         return bool(self._anywhere or self._by_zone)
 
     def add(self, identifier: bytes, number: int, zone: int | None) -> None:
-        """Index a reservation. ``zone``: that of its address, None if it has no address."""
+        """Index a reservation. ``zone``: the range group of its address, None if it has no address."""
         if zone is None:
             self._anywhere[identifier] = number
         else:

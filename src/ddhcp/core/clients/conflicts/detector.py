@@ -33,13 +33,13 @@ class ConflictDetector(Component):
         self.configure()
 
     def configure(self) -> None:
-        """Apply a changed policy or address plan."""
+        """Apply a changed policy or address plan to address conflict detection."""
         self._checks_new = self._context.config.policy.conflicts.probe is Probe.ALWAYS
         self._probes.configure()
         self._probed.configure()
 
     def set_links(self, links: Mapping[int, tuple[str, ...]]) -> None:
-        """Set the client links on which each zone is probed by ARP."""
+        """Set the client links on which each zone (group of address ranges) is probed by ARP."""
         self._probes.links = links
 
     # --- before an offer ------------------------------------------------------------------------
@@ -51,7 +51,10 @@ class ConflictDetector(Component):
         return self._probes.is_awaited(address)
 
     def _is_probe_required(self, exchange: Exchange, address: int, before: Lease | None) -> bool:
-        """Return whether the probe policy covers this offer. A client's own address is probed only if tainted."""
+        """Return whether the conflict probe policy covers this offer.
+
+        A client's own address is probed only if a conflict is suspected.
+        """
         if not self._probes.can_check(exchange, address):
             return False
         if before is not None and (
@@ -100,11 +103,11 @@ class ConflictDetector(Component):
         return self._probes.user(address, now)
 
     def is_awaited(self, address: int) -> bool:
-        """Return whether a client is waiting for a probe of ``address``."""
+        """Return whether a client is waiting for a conflict probe of ``address``."""
         return self._probes.is_awaited(address)
 
     def forget(self, address: int) -> None:
-        """Discard the probe result of an address that has just been leased."""
+        """Discard the conflict probe result of an address that has just been leased."""
         self._probes.forget(address)
 
     # --- duplicate client identifiers -----------------------------------------------------------
@@ -127,7 +130,7 @@ class ConflictDetector(Component):
         return None if exchange.request.giaddr else self._probed.take(exchange.key, exchange.policy.zone, now)
 
     def probe_ahead(self, zone: int, now: float) -> None:
-        """Probe free addresses of a zone in advance, if few are ready."""
+        """Probe free addresses of a zone (group of address ranges) in advance, if few are ready."""
         self._probed.fill(zone, now)
 
     def probe_all_ahead(self, now: float) -> None:
@@ -136,10 +139,10 @@ class ConflictDetector(Component):
             self._probed.fill(zone, now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to finish or repeat conflict probes, infinity if never."""
         return min(self._probes.deadline(), self._probed.deadline())
 
     def run(self, now: float) -> None:
-        """Finish the probes that have timed out, and repeat outdated ones."""
+        """Finish the conflict probes that have timed out, and repeat outdated ones."""
         self._probes.run(now)
         self._probed.run(now)

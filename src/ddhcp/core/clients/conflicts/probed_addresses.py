@@ -27,7 +27,10 @@ _crc32: Final = zlib.crc32
 
 
 class _Stock:
-    """The addresses of one zone. ``ready``: with the instant of their probe. ``known``: ready or being probed."""
+    """The pre-probed addresses of one zone (group of address ranges).
+
+    ``ready``: with the instant of their probe. ``known``: ready or being probed.
+    """
 
     __slots__ = ("burst", "known", "ready")
 
@@ -49,7 +52,7 @@ class ProbedAddresses(Component):
         self._check_again_at = math.inf
 
     def configure(self) -> None:
-        """Discard the stocks, because the zones or the conflict policy may have changed."""
+        """Discard the pre-probed addresses, because the address ranges or the conflict policy may have changed."""
         self._stocks.clear()
         self._check_again_at = math.inf
         self._few = min(MAX_BURST, max(FEW, self._context.config.spare_leases))
@@ -76,7 +79,7 @@ class ProbedAddresses(Component):
         return None
 
     def fill(self, zone: int, now: float) -> None:
-        """Probe more addresses if the stock of a zone runs low."""
+        """Probe more free addresses for conflicts if a zone (group of address ranges) has few pre-probed ones left."""
         if zone in self._next_batch or not self._arp_probes.can_ask(zone):
             return
         stock = self._stocks.get(zone)
@@ -106,18 +109,18 @@ class ProbedAddresses(Component):
             self._check_again_at = min(self._check_again_at, now + CHECKED_AGAIN_S)
 
     def _on_probed_late(self, address: int, now: float) -> None:
-        """Handle the result for an address that was offered meanwhile, for which its client may have answered."""
+        """Handle the probe result for an address that was offered meanwhile, for which its client may have answered."""
         user, lease = self._arp_probes.user(address, now), self._leases.at(address)
         is_its_own = lease is not None and lease.state in ASSIGNED and lease.chaddr[: len(user or b"")] == user
         if user and not is_its_own and (lease is None or lease.state is not DECLINED):
             self._termination.take_out(address, user, now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to probe free addresses in advance, infinity if never."""
         return min(self._check_again_at, self._next_batch.next_at())
 
     def run(self, now: float) -> None:
-        """Send the batches that are due, and replace stale addresses."""
+        """Send the due batches of conflict probes, and replace addresses whose probe result is stale."""
         while (due := self._next_batch.pop(now)) is not None:
             self.fill(due, now)
         if now < self._check_again_at:

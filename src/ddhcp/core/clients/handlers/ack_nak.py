@@ -77,7 +77,7 @@ class AckNakDecider(Component):
         self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-ours", address)
 
     def awaits_probe(self, exchange: Exchange, holder: Lease, now: float, then: Then) -> bool:
-        """Return whether a probe must first show which of two machines with one identity has the lease."""
+        """Return whether a conflict probe must first show which of two machines with one identity has the lease."""
         return (
             holder.state in TAKEN
             and exchange.owns(holder)

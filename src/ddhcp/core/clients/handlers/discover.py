@@ -71,7 +71,7 @@ class DiscoverHandler(Component):
         self._offers.offer_own(exchange, now)
 
     def _awaits_adoption(self, exchange: Exchange, now: float) -> bool:
-        """Return whether the client waits for the adoption of an orphaned block that holds its previous address."""
+        """Return whether the client waits for a node to take over the ownerless block of its previous address."""
         for address in self._lookup.known_addresses(exchange.request, exchange.key, exchange.policy.zone, now):
             index = self._context.pool.index_of(address)
             if self._exchanges.await_adoption(index, exchange, now):

@@ -32,7 +32,7 @@ class RemoteRequests(Component):
         self._replies = replies
 
     def forward(self, exchange: Exchange, address: int, owner: bytes, now: float) -> None:
-        """Ask ``owner`` whether the client may have ``address``."""
+        """Ask the peer ``owner`` whether the client may have ``address``."""
         if self._admission.check_rate(exchange, "request-rate", now, address):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", address)
             self._forwarding.ask(

@@ -88,7 +88,7 @@ class PolicyResolver(Component):
         self.configure()
 
     def configure(self) -> None:
-        """Apply the configured policy. Call :meth:`refresh` afterwards."""
+        """Apply the configured subnets, classes and reservations. Call :meth:`refresh` afterwards."""
         self._policy = self._context.config.policy
         self._uses_relay_info = any(x.circuit_ids or x.remote_ids for x in self._policy.classes) or any(
             host.circuit_ids or host.remote_ids for host in self._policy.reservations
@@ -118,7 +118,7 @@ class PolicyResolver(Component):
     # --- changes --------------------------------------------------------------------------------
 
     def refresh(self) -> None:
-        """Rebuild the cached policies after a change of an option, a link or the lease time."""
+        """Rebuild the cached client policies after a change of an option, a link or the lease time."""
         self._known.clear()
         self.subnets.set_links(self.links.values())
         self._is_plain = self._has_no_rules and all(self.subnets.on_links.values())
@@ -216,7 +216,7 @@ class PolicyResolver(Component):
         return found
 
     def _network(self, link: ClientLink | None, zone: int) -> Network:
-        """Return a zone's subnet, or the link's network if that contains the pool."""
+        """Return an address range group's subnet, or the link's network if that contains the pool."""
         network = self._plan.network_of(zone)
         if link is not None and self._plan.subnet(zone) is None:
             for address, prefix_len in link.addresses:
@@ -225,7 +225,7 @@ class PolicyResolver(Component):
         return network
 
     def subnet_options(self, link: ClientLink | None, zone: int) -> dict[int, bytes]:
-        """Return the options of a zone's clients before classes and reservations apply."""
+        """Return the options of an address range group's clients before classes and reservations apply."""
         return _given(self._options(link, zone, self._network(link, zone)))
 
     def _options(self, link: ClientLink | None, zone: int, network: Network) -> dict[int, GivenOption]:
@@ -295,12 +295,12 @@ class PolicyResolver(Component):
 
 
 def _given(options: Mapping[int, GivenOption]) -> dict[int, bytes]:
-    """Return the values of the options, omitting empty ones."""
+    """Return the values of DHCP options, omitting empty ones."""
     return {code: option.value for code, option in options.items() if option.value}
 
 
 def _most_specific(layers: list[Profile], name: str, default: int | None) -> int | None:
-    """Return a setting from the most specific profile that defines it."""
+    """Return a setting from the most specific level (reservation, class, subnet, global) that defines it."""
     for layer in reversed(layers):
         value: int | None = getattr(layer, name)
         if value is not None:

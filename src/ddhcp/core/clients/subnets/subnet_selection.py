@@ -1,4 +1,4 @@
-"""Select a client's subnet and zone from its interface or relay, its classes and its existing lease."""
+"""Select a client's subnet and address range group from its interface or relay, its classes and its existing lease."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _LINK_LOCAL: Final = Network(0xA9FE0000, 16)  # RFC 3927 1.6: never assigned by 
 
 
 class SubnetSelector(Component):
-    """Selects subnets, which are identified by their zone numbers in the address plan.
+    """Selects subnets, identified by the numbers of their zones (groups of address ranges) in the address plan.
 
     ``on_links``: the subnets on each client link, by interface name.
     """
@@ -31,7 +31,7 @@ class SubnetSelector(Component):
         self.configure()
 
     def configure(self) -> None:
-        """Apply a changed policy or plan."""
+        """Apply a changed DHCP policy or address plan to subnet selection."""
         policy = self._policy = self._context.config.policy
         plan = self._plan = self._leases.plan
         self.classes = Classifier(policy.classes)
@@ -70,7 +70,7 @@ class SubnetSelector(Component):
         return (0,) if may_be_anywhere or self._is_in_prefix(link) else ()
 
     def _is_in_prefix(self, link: ClientLink) -> bool:
-        """Return whether clients of zone 0 may be on a link."""
+        """Return whether clients of the pool's prefix outside all subnets (zone 0) may be on a link."""
         return any(
             prefix_len >= UNNUMBERED or _overlap(network_of(address, prefix_len), self._plan.prefix)
             for address, prefix_len in link.addresses
@@ -99,7 +99,7 @@ class SubnetSelector(Component):
         return frozenset([*self._local, *filter(self._is_relayed, self._zones)] if self.on_links else [])
 
     def zones_near(self, link: str, giaddr: int) -> list[int]:
-        """Return the zones of clients on a link, or behind the relay ``giaddr`` unless that is 0."""
+        """Return the address range groups of clients on a link, or behind the relay ``giaddr`` unless that is 0."""
         networks = self.on_links.get(link, ())
         if giaddr:
             networks = self._behind(giaddr) or (self._plan.network_at(giaddr) or 0,)
@@ -127,7 +127,10 @@ class SubnetSelector(Component):
         return self.on_links[link.name]
 
     def zone(self, request: Message, networks: Iterable[int], memberships: int, reserved: int | None) -> int | None:
-        """The zone that a client gets its address from; None if there is none. ``reserved``: its reserved address."""
+        """The zone (group of address ranges) that a client gets its address from; None if there is none.
+
+        ``reserved``: its reserved address.
+        """
         plan = self._plan
         zones = [
             zone
@@ -157,7 +160,7 @@ class SubnetSelector(Component):
         return next(ready, next(to_come, zones[0]))
 
     def _is_worth_waiting(self, zone: int) -> bool:
-        """Return whether a zone is a class range that is not full, so that its clients wait for a block."""
+        """Return whether a zone is a class's address range that is not full, so that its clients wait for a block."""
         return self._plan.zones[zone].network != zone and zone not in self._demand.full
 
 

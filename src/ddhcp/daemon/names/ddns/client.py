@@ -31,7 +31,7 @@ for _module in ("IN.A", "IN.AAAA", "IN.DHCID", "ANY.PTR", "ANY.SOA", "ANY.NS", "
 
 
 class DnsClient:
-    """A session with one server. Connection, zone cache and connection failure all last until :meth:`close`.
+    """A connection to one DNS server. Connection, zone cache and connection failure all last until :meth:`close`.
 
     Methods raise :class:`UpdateError`.
     """
@@ -45,22 +45,22 @@ class DnsClient:
         self._zones: dict[dns.name.Name, dns.name.Name] = {}
 
     def close(self) -> None:
-        """End the session; the next request starts a new one."""
+        """Close the connection to the DNS server and clear its cached state; the next request reconnects."""
         self._disconnect()
         self._failure = None
         self._zones.clear()
 
     def lookup(self, name: dns.name.Name, rdtype: dns.rdatatype.RdataType) -> list[dns.rdata.Rdata]:
-        """Return the records of one type at ``name``, without following aliases."""
+        """Return the DNS records of one type at ``name``, without following aliases."""
         self._zone_of(name)
         return list(self._query(name, rdtype).get_rrset(dns.message.ANSWER, name, dns.rdataclass.IN, rdtype) or ())
 
     def new_update(self, name: dns.name.Name) -> dns.update.UpdateMessage:
-        """Return an empty update for the zone that contains ``name``."""
+        """Return an empty DNS update for the DNS zone that contains ``name``."""
         return dns.update.UpdateMessage(self._zone_of(name))
 
     def commit(self, update: dns.update.UpdateMessage) -> bool:
-        """Send an update. Returns False if one of its prerequisites does not hold."""
+        """Send a dynamic DNS update. Returns False if one of its prerequisites does not hold."""
         rcode = self._exchange(update).rcode()
         if rcode == dns.rcode.NOERROR or rcode in _PREREQUISITE_FAILED:
             return rcode not in _PREREQUISITE_FAILED
@@ -126,7 +126,7 @@ class DnsClient:
         return response
 
     def _refuses_unsigned(self, name: dns.name.Name) -> bool:
-        """Detect a missing zone on Knot, whose unsigned refusal of a signed query dnspython does not parse."""
+        """Detect a missing DNS zone on Knot, whose unsigned refusal of a signed query dnspython does not parse."""
         try:
             return self._round_trip(dns.message.make_query(name, dns.rdatatype.SOA, flags=0)).rcode() in _REFUSALS
         except (OSError, EOFError, dns.exception.DNSException):

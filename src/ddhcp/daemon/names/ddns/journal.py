@@ -1,4 +1,4 @@
-"""Persist which registrations may be in DNS, so that they are still removed after a restart."""
+"""Persist which client names may be in DNS, so that they are still removed after a restart."""
 
 from __future__ import annotations
 
@@ -14,18 +14,21 @@ _SCHEMA = f"CREATE TABLE IF NOT EXISTS registrations ({_COLUMNS}, PRIMARY KEY ({
 
 
 class Journal:
-    """A set of registrations in SQLite; with ``path`` None nothing is kept. Methods raise :class:`UpdateError`."""
+    """A set of client DNS registrations in SQLite; with ``path`` None nothing is kept.
+
+    Methods raise :class:`UpdateError`.
+    """
 
     def __init__(self, path: Path | None) -> None:
         self._path = path
 
     def load(self) -> list[Registration]:
-        """Return all registrations."""
+        """Return all journalled client names that may be in DNS."""
         with self._transaction() as database:
             return [Registration(*row) for row in database.execute(f"SELECT {_COLUMNS} FROM registrations")]
 
     def write(self, added: Iterable[Registration], removed: Iterable[Registration]) -> None:
-        """Add and remove registrations in one durable transaction."""
+        """Add and remove client DNS registrations in the journal, in one durable transaction."""
         with self._transaction() as database:
             database.executemany(f"DELETE FROM registrations WHERE ({_COLUMNS}) = (?, ?, ?, ?, ?, ?)", removed)
             database.executemany("INSERT OR IGNORE INTO registrations VALUES (?, ?, ?, ?, ?, ?)", added)

@@ -37,7 +37,7 @@ class Updates(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class DdnsStatus:
-    """Counts of registrations by state, and the reason why updates fail, if they do."""
+    """Counts of DNS registrations by state, and the reason why updates fail, if they do."""
 
     registered: int = 0
     backlog: int = 0
@@ -47,7 +47,7 @@ class DdnsStatus:
 
 @dataclass(slots=True)
 class _Retry:
-    """When to attempt a registration next, and why the last attempt failed."""
+    """When to attempt a DNS registration next, and why the last attempt failed."""
 
     due_at: float = 0.0
     failures: int = 0
@@ -56,7 +56,7 @@ class _Retry:
 
 
 class Reconciler:
-    """Tracks what DNS lacks. One thread calls :meth:`step`; any may call :meth:`publish` and read ``status``.
+    """Tracks pending DNS updates. One thread calls :meth:`step`; any may call :meth:`publish` and read ``status``.
 
     ``on_conflict(name, registration)`` is called once when a name turns out to be taken.
     """
@@ -81,13 +81,13 @@ class Reconciler:
         self._outage = _Retry()
 
     def publish(self, changes: Mapping[int, Name | None], *, is_complete: bool) -> None:
-        """Accept changed names by address. ``is_complete``: the peers' names are included by now."""
+        """Accept changed host names by address. ``is_complete``: the peers' names are included by now."""
         with self._lock:
             self._inbox.update(changes)
             self._is_complete = is_complete
 
     def step(self, now: float) -> bool:
-        """Send one batch of the updates that are due. Returns whether more are due at once."""
+        """Send one batch of the DNS updates that are due. Returns whether more are due at once."""
         has_more = False
         try:
             self._take_changes()
@@ -141,14 +141,14 @@ class Reconciler:
         return self._desired.get(registration.address) == registration
 
     def _write_ahead(self) -> None:
-        """Journal new names even during an outage: a peer may register them and then fail."""
+        """Journal new client names even during a DNS outage: a peer may register them and then fail."""
         capacity = max(0, MAX_REGISTRATIONS - len(self._journalled))
         if added := [each for each in self._pending if each not in self._journalled][:capacity]:
             self._journal.write(added, ())
             self._journalled.update(added)
 
     def _due(self, now: float) -> list[Registration]:
-        """Select a batch: first attempts before retries, removals before additions, and verification last."""
+        """Select DNS updates: first attempts before retries, removals before additions, and verification last."""
         # Newest first, so that a new client does not wait for all the names that a restart checks again.
         pending = reversed(self._pending.items())
         due = (each for each, retry in pending if retry.due_at <= now and each in self._journalled)
@@ -188,7 +188,7 @@ class Reconciler:
                 self._pending[successor] = _Retry()
 
     def _attempt(self, registration: Registration, now: float) -> bool:
-        """Add or remove a registration. Returns False after scheduling a retry. Raises :class:`Unreachable`."""
+        """Add or remove a DNS registration. Returns False after scheduling a retry. Raises :class:`Unreachable`."""
         self._verified_at.pop(registration, None)
         retry = self._pending.setdefault(registration, _Retry())
         is_desired = self._is_desired(registration)
@@ -210,7 +210,7 @@ class Reconciler:
 
 
 def _postpone(retry: _Retry, now: float, limit_s: float, error: str | None) -> None:
-    """Back off exponentially, from one second to ``limit_s``."""
+    """Delay a DNS update's retry exponentially, from one second to ``limit_s``."""
     retry.due_at = now + min(limit_s, 2 ** min(retry.failures, 16))
     retry.failures += 1
     retry.error = error

@@ -13,19 +13,19 @@ _DUID_AT = 5  # in a client identifier of type 255 (RFC 4361 6.1)
 
 
 class UpdateError(Exception):
-    """An update failed and is to be retried. The message gives cause and cure."""
+    """A DNS update failed and is to be retried. The message gives cause and cure."""
 
 
 class Unreachable(UpdateError):
-    """No server answers, so other updates would fail as well."""
+    """No DNS server answers, so other updates would fail as well."""
 
 
 class NoZone(UpdateError):
-    """No server is authoritative for the name."""
+    """No DNS server is authoritative for the name."""
 
 
 class Conflict(Exception):
-    """The name in the message belongs to a static record or to another client."""
+    """The DNS name in the error message belongs to a static record or to another client."""
 
 
 class Registration(NamedTuple):

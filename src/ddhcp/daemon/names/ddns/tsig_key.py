@@ -20,7 +20,7 @@ _NAME = re.compile(r"(?=.{1,253}$)[\w-]{1,63}(\.[\w-]{1,63})*\.?", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class TsigKey:
-    """A shared secret, with its name and algorithm as they appear on the wire."""
+    """A TSIG secret, with its name and algorithm as they appear on the wire."""
 
     name: str
     algorithm: str
@@ -28,7 +28,7 @@ class TsigKey:
 
 
 def parse_key(text: str) -> TsigKey:
-    """Parse the content of a key file. Raises ValueError, whose message never quotes the file."""
+    """Parse the content of a TSIG key file. Raises ValueError, whose message never quotes the file."""
     text = _COMMENT.sub("", text).strip()
     if match := _ONE_LINE.fullmatch(text):
         algorithm, name, secret = match.groups(ALGORITHMS[0])

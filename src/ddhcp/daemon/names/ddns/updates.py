@@ -18,28 +18,28 @@ from .records import Conflict, NoZone, Registration, Unreachable, UpdateError
 
 
 class DnsUpdates:
-    """Applies registrations to the first of ``servers`` that accepts them. Methods raise :class:`UpdateError`."""
+    """Applies DNS registrations to the first of ``servers`` that accepts them. Methods raise :class:`UpdateError`."""
 
     def __init__(self, servers: Sequence[DnsClient], ttl_s: int) -> None:
         self._servers = servers
         self._ttl_s = ttl_s
 
     def add(self, registration: Registration) -> None:
-        """Ensure that the records exist. Raises :class:`Conflict` if a name is taken."""
+        """Ensure that a client's DNS records exist. Raises :class:`Conflict` if a name is taken."""
         if registration.forward:
             self._on_any_server(self._add_forward, registration)
         if registration.reverse:
             self._on_any_server(self._add_reverse, registration)
 
     def remove(self, registration: Registration) -> None:
-        """Remove those records that still belong to the client."""
+        """Remove those DNS records that still belong to the client."""
         if registration.forward:
             self._on_any_server(_remove_forward, registration)
         if registration.reverse:
             self._on_any_server(_remove_reverse, registration)
 
     def close(self) -> None:
-        """Close the connections until the next update."""
+        """Close the connections to the DNS servers until the next update."""
         for server in self._servers:
             server.close()
 
