@@ -18,10 +18,10 @@ from ..state.lease import ASSIGNED, HELD, LEASED, OFFERED, SELF, Lease, has_dupl
 from ..state.leases import SHORTEST_GRANT_S
 from .termination import Termination
 
-# Whoever takes addresses in made-up names has most of them back within this, while clients that are there renew.
+# Short first leases return addresses taken with forged identities quickly; real clients renew.
 FIRST_LEASE_S: Final = 120
 OFFER_LIFETIME_S: Final = 12.0  # how long an offered address is held; the same as in ddhcpd
-REPEATED_S: Final = 10  # a REQUEST that comes so soon after the first one says the same again
+REPEATED_S: Final = 10  # a REQUEST within this time of the first one is a retransmission
 
 
 class Granting(Component):
@@ -76,7 +76,7 @@ class Granting(Component):
             and is_its_own
             and (has_duplicate_id(holder) or (holder.identity[:1] == b"\0" != key[:1]))
         ):
-            key = holder.identity  # it sent its client identifier before and leaves it out now
+            key = holder.identity  # the client omitted the identifier that it sent before
         is_new = holder is None or holder.state not in HELD or holder.identity != key
         is_renewal = holder is not None and holder.state is LEASED and is_its_own and not is_new
         lease_s = term_s
@@ -85,7 +85,7 @@ class Granting(Component):
         index, other = self._context.pool.index_of(address), leases.other_binding(address, key)
         self._context.cover_lease(lease_s)
         granted_s = self._authority.cover(index, lease_s, now)
-        if granted_s < min(lease_s, SHORTEST_GRANT_S):  # the link is down and the claim runs out
+        if granted_s < min(lease_s, SHORTEST_GRANT_S):  # the link is down and the block claim is expiring
             self._context.count("dhcp.unpromised")
             return 0
         if holder is not None and holder.chaddr != chaddr:  # another interface of the same host

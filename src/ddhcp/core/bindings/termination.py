@@ -31,7 +31,7 @@ from ..state.lease import (
 )
 from ..state.limits import RateLimiter, remember
 
-MAX_REPORTED: Final = 4096  # addresses found in use that the log is told of only once
+MAX_REPORTED: Final = 4096  # address conflicts remembered so that each is logged only once
 _NO_CHADDR: Final = bytes(16)
 # RFC 5227 2.1.1: probing takes 7 s at most, and the ACK may have waited for the disk.
 DECLINED_WITHIN_S: Final = 30.0
@@ -45,7 +45,7 @@ class Termination(Component):
         self._authority = authority
         self._publisher = publisher
         self._agreement = agreement
-        self._told_in_use: OrderedDict[int, bytes] = OrderedDict()  # addresses of which the log was told, and by whom
+        self._told_in_use: OrderedDict[int, bytes] = OrderedDict()  # logged conflicts: MAC by address
         self.configure()
 
     def configure(self) -> None:
@@ -68,7 +68,7 @@ class Termination(Component):
         if self._leases.binding(lease.address) is not None:
             self._publisher.save(lease.address)
 
-    # --- in use by somebody else ------------------------------------------------------------------
+    # --- address conflicts ------------------------------------------------------------------------
 
     def may_decline(self, address: int, identity: bytes, chaddr: bytes, now: float) -> bool:
         """Return whether to accept a DECLINE of ``address``, which is valid only soon after the client got it."""
@@ -109,7 +109,7 @@ class Termination(Component):
         The quarantine lasts at least until any lease of the address ends.
         """
         if self._authority.node_for(address, now) != SELF:
-            return  # it was passed on since the probe
+            return  # the address was transferred to a peer since the probe
         lease, client, until = self._leases.at(address), _NO_CHADDR, now
         if lease is not None:
             client = lease.chaddr if lease.state in ACTIVE else client
