@@ -297,3 +297,48 @@ def test_partners_that_store_different_blocks_stop_passing_addresses(servers, re
     before = [dict(disk.leases) for disk in lan.disks]
     lan.run_for(60)
     assert [disk.leases for disk in lan.disks] == before
+
+
+def replaced_pair():
+    """Return a pair whose server 0 was declared down and replaced by another machine."""
+    lan, clients = pair(60)
+    lan.kill(0)
+    former, lan.addresses[0] = lan.addresses[0], b"\xfe\x80" + bytes(13) + b"\x55"
+    lan.restart(0, Disk())
+    lan.run_for(30)
+    lan.feed(1, e.DeclarePeerDown(former))
+    lan.run_for(3)
+    return lan, clients
+
+
+@either
+def test_an_earlier_failure_does_not_prolong_the_next_takeover(a, b):
+    lan, clients = replaced_pair()
+    lan.kill(a)
+    lan.restart(b)
+    lan.run_for(30)
+    lan.feed(b, e.DeclarePeerDown(lan.addresses[a]))
+    assert LEAD_S < lan.nodes[b].inspect.redundancy(lan.now).takeover_s < LEAD_S + 30
+    lan.run_for(LEAD_S + 30)
+    assert len(lan.arrive(ALL)) == RANGE_SIZE - len(clients)
+    assert (lan.renew(clients), lan.duplicates) == ({LEASE_S}, [])
+
+
+def test_an_earlier_failure_does_not_prolong_the_recovery_of_a_lost_disk():
+    lan, clients = replaced_pair()
+    lan.restart(1, Disk())
+    lan.run_for(LEAD_S + 60)
+    assert len(lan.arrive(ALL)) == RANGE_SIZE - len(clients)
+    assert not lan.duplicates
+
+
+def test_leases_that_two_lost_servers_shared_are_waited_out():
+    lan, _ = pair(60, servers=3)
+    lan.cut = lambda sender, receiver: 2 in (sender, receiver)
+    assert len(lan.arrive(10, at=0)) == 10
+    for number in (0, 1):
+        lan.kill(number)
+        lan.feed(2, e.DeclarePeerDown(lan.addresses[number]))
+        lan.run_for(LEAD_S + 30)
+    assert lan.arrive(ALL)
+    assert not lan.duplicates

@@ -278,7 +278,7 @@ class Inspection(Component):
     def redundancy(self, now: float) -> RedundancyView:
         """Return how well the stored leases are replicated. Takes time for each stored block."""
         leases, config = self._leases, self._context.config
-        unreplicated, recovering_s = 0, 0.0
+        unreplicated, recovering_s, takeover_s = 0, 0.0, 0.0
         for replicas in self._replica_sets.all():
             has_had_peers = bool(self._peers.partners) or any(x not in (SELF, NOBODY) for x in replicas.members)
             wanted = min(config.replicas, max(len(replicas.peers), has_had_peers))
@@ -287,10 +287,14 @@ class Inspection(Component):
                 unreplicated += leases.usage(replicas.index)[1]
             if (lost_at := replicas.members[SELF].lost_at) is not None:
                 recovering_s = max(recovering_s, lost_at + self._times.lead_s(replicas.index) - now)
+            if any(not replicas.has_live(x) and leases.unbound_at(replicas.index, x) for x in replicas.members):
+                takeover_s = max(takeover_s, self._times.takeover_at(replicas) - now)
         watched = [channel.peer for channel in self._channels.all() if self._channels.is_watched(channel.peer)]
         peers = tuple(self._detector.view(peer, self.name_of(peer.address), now) for peer in watched)
         cap_s = LONGEST_GRANT_S if self._authority.has_older_nodes(now) else None
-        return RedundancyView(leases.leased_count + leases.replica_count, unreplicated, peers, recovering_s, cap_s)
+        return RedundancyView(
+            leases.leased_count + leases.replica_count, unreplicated, peers, recovering_s, cap_s, takeover_s
+        )
 
     def peers(self, now: float) -> list[PeerView]:
         """Return all known peers, the most recently seen last."""

@@ -66,13 +66,15 @@ class StoredMember:
 
     ``node``: its server link address (16 bytes), b"" for this node. ``rank``: the order of joining, below 2^32.
     ``state``: 0 joining, 1 active, 2 down. ``lost_at``: when it was declared down or lost its disk, so that what it
-    granted earlier may be unknown; None if neither happened.
+    granted earlier may be unknown; None if neither happened. ``is_covered``: it is down, and this node has every
+    lease that it replicated.
     """
 
     node: bytes
     rank: int
     state: int
     lost_at: float | None = None
+    is_covered: bool = False
 
 
 @dataclass(slots=True, frozen=True)

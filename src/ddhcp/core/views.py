@@ -112,7 +112,8 @@ class RedundancyView:
 
     ``unreplicated``: how many of the ``leases`` are on fewer reachable nodes than intended. ``recovering_s``: for how
     much longer the node does not allocate because it lost data or was declared down. ``lease_cap_s``: the longest lease
-    in the prefix that classic or older nodes share; None without such nodes.
+    in the prefix that classic or older nodes share; None without such nodes. ``takeover_s``: until the free addresses
+    of peers that are down can be used.
     """
 
     leases: int
@@ -120,6 +121,7 @@ class RedundancyView:
     peers: tuple[ReplicaPeerView, ...]
     recovering_s: float
     lease_cap_s: int | None
+    takeover_s: float
 
 
 @dataclass(frozen=True, slots=True)

@@ -93,7 +93,7 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
         return "node", effect.node.address, effect.node.node_id, effect.node.sequence, effect.node.has_partner
     if isinstance(effect, SaveReplicaSet):
         row = effect.replica_set
-        members = [(member.node, member.rank, member.state, member.lost_at) for member in row.members]
+        members = [(x.node, x.rank, x.state, x.lost_at, x.is_covered) for x in row.members]
         return "replica_set", row.index, row.epoch, row.founder, members
     if isinstance(effect, SavePast):
         past = effect.past
@@ -205,7 +205,7 @@ def _write_replica_set(db: sqlite3.Connection, key: int, row: StoredReplicaSet, 
     db.execute("delete from replica_member where first_address = ?", (key,))
     for position, member in enumerate(row.members):
         lost_at = None if member.lost_at is None else member.lost_at + to_wall
-        _insert(db, "replica_member", key, position, member.node, member.rank, member.state, lost_at)
+        _insert(db, "replica_member", key, position, member.node, member.rank, member.state, lost_at, member.is_covered)
 
 
 def _insert(db: sqlite3.Connection, table: str, *values: object) -> None:

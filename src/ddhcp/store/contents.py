@@ -60,7 +60,7 @@ typeof(node) = 'blob' and length(node) in (0, 16) and typeof(rank) = 'integer' a
     and state in (0, 1, 2) and (lost_at is null or typeof(lost_at) = 'real' and abs(lost_at) < 1e11)
 """
 _VALID_MEMBERS = f"""
-select first_address, node, rank, state, lost_at from replica_member where {_IS_VALID_MEMBER}
+select first_address, node, rank, state, lost_at, is_covered from replica_member where {_IS_VALID_MEMBER}
 order by first_address, position
 """
 # A set with a damaged member is skipped whole: otherwise addresses would be reused without that member's agreement.
@@ -139,8 +139,8 @@ def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> St
 
 def _read_replica_sets(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> list[StoredReplicaSet]:
     members: dict[int, list[StoredMember]] = {}
-    for key, node, rank, state, lost_at in db.execute(_VALID_MEMBERS):
-        member = StoredMember(node, rank, state, None if lost_at is None else lost_at + to_boot)
+    for key, node, rank, state, lost_at, is_covered in db.execute(_VALID_MEMBERS):
+        member = StoredMember(node, rank, state, None if lost_at is None else lost_at + to_boot, is_covered == 1)
         members.setdefault(key, []).append(member)
     return [
         StoredReplicaSet(keys.index(key), epoch, founder, tuple(members.get(key, ())))

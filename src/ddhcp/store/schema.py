@@ -65,7 +65,7 @@ MIGRATIONS = (
     create table replica_set (first_address integer primary key, epoch integer not null, founder blob not null);
     create table replica_member (
         first_address integer not null, position integer not null, node blob not null, rank integer not null,
-        state integer not null, lost_at real, primary key (first_address, position)
+        state integer not null, lost_at real, is_covered integer not null, primary key (first_address, position)
     ) without rowid;
     create table node (
         only integer primary key check (only = 1), address blob not null, node_id blob not null,

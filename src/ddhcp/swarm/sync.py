@@ -33,6 +33,7 @@ IS_USED: Final = 1  # the block has bindings, or free addresses at several nodes
 IS_GONE: Final = 2  # the sender does not store the block
 IS_INTACT: Final = 8  # the sender rejoins with all the records that it had as an active member
 MAY_LEAVE: Final = 4  # the replica set no longer needs the receiver
+COVERS_LOSSES: Final = 16  # the sender has every lease that the members that are down replicated
 
 SYNC_HEAD: Final = struct.Struct("!8s8sQQQII")
 _SECTION: Final = struct.Struct("!II16sBHHHIBB")

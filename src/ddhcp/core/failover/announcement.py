@@ -46,7 +46,9 @@ class Announcement(Component):
         if block is not None and block.state is BlockState.CLAIMED:
             if block.owner_address in replicas.members or (block.owner_address == UNKNOWN_ADDRESS and replicas.peers):
                 return math.inf
-            return max((x.expires_at for x in leases.in_block(index) if is_taken(x.state)), default=-math.inf)
+            # The new owner may be about to join the set.
+            joined_at = block.announced_at + QUIET_S if replicas.peers else -math.inf
+            return max((x.expires_at for x in leases.in_block(index) if is_taken(x.state)), default=joined_at)
         is_allocator = bool(replicas.peers) and bool(leases.unbound_at(index, SELF))
         return -math.inf if leases.is_vacant(index) and not is_allocator else math.inf
 

@@ -156,6 +156,7 @@ class Supervisor(Component):
             return math.inf
         self._selector.admit_rival(replicas)
         due += (abandoned_at, self._takeover.activate(replicas, now), self._announcement.review(replicas, now))
+        due.append(self._takeover.cover_losses(replicas, now))
         if self._is_announced(replicas) or not replicas.epoch:
             if replicas.syncing_since is None and self._replica_sets.is_leader(replicas):
                 due.append(self._selector.staff(replicas, now))

@@ -10,14 +10,14 @@ from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
 from ..state.internal_events import AddressesFree
 from ..state.lease import SELF
-from ..state.replica_sets import ACTIVE, DOWN, NOBODY, ReplicaSet
+from ..state.replica_sets import ACTIVE, DOWN, ReplicaSet
 
 
 class Takeover(Component):
     """Waits out the leases that a lost member can have granted unseen.
 
-    One that no other member stored ends within the lead time. If two members are lost, both copies of a lease may be,
-    and the wait is a full lease time.
+    One that no other member stored ends within the lead time. If two members are lost with no comparison between,
+    both copies of a lease may be, and the wait is a full lease time.
     """
 
     def __init__(self, state: State, publisher: Publisher) -> None:
@@ -29,7 +29,7 @@ class Takeover(Component):
         if replicas.has_active(SELF) or replicas.uncompared:
             return math.inf
         has_source = any(replicas.has_active(peer.address) for peer in replicas.peers)
-        may_lack = not has_source or (replicas.members[SELF].lost_at is not None and _losses(replicas) > 1)
+        may_lack = not has_source or (replicas.members[SELF].lost_at is not None and replicas.losses() > 1)
         # After a long partition each side has declared the other down, but no record was lost.
         is_whole = all(
             x.state == ACTIVE or (x.state != DOWN and x.node in replicas.intact) for x in replicas.members.values()
@@ -38,6 +38,16 @@ class Takeover(Component):
         if may_lack and not is_whole and complete_at > now:
             return complete_at
         self._replica_sets.set_state(replicas, SELF, ACTIVE)
+        return math.inf
+
+    def cover_losses(self, replicas: ReplicaSet, now: float) -> float:
+        """Stop counting a loss once this node has the survivors' records. Returns when to look again."""
+        if not replicas.uncovered() or replicas.uncompared or not replicas.has_active(SELF):
+            return math.inf
+        complete_at = replicas.lost_at + self._lease_s(replicas)
+        if replicas.losses() > 1 and complete_at > now:
+            return complete_at
+        self._replica_sets.cover(replicas)
         return math.inf
 
     def allocates_from(self, replicas: ReplicaSet, node: bytes = SELF) -> float:
@@ -55,7 +65,7 @@ class Takeover(Component):
             return math.inf
         if any(sets.seniority(replicas, x.address) < sets.seniority(replicas, SELF) for x in replicas.peers):
             return math.inf
-        safe_at = replicas.lost_at + (self._lease_s(replicas) if _losses(replicas) > 1 else self._times.lead_s(index))
+        safe_at = self._times.takeover_at(replicas)
         if safe_at > now:
             return safe_at
         addresses = [address for node in former for address in self._leases.unbound_at(index, node)]
@@ -69,8 +79,3 @@ class Takeover(Component):
 
     def _lease_s(self, replicas: ReplicaSet) -> float:
         return with_margin_s(self._times.longest_s(replicas.index))
-
-
-def _losses(replicas: ReplicaSet) -> int:
-    """Count the members that were lost and have not recovered."""
-    return sum(x.lost_at is not None and x.state != ACTIVE and x.node != NOBODY for x in replicas.members.values())

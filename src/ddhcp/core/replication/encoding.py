@@ -87,6 +87,8 @@ class Encoder(Component):
             section.asks, section.digest = replicas.round, self.digest(replicas.index)
         if SELF in replicas.intact:
             section.flags |= wire.IS_INTACT
+        if update.answers and not replicas.uncovered():
+            section.flags |= wire.COVERS_LOSSES
         if update.may_leave:
             section.flags |= wire.MAY_LEAVE
 

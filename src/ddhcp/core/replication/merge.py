@@ -16,7 +16,7 @@ from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
 from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState, belongs
 from .agreement import Agreement
-from .publisher import REAFFIRM, Publisher
+from .publisher import REAFFIRM, REASSIGN, Publisher
 
 ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
 
@@ -36,6 +36,9 @@ class RecordMerger(Component):
             return False
         ours = self._leases.binding(record.address)
         order = self._compare(record, ours)
+        if order and ours is not None and self._is_duplicate(ours, record):
+            index = self._context.pool.index_of(record.address)
+            self._context.log(logging.WARNING, "addresses-contested", block=index, addresses=1)
         if order < 0:
             if (
                 ours is not None
@@ -76,6 +79,19 @@ class RecordMerger(Component):
             own = (b"\xff\1" if ours.state is DECLINED else b"\xff\0") + own + ours.identity
         return (theirs > own) - (theirs < own)
 
+    def _is_duplicate(self, ours: Lease, record: AddressRecord) -> bool:
+        """Return whether two clients hold the address, rather than one record being stale."""
+        if (
+            ours.state is not LEASED
+            or record.state != wire.RECORD_LEASED
+            or belongs(ours, record.identity, record.chaddr)
+        ):
+            return False
+        ahead = record.generation - self._leases.generation(record.address)
+        if abs(ahead) < 2 * REASSIGN:  # too close for the address to have been freed and bound again
+            return True
+        return ours.renewed_at > -math.inf if ahead > 0 else bool(record.flags & wire.IS_CONFIRMED)
+
     def _allocator_of(self, record: AddressRecord) -> bytes:
         if record.allocator == self._context.address:
             return SELF
@@ -87,9 +103,6 @@ class RecordMerger(Component):
         is_same_client = ours is not None and belongs(ours, record.identity, record.chaddr)
         if ours is not None and (not is_same_client or record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED)):
             self._publisher.report_end(ours)
-            if ours.state is LEASED and record.state == wire.RECORD_LEASED and ours.renewed_at > -math.inf:
-                index = self._context.pool.index_of(record.address)
-                self._context.log(logging.WARNING, "addresses-contested", block=index, addresses=1)
         if record.state == wire.RECORD_FREE:
             self._adopt_free(record, now)
         else:

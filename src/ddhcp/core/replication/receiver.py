@@ -156,6 +156,8 @@ class SyncReceiver(Component):
             if section.digest != self._encoder.digest(index):
                 update.addresses.update(dict.fromkeys(self._leases.recorded(index)))
         if section.answers:
+            if section.answers == replicas.round and section.flags & wire.COVERS_LOSSES:
+                self._replica_sets.cover(replicas)
             self._replica_sets.note_intact(replicas, peer.address, bool(section.flags & wire.IS_INTACT))
             self._replica_sets.note_compared(replicas, peer.address, section.answers)
         if section.flags & wire.MAY_LEAVE and self._may_leave(replicas):

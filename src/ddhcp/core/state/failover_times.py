@@ -7,6 +7,7 @@ from typing import Final
 from .blocks import DRIFT
 from .context import Context
 from .leases import LeaseTable
+from .replica_sets import ReplicaSet
 
 ACK_DELAY_S: Final = 1.5  # a client may count its lease from an ACK that waited this long
 
@@ -36,6 +37,13 @@ class FailoverTimes:
         """Return the longest lease that a client without a reserved address can get in a block."""
         plan, default_s = self._leases.plan, self._context.lease_time_s
         return max(plan.longest_lease_s(zone, default_s) for zone in plan.zones_in(index) or (0,))
+
+    def takeover_at(self, replicas: ReplicaSet) -> float:
+        """Return when the last lease ends that lost members of a replica set can have granted unseen."""
+        index = replicas.index
+        return replicas.lost_at + (
+            with_margin_s(self.longest_s(index)) if replicas.losses() > 1 else self.lead_s(index)
+        )
 
     def lead_s(self, index: int) -> float:
         """Return how long a lease can last that no other member has stored."""

@@ -67,6 +67,17 @@ class ReplicaSet:
         member = self.members.get(node)
         return member is not None and member.state == ACTIVE
 
+    def losses(self) -> int:
+        """Count the lost members that may have replicated leases of which this node does not know."""
+        members = self.members.values()
+        return sum(
+            x.lost_at is not None and x.state != ACTIVE and x.node != NOBODY and not x.is_covered for x in members
+        )
+
+    def uncovered(self) -> list[StoredMember]:
+        """Return the members that are down and whose replicated leases this node may lack."""
+        return [x for x in self.members.values() if x.state == DOWN and not x.is_covered]
+
     def is_settling(self, now: float) -> bool:
         """Return whether clients should wait a moment for the first comparison."""
         return self.syncing_since is not None and now < self.syncing_since + SYNC_WAIT_S
@@ -222,6 +233,14 @@ class ReplicaSets:
         """Record whether a member rejoins with all its records."""
         replicas.intact = tuple(x for x in replicas.intact if x != node) + (node,) * is_intact
 
+    def cover(self, replicas: ReplicaSet) -> None:
+        """Record that this node has every lease that the members that are down replicated."""
+        uncovered = replicas.uncovered()
+        for member in uncovered:
+            replicas.members[member.node] = StoredMember(member.node, member.rank, DOWN, member.lost_at, True)
+        if uncovered:
+            self.save(replicas)
+
     def note_contender(self, replicas: ReplicaSet, node: bytes) -> None:
         """Record that a non-member announces a block that this node announces."""
         replicas.contender = node
@@ -283,6 +302,8 @@ def _merged(ours: StoredMember, theirs: StoredMember, delay_s: float) -> StoredM
     newer = theirs if is_newer else ours
     is_new_loss = is_newer and (theirs.rank > ours.rank or theirs.state == DOWN)
     is_later = _lost_at(theirs) > _lost_at(ours) + (0.0 if is_new_loss else delay_s)
+    if not is_newer and not is_later:
+        return ours
     return StoredMember(ours.node, newer.rank, newer.state, theirs.lost_at if is_later else ours.lost_at)
 
 

@@ -17,7 +17,7 @@ DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
 SILENT_AFTER = 3  # block timeouts of silence until a peer counts as absent
 
 PROBLEM_NAMES = (
-    "peer-missing", "peer-partitioned", "leases-unreplicated", "recovering", "clients-unanswered",
+    "peer-missing", "peer-partitioned", "leases-unreplicated", "recovering", "takeover-pending", "clients-unanswered",
     "server-link-down", "client-link-down", "store-failing", "pool-full", "pool-nearly-full", "clients-waiting",
     "registry-away", "registry-degraded", "peers-unreachable",
     "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",

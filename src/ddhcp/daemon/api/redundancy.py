@@ -47,15 +47,15 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
     if cut_off := [peer for peer in view.peers if peer.is_on_client_link]:
         yield Problem(
             "peer-partitioned", WARNING,
-            f"Running, but unreachable on the server link: {_labels(cut_off)}. New leases are not replicated. Check "
-            "the cable, the firewall (UDP 1234 and 1235 over IPv6) and the peer's own status.",
+            f"Running, but not replicating: {_labels(cut_off)}. Either a node cannot write its store (see the status "
+            "of both), or the server link is broken: check the cable and the firewall (UDP 1234 and 1235 over IPv6).",
         )  # fmt: skip
     if silent := [peer for peer in view.peers if peer.state == "unreachable" and not peer.is_on_client_link]:
         yield Problem(
             "peer-missing", WARNING,
             f"No contact with {_labels(silent)} for {duration(int(min(peer.silent_s for peer in silent)))}. Known "
-            "leases are still renewed. If a peer is off and will stay off, `ddhcpctl peer-down NODE` takes over its "
-            "free addresses.",
+            "leases are still renewed, but its share of the free addresses cannot be used. If it is off and will stay "
+            "off, `ddhcpctl peer-down NODE` takes that over.",
         )  # fmt: skip
     if view.unreplicated:
         missing = [peer for peer in view.peers if peer.state != "up"]
@@ -63,6 +63,12 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
         yield Problem(
             "leases-unreplicated", WARNING, f"{view.unreplicated} of {view.leases} leases lack a replica. {remedy}"
         )
+    if view.takeover_s > 0:
+        yield Problem(
+            "takeover-pending", WARNING,
+            f"The free addresses of a peer that is down become usable in {duration(math.ceil(view.takeover_s))}, when "
+            "any lease that it granted unnoticed has ended. No action is needed.",
+        )  # fmt: skip
     if view.recovering_s > 0:
         yield Problem(
             "recovering", WARNING,
