@@ -40,7 +40,7 @@ class ReservedOffers(Component):
         elif self._lookup.ask_for(exchange.request, exchange.link, exchange.key, address, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "other-node", address)
             return True
-        elif self._authority.is_serving(index, now):
+        elif self._authority.is_serving(index, now) and self._replica_sets.at(address).epoch:  # else it is unclaimed
             reason = "owner-silent"  # its allocator may not know the reservation
         elif self._authority.owner_address(index) is not None:
             reason = "classic-owner"  # ddhcpd has no reservations and may lease it to any client
