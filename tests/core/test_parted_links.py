@@ -6,7 +6,7 @@ from __future__ import annotations
 import pytest
 from test_node import message
 
-from ddhcp.core import NodeConfig, Pool
+from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.dhcp import constants as c
 from support.virtual_swarm import VirtualSwarm
 
@@ -131,3 +131,14 @@ def test_a_node_that_is_not_heard_claims_nothing_that_others_may_claim(seed: int
             ask_for_addresses(swarm, client % 3, client)
         swarm.run_for(0.1)
     assert swarm.duplicates == []
+
+
+def test_nodes_that_start_in_quick_succession_identify_each_other_before_they_claim() -> None:
+    """A node that is not identified is not asked for consent, so a partition could give a block two owners."""
+    config = NodeConfig(Pool(0x0A000000, 27, 4), tentative_timeout_s=2, learning_phase=False)
+    swarm = VirtualSwarm(0, config)
+    for number in range(4):
+        swarm.add(Node(config, swarm.rng))
+        swarm.restart(number)
+        swarm.run_for(0.5)
+    assert [[peer.is_ours for peer in node.inspect.peers(swarm.now)] for node in swarm.nodes] == [[True] * 3] * 4

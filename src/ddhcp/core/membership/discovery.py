@@ -34,6 +34,7 @@ from .reply_jitter import MAX_SPREAD_S, spread_s
 
 HELLO_INTERVAL_S = 30.0  # initial interval between HELLOs to an unidentified peer
 MOST_DOUBLINGS = 7  # back off to an hour but never stop, since a partition may have dropped all attempts
+FEW_PEERS = 16  # up to this many, a new peer is answered without the following pause
 ANSWER_PAUSE_S = 5.0  # minimum interval between replies to multicast HELLOs
 ANSWERED_WITHIN_S = ANSWER_PAUSE_S + MAX_SPREAD_S  # the longest wait for replies to a multicast HELLO
 TOGETHER_S = 1.0  # queries for peers seen within this time are batched
@@ -180,7 +181,8 @@ class PeerDiscovery(Component):
                 self._context.log(logging.WARNING, "peer-incompatible", software=message.software)
             return False
         peer.has_left = message.is_leaving
-        is_new = not peer.is_ddhcp or peer.incarnation != message.incarnation
+        was_identified = peer.is_ddhcp
+        is_new = not was_identified or peer.incarnation != message.incarnation
         if is_new:
             peer.restarted_at = now if peer.is_ddhcp else -math.inf
             peer.joined_at = now if now > self._context.link_up_at + ANSWERED_WITHIN_S else -math.inf
@@ -191,6 +193,9 @@ class PeerDiscovery(Component):
         if message.wants_answer and is_multicast:
             if not message.wanted or self._context.address in message.wanted:
                 self._answer_later(peer, now)
+                if not was_identified and len(self._peers) <= FEW_PEERS:
+                    # Until it has the reply, the peer claims blocks of this node's share without asking.
+                    self._answer_at = min(self._answer_at, now + spread_s(self._peers))
         elif message.wants_answer and not message.blocks and peer.can(CAN_HANDOVER) and not peer.can(CAN_KEEP):
             self._answer_later(peer, now + HANDOVER_PROBE_S)
         elif message.wants_answer:
