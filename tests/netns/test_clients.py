@@ -162,6 +162,8 @@ def block_unicast_renewals(mesh: Mesh, client: int) -> None:
     )
     with kernel.entered(mesh.clients.namespace(client)):
         subprocess.run(["nft", rules], check=True)
+    with kernel.entered(mesh.network.require_realm(0)):  # dhcpcd falls back to a raw socket, past its own filter
+        subprocess.run(["nft", rules.replace("hook output", "hook input")], check=True)
 
 
 def test_rebind(make_mesh: Callable[[int], Mesh]) -> None:
