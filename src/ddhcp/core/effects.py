@@ -111,7 +111,7 @@ class ProbeAddress:
 
 @dataclass(slots=True, frozen=True)
 class AskRegistry:
-    """Update this node's registry entries, and reply with :class:`~ddhcp.core.events.RegistryAnswered`.
+    """Update this node's etcd registry entries, and reply with :class:`~ddhcp.core.events.RegistryAnswered`.
 
     Requests run in order, and the reply repeats ``number``. ``ttl_s``: the new lifetime of the entries. ``wanted``:
     blocks to register, each with the 16-byte address of an owner that may be replaced. ``unwanted``: blocks to release.
@@ -125,77 +125,77 @@ class AskRegistry:
 
 @dataclass(slots=True, frozen=True)
 class SaveBlock:
-    """Insert or replace an owned block."""
+    """Insert or replace the stored row of an address block that this node owns."""
 
     block: StoredBlock
 
 
 @dataclass(slots=True, frozen=True)
 class ForgetBlock:
-    """Delete an owned block. Its leases are deleted by their own effects."""
+    """Delete the stored row of an address block that this node owns. Its leases are deleted separately."""
 
     index: int
 
 
 @dataclass(slots=True, frozen=True)
 class SaveClaim:
-    """Insert or replace another node's claim of a block."""
+    """Insert or replace another node's claim of an address block in the lease store."""
 
     claim: StoredClaim
 
 
 @dataclass(slots=True, frozen=True)
 class ForgetClaim:
-    """Delete another node's claim of block ``index``."""
+    """Delete another node's claim of address block ``index`` from the lease store."""
 
     index: int
 
 
 @dataclass(slots=True, frozen=True)
 class SavePeer:
-    """Insert or replace a peer, keyed by address."""
+    """Insert or replace a peer in the lease store, keyed by address."""
 
     peer: StoredPeer
 
 
 @dataclass(slots=True, frozen=True)
 class ForgetPeer:
-    """Delete the peer at ``address``."""
+    """Delete the peer at ``address`` from the lease store."""
 
     address: bytes
 
 
 @dataclass(slots=True, frozen=True)
 class SaveReplicaSet:
-    """Insert or replace the replica set of a block."""
+    """Insert or replace the replica set of an address block in the lease store."""
 
     replica_set: StoredReplicaSet
 
 
 @dataclass(slots=True, frozen=True)
 class ForgetReplicaSet:
-    """Delete the replica set of block ``index``. Its leases are deleted by their own effects."""
+    """Delete the replica set of address block ``index`` from the lease store. Its leases are deleted separately."""
 
     index: int
 
 
 @dataclass(slots=True, frozen=True)
 class SaveNode:
-    """Insert or replace this node's identity."""
+    """Insert or replace this node's identity in the lease store."""
 
     node: StoredNode
 
 
 @dataclass(slots=True, frozen=True)
 class SaveHost:
-    """Insert or replace a shared reservation, keyed by hardware address."""
+    """Insert or replace a shared reservation in the lease store, keyed by hardware address."""
 
     host: StoredHost
 
 
 @dataclass(slots=True, frozen=True)
 class ForgetHost:
-    """Delete the shared reservation of ``mac``."""
+    """Delete the shared reservation of ``mac`` from the lease store."""
 
     mac: bytes
 
@@ -210,7 +210,7 @@ class SavePast:
 
 @dataclass(slots=True, init=False)
 class SaveLease:
-    """Insert or replace a lease record, keyed by address."""
+    """Insert or replace a lease record in the lease store, keyed by address."""
 
     lease: StoredLease
 
@@ -220,14 +220,14 @@ class SaveLease:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class ForgetLease:
-    """Remove the binding of ``address``."""
+    """Remove the binding of ``address`` from the lease store."""
 
     address: int
 
 
 @dataclass(slots=True, init=False)
 class ProlongLease:
-    """The lease of ``address`` was renewed within the limit of its stored row, so nothing is written.
+    """The lease of ``address`` was renewed within the time that its stored row covers, so nothing is written.
 
     ``after_claim``: the durable multicast (numbered from 1) that must be sent before the reply; 0 for none.
     """
@@ -298,7 +298,7 @@ Effect = (
 
 
 def key_of(effect: StoreEffect) -> Key:
-    """Return the row that a store effect changes. A later effect with the same key supersedes it."""
+    """Return the row that a lease store write changes. A later effect with the same key supersedes it."""
     if isinstance(effect, SaveLease):
         return "lease", effect.lease.address
     if isinstance(effect, ForgetLease):

@@ -1,4 +1,4 @@
-"""Read-only queries about a node's blocks, leases and peers.
+"""Read-only queries about a node's address blocks, leases and peers.
 
 Lists are paginated with bounded work per call, so that listing a /8 does not delay packets. A page may therefore be
 short or empty without being the last.
@@ -61,7 +61,7 @@ class Inspection(Component):
 
     @property
     def address(self) -> bytes:
-        """The node's own address on the server link (16 bytes), zeros before that is known."""
+        """The node's own address on the inter-server link (16 bytes), zeros before that is known."""
         return self._context.address
 
     def name_of(self, address: bytes) -> str:
@@ -75,7 +75,7 @@ class Inspection(Component):
         return name if is_alone else f"{name}-{node_id[4:6].hex()}"
 
     def totals(self) -> Totals:
-        """Return the node's block, lease and peer counts."""
+        """Return the node's address block, lease and peer counts."""
         table, leases = self._table, self._leases
         counts = table.counts
         tentative = counts[BlockState.TENTATIVE] + counts[BlockState.ORPHAN]
@@ -112,27 +112,27 @@ class Inspection(Component):
         return any(self._leases.free_in_zone(zone) for zone in range(self._leases.plan.zone_count))
 
     def other_swarms(self, now: float) -> list[str]:
-        """Return the prefix and block size of each foreign swarm seen recently on the server link."""
+        """Return the prefix and address block size of each foreign swarm seen recently on the inter-server link."""
         return self._peer_log.other_swarms(now)
 
     def is_cautious(self, now: float) -> bool:
-        """Return whether a missing peer restricts which blocks this node can claim."""
+        """Return whether a missing peer restricts which address blocks this node can claim."""
         return self._keepers.is_cautious(now)
 
     @property
     def prefers_availability(self) -> bool:
-        """Whether this node is configured to claim any free block even during a partition."""
+        """Whether this node is configured to claim any free address block even during a partition."""
         return self._context.config.prefer_availability
 
     # --- blocks ---------------------------------------------------------------------------------
 
     def block(self, index: int, now: float) -> BlockView | None:
-        """Return a view of block ``index``, or None if it is free."""
+        """Return a view of address block ``index``, or None if it is free."""
         block = self._table.get(index)
         return self.view_of(block, now) if block is not None else None
 
     def blocks(self, first: int, limit: int, now: float) -> tuple[list[BlockView], int | None]:
-        """Return up to ``limit`` non-free blocks from index ``first`` on, and the next index or None."""
+        """Return up to ``limit`` non-free address blocks from index ``first`` on, and the next index or None."""
         known, end = self._table.known, self._context.pool.index_limit
         indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_LOOKED_AT)
         if len(indices) > limit:
@@ -141,7 +141,7 @@ class Inspection(Component):
         return views, following if following < end else None
 
     def census(self, first: int, end: int, cell_size: int) -> Census:
-        """Count the blocks from ``first`` to below ``end`` by owner and state, in cells of ``cell_size`` blocks."""
+        """Count the blocks from ``first`` to below ``end`` by owner and state, in groups of ``cell_size`` blocks."""
         known, end = self._table.known, min(end, self._context.pool.index_limit)
         indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_LOOKED_AT)
         cells: dict[int, dict[tuple[bytes, int], int]] = {}
@@ -155,7 +155,7 @@ class Inspection(Component):
         return Census(cells, node_ids, following if following < end else None)
 
     def promise_margin_s(self, now: float) -> float | None:
-        """Return the shortest remaining lifetime of this node's claims, or None. Only the oldest are sampled."""
+        """Return the shortest remaining lifetime of this node's block claims, or None. Only the oldest are sampled."""
         soonest = math.inf
         for count, block in enumerate(self._table.ours.values()):
             if count >= MAX_LEASES_LOOKED_AT:
@@ -164,7 +164,7 @@ class Inspection(Component):
         return None if soonest == math.inf else soonest - now
 
     def view_of(self, block: Block, now: float) -> BlockView:
-        """Build the read-only view of a block."""
+        """Build the read-only view of an address block."""
         is_kept = self._leases.is_own(block.index)
         offered, leased = self._leases.usage(block.index) if is_kept else (None, None)
         return BlockView(
@@ -250,7 +250,7 @@ class Inspection(Component):
         return found, following
 
     def _by_address(self, blocks: Collection[int], first: int) -> tuple[list[int], int | None]:
-        """Return some of ``blocks`` in the order of their addresses from ``first`` on, and where to continue."""
+        """Return one page of ``blocks`` in address order from ``first`` on, and where the next page starts."""
         pool = self._context.pool
         indices: list[int] = []
         # Indices wrap around: blocks below the home prefix have the highest.

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 @dataclass(slots=True, frozen=True)
 class StoredBlock:
-    """A block that this node owns, with the expiry of its announced claim (``promised_until``)."""
+    """An address block that this node owns, with the expiry of its announced claim (``promised_until``)."""
 
     index: int
     promised_until: float
@@ -18,7 +18,7 @@ class StoredBlock:
 
 @dataclass(slots=True, frozen=True)
 class StoredClaim:
-    """Another node's claim of a block.
+    """Another node's claim of an address block.
 
     ``owner_id``, ``owner``: its node id and server link address, zeros if unknown. ``closed_until``: the claim expiry
     plus slack, so that most refreshes need no write.
@@ -32,7 +32,7 @@ class StoredClaim:
 
 @dataclass(slots=True, frozen=True)
 class StoredPeer:
-    """A known ddhcp peer, by its server link ``address``.
+    """A known ddhcp peer, by its inter-server link ``address``.
 
     ``known_until``: until when it is assumed active without further messages. ``partner_address``: its IPv4 address if
     it is a failover partner, else 0. ``is_down``: it was declared down.
@@ -48,7 +48,7 @@ class StoredPeer:
 
 @dataclass(slots=True, frozen=True)
 class StoredNode:
-    """This node's identity on the server link, which it needs to serve when it starts without carrier there.
+    """This node's identity on the inter-server link, which it needs to serve when it starts without carrier there.
 
     ``sequence`` grows with the commits; a peer that has seen a higher one reveals a lost or rolled-back disk.
     ``has_partner``: the node has had a failover partner.
@@ -79,7 +79,7 @@ class StoredMember:
 
 @dataclass(slots=True, frozen=True)
 class StoredReplicaSet:
-    """The nodes that store the leases of block ``index``.
+    """The nodes that store the leases of address block ``index``.
 
     ``founder``: the node that claimed the block (16 bytes, b"" for this node); it allocates the addresses that have no
     record. ``epoch``: a random number below 2^32 that tells separate claims of one block apart.

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class BlockView:
-    """A snapshot of one block.
+    """A snapshot of one address block.
 
     ``state``: 0 (FREE) to 5 (BLOCKED). ``timeout_s``: seconds until that state expires.
     ``owner``, ``owner_address``, ``owner_name``: the owner's 8-byte id, 16-byte address and name; zeros or "" if
@@ -29,7 +29,7 @@ class BlockView:
 
 @dataclass(frozen=True, slots=True)
 class GivenOption:
-    """The value of an option, and where it comes from: "" if it is configured."""
+    """The value of a DHCP option, and where it comes from: "" if it is configured."""
 
     value: bytes
     because: str = ""
@@ -46,9 +46,9 @@ class NetworkView:
 
 @dataclass(frozen=True, slots=True)
 class NodeView:
-    """A node's 8-byte id, its pool, and its claim settings as described in ``NodeConfig``.
+    """A node's 8-byte id, its pool, and its address block claim settings as described in ``NodeConfig``.
 
-    ``refresh_factor``: refreshes per block timeout, as classic control tools display it.
+    ``refresh_factor``: refreshes per block timeout, as classic (ddhcpd) control tools display it.
     """
 
     node_id: bytes
@@ -139,7 +139,7 @@ class Sighting:
 
 @dataclass(frozen=True, slots=True)
 class RegistryView:
-    """The state of the registry.
+    """The state of the etcd registry.
 
     ``problem``: why it is unavailable, or ""; ``away_s``: for how long. ``left_s``: the remaining lifetime of this
     node's claims. ``nodes``: the number of other registered nodes; ``unreachable``: the addresses of those from which
@@ -156,7 +156,7 @@ class RegistryView:
 
 @dataclass(frozen=True, slots=True)
 class Totals:
-    """A node's block, lease and peer counts.
+    """A node's address block, lease and peer counts.
 
     ``blocks``: counts by classic state number, with the ``orphans`` among the tentative. ``held``: own blocks on hold.
     """
@@ -185,7 +185,7 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class Census:
-    """Block ownership counts for a part of the pool.
+    """Address block ownership counts for a part of the pool.
 
     ``cells``: for each non-empty cell, the number of blocks by (owner address, state). ``node_ids``: the id of each
     owner. ``next_index``: where to continue, None at the end.

@@ -169,7 +169,7 @@ class Loop:
         self._control = ControlSocket(path, self._selector, self._operator.answer)
 
     def open_http(self, listen: ListenAddress, names: tuple[str, ...], access: Access) -> None:
-        """Serve HTTP as well. Raises :class:`~ddhcp.errors.StartError`."""
+        """Start the HTTP server. Raises :class:`~ddhcp.errors.StartError`."""
         from .http.service import HttpServer
 
         bridge = self._make_bridge()
@@ -177,7 +177,7 @@ class Loop:
         self._http = HttpServer(listen, bridge, self._log, histograms, names=names, access=access)
 
     def open_names(self, config: NamesConfig, store: Path | None) -> None:
-        """Publish host names. Their state is persisted beside the lease store at ``store``."""
+        """Publish the clients' host names. Their state is persisted beside the lease store at ``store``."""
         from .names.service import NameService
 
         self._effect_runner.listeners.append(self._name_exchange.leases.note_hook)
@@ -213,7 +213,7 @@ class Loop:
             self._log.write(logging.WARNING, misfit.event, misfit.fields)
 
     def adopt_client(self, sockets: ClientSockets) -> None:
-        """Serve on an interface whose sockets are open already."""
+        """Serve DHCP on an interface whose sockets are open already."""
         self._links.adopt_client(sockets)
 
     def install_signal_handlers(self) -> None:
@@ -241,7 +241,7 @@ class Loop:
         return is_sound
 
     def _serve(self) -> bool:
-        """Iterate until the node has stopped. Returns False if the store writer died."""
+        """Run the event loop until the node has stopped. Returns False if the store writer died."""
         while not (self._effect_runner.has_stopped and self._committer.is_idle):
             self._turn()
             if self._committer.failure:

@@ -1,4 +1,4 @@
-"""Serialize batches for the writer process, and translate them into SQL."""
+"""Serialize batches of lease store changes for the writer process, and translate them into SQL."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ _DELETIONS: Final[dict[str, Callable[[Any], StoreEffect]]] = {
 
 
 def pack(effects: Iterable[StoreEffect]) -> bytes:
-    """Serialize a batch for the writer process."""
+    """Serialize a batch of store changes for the writer process."""
     leases: list[object] = []
     others: list[tuple[object, ...]] = []
     for effect in effects:
@@ -77,7 +77,7 @@ def pack(effects: Iterable[StoreEffect]) -> bytes:
 
 
 def _flatten(effect: StoreEffect) -> tuple[object, ...]:
-    """Return an effect other than SaveLease as a tag and plain values."""
+    """Return a lease store change other than SaveLease as a tag and plain values."""
     if isinstance(effect, SaveBlock):
         return "block", effect.block.index, effect.block.promised_until
     if isinstance(effect, SaveClaim):
@@ -103,7 +103,7 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
 
 
 def unpack(data: bytes) -> list[StoreEffect]:
-    """Deserialize a batch. SaveLease effects come first."""
+    """Deserialize a batch of lease store changes; saved leases come first."""
     leases, others = marshal.loads(data)
     effects: list[StoreEffect] = []
     for at in range(0, len(leases), _LEASE_VALUES):
@@ -133,7 +133,7 @@ def unpack(data: bytes) -> list[StoreEffect]:
 
 
 class Changes:
-    """The net effect of a batch: the latest change of each row."""
+    """The net effect of a batch of store changes: the latest change of each row."""
 
     def __init__(self, effects: Iterable[StoreEffect]) -> None:
         self._leases: dict[int, StoredLease] = {}
@@ -151,15 +151,15 @@ class Changes:
 
     @property
     def are_few_leases(self) -> bool:
-        """Whether one statement that inserts leases is all there is to write."""
+        """Whether the batch of store changes is only a few leases, which one SQL statement inserts."""
         return not self._others and not self._history and 0 < len(self._leases) <= ROWS_AT_ONCE
 
     def saved_leases(self) -> list[StoredLease]:
-        """Return the leases to insert."""
+        """Return the leases to insert into the lease store."""
         return list(self._leases.values())
 
     def write(self, db: sqlite3.Connection, keys: BlockKeys, to_wall: float) -> None:
-        """Apply the changes within the caller's transaction, adding ``to_wall`` to timestamps."""
+        """Apply the lease store changes within the caller's transaction, adding ``to_wall`` to timestamps."""
         for effect in self._others.values():  # first, because a deleted lease may have been saved again
             _write_row(db, effect, keys, to_wall)
         saved = self.saved_leases()
@@ -213,7 +213,7 @@ def _insert(db: sqlite3.Connection, table: str, *values: object) -> None:
 
 
 def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: float) -> None:
-    """Insert or replace up to ``ROWS_AT_ONCE`` leases with one statement."""
+    """Insert or replace up to ``ROWS_AT_ONCE`` leases with one SQL statement."""
     values: list[object] = []
     for row in rows:
         held_until = row.held_until + to_wall if row.granted_s else 0.0

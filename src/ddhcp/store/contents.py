@@ -1,4 +1,4 @@
-"""Read and validate the contents of a store at startup."""
+"""Read and validate the contents of a lease store at startup."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ _COUNTED_TABLES = ("block", "lease", "claim", "peer", "host", "replica_set", "no
 
 @dataclass(slots=True)
 class StoreContents:
-    """What the store held when it was opened.
+    """What the lease store held when it was opened.
 
     ``skipped``: the number of invalid rows. ``set_aside``: where a corrupt file was moved, if there was one.
     ``has_history``: the lease history is not empty.
@@ -93,7 +93,7 @@ class StoreContents:
     set_aside: Path | None = None
 
     def start_event(self) -> Start:
-        """Return the event that restores a node from these contents."""
+        """Return the event that restores a node from these lease store contents."""
         return Start(
             tuple(self.blocks),
             tuple(self.leases),
@@ -105,13 +105,13 @@ class StoreContents:
 
 
 def read_clock(db: sqlite3.Connection) -> tuple[str, float] | None:
-    """Return the boot id of the last writer and its offset between wall clock and boot time, if recorded."""
+    """Return the boot id of the lease store's last writer and its offset of wall clock to boot time, if recorded."""
     row: tuple[str, float] | None = db.execute(_VALID_CLOCK).fetchone()
     return row
 
 
 def read_contents(db: sqlite3.Connection, keys: BlockKeys, to_boot: float) -> StoreContents:
-    """Read all valid rows, adding ``to_boot`` to their timestamps."""
+    """Read all valid lease store rows, adding ``to_boot`` to their timestamps."""
     found = StoreContents()
     found.blocks = [StoredBlock(keys.index(key), until + to_boot) for key, until in db.execute(_VALID_BLOCKS)]
     found.leases = read_leases(db, to_boot)

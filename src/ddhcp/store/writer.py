@@ -1,4 +1,4 @@
-"""Write the store outside the event loop, so that a slow disk delays only the replies that depend on it.
+"""Write the lease store outside the event loop, so that a slow disk delays only the replies that depend on it.
 
 The writer is a process, which does not compete for the GIL. Small machines use a thread to save memory.
 """
@@ -49,7 +49,7 @@ class Result:
 
 
 class WriterEnded(OSError):
-    """The writer has exited, so nothing can be persisted any more."""
+    """The store writer has exited, so nothing can be persisted any more."""
 
 
 class Writer:
@@ -76,15 +76,15 @@ class Writer:
         self._ended = syscalls.pidfd_open(self.pid)
 
     def fileno(self) -> int:
-        """Return the descriptor to poll."""
+        """Return the descriptor to poll for the results of lease store commits."""
         return self._socket.fileno()
 
     def begin(self, handover: Handover) -> None:
-        """Assign a closed store to the writer. Raises :class:`WriterEnded`."""
+        """Assign a closed store to the lease store writer. Raises :class:`WriterEnded`."""
         self._send(marshal.dumps(handover))
 
     def write(self, rows: Iterable[StoreEffect]) -> None:
-        """Submit a batch; the previous one must have completed. Raises :class:`WriterEnded`."""
+        """Submit a batch of store changes; the previous one must have completed. Raises :class:`WriterEnded`."""
         data = pack(rows)
         if self._size > _LARGE_BATCH_BYTES:
             os.ftruncate(self._memory, 0)
@@ -99,7 +99,7 @@ class Writer:
             raise WriterEnded(str(error)) from None
 
     def results(self, wait_s: float = 0.0) -> Iterator[Result]:
-        """Yield the available results, waiting up to ``wait_s`` for the first. Raises :class:`WriterEnded`."""
+        """Yield the available commit results, waiting up to ``wait_s`` for the first. Raises :class:`WriterEnded`."""
         if wait_s > 0:
             select.select([self._socket], [], [], wait_s)
         while True:
@@ -114,7 +114,7 @@ class Writer:
             yield Result(*marshal.loads(data))
 
     def end(self, within_s: float) -> bool:
-        """Stop the writer after a final retry. On timeout, kill it and return False."""
+        """Stop the lease store writer after a final retry. On timeout, kill it and return False."""
         self._socket.close()
         os.close(self._memory)
         ended, _, _ = select.select([self._ended], [], [], within_s)
@@ -127,7 +127,7 @@ class Writer:
 
 
 class WritingThread(Writer):
-    """Writes the store in a thread instead of a child process. ``take_over`` opens the store."""
+    """Writes the lease store in a thread instead of a child process. ``take_over`` opens the store."""
 
     def __init__(self, take_over: Callable[[Handover], Writable] = SqliteStore.taken_over) -> None:
         self._take_over = take_over
@@ -143,7 +143,7 @@ class WritingThread(Writer):
             serve(sock, memory, self._take_over)
 
     def end(self, within_s: float) -> bool:
-        """Stop the thread after a final retry; return False on timeout."""
+        """Stop the lease store's writer thread after a final retry; return False on timeout."""
         self._socket.close()
         self._thread.join(within_s)
         has_ended = not self._thread.is_alive()
@@ -153,14 +153,14 @@ class WritingThread(Writer):
 
 
 def make_writer() -> Writer:
-    """Return a writer process, or a thread on a machine with one CPU or little memory."""
+    """Return a lease store writer process, or a thread on a machine with one CPU or little memory."""
     memory_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     is_small = memory_bytes < SMALL_BYTES or len(os.sched_getaffinity(0)) == 1
     return WritingThread() if is_small else Writer()
 
 
 def _run_writer(daemon: int, sock: socket.socket, memory: int) -> NoReturn:
-    """Run the forked writer. It must not return into the daemon's stack."""
+    """Run the forked writer process. It must not return into the daemon's stack."""
     status = 1
     try:
         _detach(daemon, sock.fileno(), memory)
@@ -191,17 +191,20 @@ def _detach(daemon: int, *kept: int) -> None:
 
 
 class Writable(Protocol):
-    """The part of a store that the writer uses."""
+    """The part of a lease store that its writer process or thread uses."""
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
-        """See :meth:`ddhcp.store.database.Store.commit`."""
+        """Write a batch of lease store changes durably; see :meth:`ddhcp.store.database.Store.commit`."""
 
     def disconnect(self) -> None:
-        """Close the file."""
+        """Close the database file."""
 
 
 def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writable]) -> None:
-    """Commit batches until the daemon disconnects. Failed rows are retried every second or with the next batch."""
+    """Commit lease store changes until the daemon disconnects.
+
+    Failed rows are retried every second or with the next batch.
+    """
     if not (handover := _receive(sock)):
         return
     store = take_over(marshal.loads(handover))
@@ -227,7 +230,7 @@ def _merged(failed: list[StoreEffect], batch: list[StoreEffect]) -> list[StoreEf
 
 
 def _receive(sock: socket.socket) -> bytes:
-    """Return the daemon's next message, or b"" if it has disconnected."""
+    """Return the daemon's next message to the lease store writer, or b"" if it has disconnected."""
     try:
         return sock.recv(_MAX_MESSAGE_BYTES)
     except ConnectionResetError:
@@ -235,7 +238,7 @@ def _receive(sock: socket.socket) -> bytes:
 
 
 def _commit(store: Writable, rows: list[StoreEffect]) -> tuple[str | None, bool, float]:
-    """Commit the rows; return the error, whether the store was recreated, and the duration in seconds."""
+    """Commit the lease store rows; return the error, whether the store was recreated, and the duration in seconds."""
     if not rows:
         return None, False, 0.0
     began = time.perf_counter()

@@ -51,7 +51,7 @@ Member = tuple[bytes, int, int, int]  # address, rank, state, seconds since its 
 
 @dataclass(slots=True, init=False)
 class AddressRecord:
-    """The state of one address at the sender.
+    """The lease state of one address at the sender of a replication message.
 
     ``remaining_s``: until the binding ends. ``term_s``: the client's full lease time. ``age_s``: since the binding
     began, 0 if unknown. ``granted_ago_ms``: the sender has not granted it for at least this long. ``identity`` is
@@ -84,13 +84,13 @@ class AddressRecord:
         self.identity = self.hostname = self.relay_info = b""
 
     def size(self) -> int:
-        """Return the encoded size in bytes."""
+        """Return the lease record's encoded size in bytes."""
         return _RECORD_SIZE + len(self.identity) + len(self.hostname) + len(self.relay_info)
 
 
 @dataclass(slots=True, init=False)
 class BlockSection:
-    """The replica set and some records of the block that begins at address ``first``.
+    """The replica set and some lease records of the block that begins at address ``first``.
 
     ``claim_s``: for how much longer the sender has announced the block, 0 if it does not. ``asks``: the number of a
     comparison with the sender's ``digest``; ``answers``: the number of the one that this section completes; 0 for none.
@@ -117,13 +117,13 @@ class BlockSection:
         self.records = []
 
     def head_size(self) -> int:
-        """Return the encoded size in bytes, without the records."""
+        """Return the encoded size in bytes of an address block's replication section, without its lease records."""
         return _FIELD_HEAD_SIZE + _SECTION_SIZE + _MEMBER_SIZE * len(self.members)
 
 
 @dataclass(slots=True)
 class Sync:
-    """SYNC: one segment of the ordered stream between two nodes.
+    """SYNC: one segment of the ordered lease replication stream between two nodes.
 
     ``incarnation`` is the sender's, ``addressee`` the receiver's as the sender knows it. ``number``: of this segment, 0
     if it only acknowledges. ``base``: the lowest number that the sender still retransmits. ``acknowledged``: the sender
@@ -142,7 +142,7 @@ class Sync:
 
 
 def write_block_section(section: BlockSection) -> bytes:
-    """Encode a section as the value of a field."""
+    """Encode one address block's section of a replication message as the value of a TLV field."""
     parts = [
         _SECTION.pack(
             section.first, section.epoch, section.founder, section.flags, section.claim_s, section.asks,
@@ -162,7 +162,7 @@ def write_block_section(section: BlockSection) -> bytes:
 
 
 def read_block_section(value: bytes) -> BlockSection:
-    """Decode a section. Raises :class:`DecodeError` or struct.error."""
+    """Decode one address block's section of a replication message. Raises :class:`DecodeError` or struct.error."""
     first, epoch, founder, flags, claim_s, asks, answers, digest, member_count, count = _SECTION.unpack_from(value)
     members: list[Member] = [_MEMBER.unpack_from(value, _SECTION_SIZE + n * _MEMBER_SIZE) for n in range(member_count)]
     if member_count > MAX_MEMBERS or any(member[2] > _LAST_MEMBER_STATE for member in members):

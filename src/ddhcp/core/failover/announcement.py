@@ -1,4 +1,4 @@
-"""Keep each stored block announced by one member, so that nodes outside its replica set keep off."""
+"""Keep each stored address block announced by one member, so that nodes outside its replica set keep off."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ QUIET_S: Final = 5.0  # since an unreachable member's last announcement; bounds 
 
 
 class Announcement(Component):
-    """Takes a block's claim over when this node is the first reachable member, and drops abandoned blocks."""
+    """Takes an address block's claim over when this node is the first reachable replica, and drops abandoned blocks."""
 
     def __init__(
         self, state: State, announcer: Announcer, inquirer: Inquirer, own_blocks: OwnBlocks, registry: Registry,
@@ -38,7 +38,7 @@ class Announcement(Component):
         self._taken: list[Block] = []
 
     def abandoned_at(self, replicas: ReplicaSet) -> float:
-        """Return from when this node need not store a block: no member announces it, and no lease in it runs."""
+        """Return from when this node need not store a block: no replica announces it, and no lease in it runs."""
         leases, index = self._leases, replicas.index
         block = self._table.get(index)
         if replicas.syncing_since is not None or index in self._table.ours or index in self._table.claiming:
@@ -53,13 +53,13 @@ class Announcement(Component):
         return -math.inf if leases.is_vacant(index) and not is_allocator else math.inf
 
     def drop(self, replicas: ReplicaSet) -> None:
-        """Stop storing an abandoned block."""
+        """Stop storing an abandoned address block and its leases."""
         if self._leases.is_own(replicas.index):
             self._context.effects.append(ForgetBlock(replicas.index))
         self._replica_sets.drop(replicas.index)
 
     def review(self, replicas: ReplicaSet, now: float) -> float:
-        """Announce a block if that is this node's duty. Returns when to look again."""
+        """Announce the claim on an address block if that is this node's duty. Returns when to look again."""
         context, index = self._context, replicas.index
         block = self._table.get(index)
         is_able = context.link_up and context.can_commit and not context.stopping and context.has(Remedy.GUARDIAN)
@@ -104,7 +104,7 @@ class Announcement(Component):
             context.log(logging.INFO, "block-taken-over", block=block.index, leases=leases, promised_seconds=left_s)
 
     def flush(self, now: float) -> None:
-        """Announce the blocks that were taken over, in as few packets as possible."""
+        """Announce the claims on address blocks that were taken over, in as few packets as possible."""
         if self._taken:
             taken, self._taken = self._taken, []
             self._announcer.announce(taken, now)

@@ -1,4 +1,4 @@
-"""Review a replica set whenever its members, their reachability or its claim change."""
+"""Review a replica set whenever its members, their reachability or its address block claim change."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class Supervisor(Component):
         self._reviewed_at = -math.inf
 
     def on_peer_changed(self, peer: Peer, now: float) -> None:
-        """Compare the blocks shared with a peer that failed or returned: members may have different records."""
+        """Compare lease records in the blocks shared with a peer that failed or returned, since replicas may differ."""
         if peer.partner_address:
             self._channels.to(peer, now)
         for replicas in self._replica_sets.shared_with(peer.address):
@@ -64,19 +64,19 @@ class Supervisor(Component):
         self._review_all_at = min(self._review_all_at, now + GATHER_S)
 
     def review_all(self) -> None:
-        """Have all replica sets reviewed and all zones balanced."""
+        """Schedule a failover review of all replica sets, and a rebalancing of all free addresses."""
         self._replica_sets.to_review.update((replicas.index, None) for replicas in self._replica_sets.all())
         self._balancer.reset()
 
     def resynchronise(self, now: float) -> None:
-        """Compare all blocks before allocating again, as this node has been away."""
+        """Compare all lease records with the replicas before allocating again, as this node has been away."""
         self._channels.reconnect(now)
         for replicas in self._replica_sets.all():
             self._replica_sets.resynchronise(replicas, now)
         self.review_all()
 
     def fence(self, now: float) -> None:
-        """Suspend all shared blocks after this node's registration lapsed: any member may have taken over."""
+        """Stop serving replicated blocks after this node's etcd registration lapsed: a replica may have taken over."""
         for replicas in self._replica_sets.all():
             for node in [x for x in replicas.members if x in self._context.nodes and not replicas.has_live(x)]:
                 self._replica_sets.join(replicas, node)
@@ -84,7 +84,7 @@ class Supervisor(Component):
         self.resynchronise(now)
 
     def catch_up(self, now: float) -> None:
-        """Resynchronise after a pause, in which this node may have been declared down."""
+        """Resynchronise leases after a process pause, in which this node may have been declared down."""
         if now > self._channels.deadline() + PAUSED_S:
             self.resynchronise(now)
             self._channels.run(now)
@@ -98,7 +98,7 @@ class Supervisor(Component):
         self.review_all()
 
     def finish_stop(self, now: float) -> bool:
-        """Return whether the node may stop now, and if so log which blocks other members carry on."""
+        """Return whether the node may stop now, and if so log which blocks other replica set members carry on."""
         is_idle = self._channels.is_idle() and not self._replica_sets.to_review
         if not is_idle and now < self._stop_by and self._context.has_carrier:
             return False
@@ -115,13 +115,13 @@ class Supervisor(Component):
     # --- reviews ----------------------------------------------------------------------------------
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when :meth:`run` is due to review replica sets, infinity if never."""
         if self._replica_sets.to_review:
             return self._reviewed_at
         return min(min(self._review_at.next_at(), self._compare_at), min(self._review_all_at, self._stop_by))
 
     def run(self, now: float) -> None:
-        """Queue the reviews and comparisons that are due."""
+        """Queue the replica set reviews and lease comparisons that are due."""
         sets = self._replica_sets
         while (index := self._review_at.pop(now)) is not None:
             sets.to_review[index] = None
@@ -135,7 +135,7 @@ class Supervisor(Component):
                     sets.compare(replicas)
 
     def review_queued(self, now: float) -> None:
-        """Review a bounded number of the queued blocks."""
+        """Apply the failover rules to a bounded number of the queued address blocks."""
         sets = self._replica_sets
         sets.to_review.update((index, None) for index in self._table.take_changed() if sets.get(index) is not None)
         self._reviewed_at = now
@@ -148,7 +148,7 @@ class Supervisor(Component):
         self._announcement.flush(now)
 
     def _review(self, replicas: ReplicaSet, now: float) -> float:
-        """Apply all rules to one block. Returns when to review it again."""
+        """Apply all failover rules to one address block. Returns when to review it again."""
         due = [self._selector.remove_down(replicas, now), self._finish_sync(replicas, now)]
         abandoned_at = self._announcement.abandoned_at(replicas)
         if abandoned_at <= now:

@@ -1,4 +1,4 @@
-"""Decide when this node may allocate in a block, and take over the free addresses of members that are down."""
+"""Decide when this node may allocate in a block, and take over the free addresses of replicas that are down."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Takeover(Component):
         self._publisher = publisher
 
     def activate(self, replicas: ReplicaSet, now: float) -> float:
-        """Complete this node's joining once it has all records. Returns when to look again."""
+        """Make this node an active member of a replica set once it has all records. Returns when to look again."""
         if replicas.has_active(SELF) or replicas.uncompared:
             return math.inf
         has_source = any(replicas.has_active(peer.address) for peer in replicas.peers)
@@ -51,14 +51,17 @@ class Takeover(Component):
         return math.inf
 
     def allocates_from(self, replicas: ReplicaSet, node: bytes = SELF) -> float:
-        """Return from when a member may allocate its free addresses; infinity while it lacks records."""
+        """Return from when a replica set member may allocate its free addresses; infinity while it lacks records."""
         if not replicas.has_active(node) or replicas.syncing_since is not None:
             return math.inf
         lost_at = replicas.members[node].lost_at
         return -math.inf if lost_at is None else lost_at + self._times.lead_s(replicas.index)
 
     def inherit(self, replicas: ReplicaSet, now: float) -> float:
-        """Take the free addresses of former members if this node is the senior one. Returns when to look again."""
+        """Take the free addresses of former replica set members if this node is the oldest.
+
+        Returns when to look again.
+        """
         sets, index = self._replica_sets, replicas.index
         former = [node for node in self._leases.allocators(index) if not replicas.has_live(node)]
         if not former or not replicas.epoch or replicas.uncompared:

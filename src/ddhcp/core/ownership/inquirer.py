@@ -1,4 +1,4 @@
-"""Claim blocks: obtain the keepers' consent, then multicast three inquiries to which any node may object."""
+"""Claim blocks: obtain the arbitrating nodes' consent, then multicast three inquiries to which any node may object."""
 
 from __future__ import annotations
 
@@ -28,7 +28,10 @@ UNSPACED_GAP_S: Final = 0.001  # as classic nodes send them
 
 
 class Inquirer(Component):
-    """Takes blocks through the CLAIMING state. ``supply`` is that of zone 0; those of subnets are created on demand."""
+    """Claims address blocks by asking peers for consent and objections.
+
+    ``supply`` is that of zone 0; those of subnets are created on demand.
+    """
 
     def __init__(
         self,
@@ -54,7 +57,7 @@ class Inquirer(Component):
         self._is_pool_full = False
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due while the link works, infinity if never."""
+        """Return when :meth:`run` is due to advance address block claims while the link works, infinity if never."""
         retry_at = self._retries.next_at()
         return retry_at if self._registry.is_used else min(self._next_at, retry_at)
 
@@ -64,17 +67,17 @@ class Inquirer(Component):
         return self._context.link_up and not self._context.stopping and not self._learning.is_running
 
     def want(self, index: int, now: float) -> None:
-        """Begin claiming block ``index``, which a client needs, if it is free."""
+        """Begin claiming address block ``index``, which a client needs, if it is free."""
         if self._may_claim() and self._table.state(index) is BlockState.FREE:
             self._claim_free([index], now)
 
     def want_if_available(self, index: int, now: float) -> None:
-        """Begin claiming a free block if its keepers are likely to consent."""
+        """Begin claiming a free address block if its arbitrating nodes are likely to consent."""
         if len(self._table.claiming) < MAX_CLAIMING and self._keepers.may_choose(index, now):
             self.want(index, now)
 
     def ensure_supply(self, now: float, zone: int = 0) -> None:
-        """Begin claiming if a zone's free addresses do not cover the spares, the waiting clients and the forecast."""
+        """Claim blocks if an address range group has too few free addresses for spares and expected clients."""
         waiting = self._demand.in_zone(zone)
         has_clients = zone > 0 or (self._context.config.serves_clients and (self._demand.is_at_home or waiting > 0))
         if not has_clients or not self._may_claim():
@@ -117,7 +120,7 @@ class Inquirer(Component):
         self._context.log(logging.WARNING, "pool-full", pool=pool, waiting=waiting, advice=advice)
 
     def left_s(self, now: float) -> float:
-        """Return the time until the next claim completes if nobody objects, infinity if none is under way."""
+        """Return the time until the next block claim completes if nobody objects, infinity if none is under way."""
         return min(
             (
                 block.next_inquiry_at - now + (INQUIRIES - block.claim_count) * block.inquiry_gap_s
@@ -147,7 +150,7 @@ class Inquirer(Component):
                     self._next_at = min(self._next_at, block.next_inquiry_at)
 
     def begin(self, blocks: Iterable[Block], now: float, gap_s: float = math.inf, *, were_free: bool = False) -> None:
-        """Schedule the inquiries for blocks that have entered CLAIMING, at most ``gap_s`` apart."""
+        """Schedule the requests for objections to new address block claims, at most ``gap_s`` apart."""
         is_spaced = self._context.has(Remedy.SPACED_INQUIRIES)
         for block in blocks:
             block.was_free = were_free
@@ -164,7 +167,7 @@ class Inquirer(Component):
         self._registry.ask_soon(now)
 
     def restart(self, now: float) -> None:
-        """Restart all claims at that instant, because inquiries or objections may have been lost."""
+        """Restart all block claims at that instant, because claim inquiries or objections may have been lost."""
         self._not_before = now
         for block in self._table.claiming.values():
             self._begin(block, now)
@@ -172,13 +175,13 @@ class Inquirer(Component):
     # --- progress -----------------------------------------------------------------------------------
 
     def on_consent(self, block: Block, peer: Peer, now: float) -> None:
-        """Record a keeper's consent; after the last one the inquiries begin at once."""
+        """Record an arbitrating peer's consent to a block claim; after the last, ask all peers for objections."""
         block.consents |= {peer.address}
         if not block.claim_count and self._keepers.have_consented(block, now):
             block.next_inquiry_at = self._next_at = now
 
     def run(self, now: float) -> list[Block]:
-        """Send the due inquiries and requests for consent. Returns the blocks whose claim is complete."""
+        """Send the due requests for objections and consent. Returns the blocks whose claim is complete."""
         while (zone := self._retries.pop(now)) is not None:
             if zone < self._leases.plan.zone_count:
                 self.ensure_supply(now, zone)
@@ -212,7 +215,10 @@ class Inquirer(Component):
         return is_spaced and block.claim_count > 0 and is_late
 
     def _ask_for_consent(self, blocks: list[Block], now: float) -> None:
-        """Request missing consents, and abandon overdue claims, except of forfeited blocks: those have clients."""
+        """Request missing consents to block claims, and abandon overdue claims unless the block was this node's.
+
+        Such forfeited blocks have clients.
+        """
         asked: list[Block] = []
         for block in blocks:
             is_late = now - block.claimed_since >= CONSENT_WITHIN_S
@@ -228,7 +234,7 @@ class Inquirer(Component):
             self._supplies[0].note_in_vain(now)
 
     def _inquire(self, blocks: list[Block], now: float) -> None:
-        """Multicast the next inquiry for these blocks, in as many packets as they need."""
+        """Multicast the next request for objections to claiming these blocks, in as many packets as needed."""
         for block in blocks:
             block.claim_count += 1
             block.next_inquiry_at = now + block.inquiry_gap_s

@@ -1,4 +1,4 @@
-"""Turn replica sets and lease records into the sections of SYNC segments."""
+"""Turn replica sets and lease records into the sections of lease replication (SYNC) segments."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ def _whole(seconds: float) -> int:
 
 
 class Encoder(Component):
-    """Reads the tables; instants become durations, and this node gets its address."""
+    """Encodes lease records for replication: times become durations, and this node is named by its address."""
 
     def next_segment(self, channel: Channel, now: float) -> list[BlockSection]:
-        """Take as many pending updates from a channel as fit into one datagram."""
+        """Take as many pending updates from a replication channel as fit into one datagram."""
         sections: list[BlockSection] = []
         room = MAX_EXTENSION_TARGET
         while channel.updates:
@@ -71,7 +71,7 @@ class Encoder(Component):
         return section
 
     def _fill(self, section: BlockSection, update: Update, to: bytes, room: int, now: float, *, is_first: bool) -> int:
-        """Move records into a section, and return the room left. A segment takes at least one."""
+        """Move lease records into a replication message, and return the bytes left. A message takes at least one."""
         for address in list(update.addresses):
             record = self._record(address, to, now)
             room -= record.size()
@@ -113,7 +113,7 @@ class Encoder(Component):
         return record
 
     def digest(self, index: int) -> int:
-        """Return a checksum of a block's records. It leaves out expiry times, which differ from node to node."""
+        """Return a checksum of a block's lease records. It leaves out expiry times, which differ from node to node."""
         leases, parts = self._leases, []
         for address in leases.recorded(index):
             lease = leases.binding(address)

@@ -1,4 +1,4 @@
-"""Merge another member's record of an address into the lease table.
+"""Merge another replica set member's record of an address into the lease table.
 
 Replication, the return of an empty or stale disk, and the end of a partition are all this one operation: the higher
 generation wins, and within one the later expiry.
@@ -22,7 +22,7 @@ ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from
 
 
 class RecordMerger(Component):
-    """Applies received records."""
+    """Merges lease records received from replicas into the lease table."""
 
     def __init__(self, state: State, publisher: Publisher, agreement: Agreement) -> None:
         super().__init__(state)
@@ -30,7 +30,7 @@ class RecordMerger(Component):
         self._agreement = agreement
 
     def merge(self, record: AddressRecord, sender: bytes, now: float) -> bool:
-        """Merge a record. Returns whether the sender needs this node's record in return."""
+        """Merge a replica's lease record. Returns whether the sender needs this node's record in return."""
         if record.generation == MAX_UINT32:  # nothing could supersede it, so members would argue forever
             self._context.count("swarm.drop.replica-refused")
             return False
@@ -66,7 +66,7 @@ class RecordMerger(Component):
         return bool(record.flags & wire.PROPOSES_END)
 
     def _compare(self, record: AddressRecord, ours: Lease | None) -> int:
-        """Return a positive number if ``record`` is newer than this node's, a negative one if it is older."""
+        """Return a positive number if a peer's lease ``record`` is newer than this node's, negative if older."""
         difference = record.generation - self._leases.generation(record.address)
         if difference or not record.generation:
             return difference
@@ -99,7 +99,7 @@ class RecordMerger(Component):
         return record.allocator if peer is None else peer.address  # one object for all its addresses
 
     def _adopt(self, record: AddressRecord, ours: Lease | None, sender: bytes, now: float) -> None:
-        """Replace this node's record by a newer one."""
+        """Replace this node's lease record by a peer's newer one."""
         is_same_client = ours is not None and belongs(ours, record.identity, record.chaddr)
         if ours is not None and (not is_same_client or record.state in (wire.RECORD_FREE, wire.RECORD_DECLINED)):
             self._publisher.report_end(ours)
@@ -129,7 +129,7 @@ class RecordMerger(Component):
             self._context.internal_events.append(AddressesFree())
 
     def _adopt_binding(self, record: AddressRecord, same: Lease | None, sender: bytes, now: float) -> None:
-        """Enter a binding. ``same``: this node's older one for the same client."""
+        """Store a binding received from a replica. ``same``: this node's older one for the same client."""
         was_running = same is not None and same.state is LEASED
         state = LEASED if record.state == wire.RECORD_LEASED or was_running else KEPT
         if record.state == wire.RECORD_DECLINED:
@@ -154,7 +154,7 @@ class RecordMerger(Component):
             self._leases.extend_quarantine(record.address, expires_at)
 
     def _on_renewed(self, lease: Lease, record: AddressRecord, sender: bytes, now: float) -> None:
-        """Take the expiry of a lease that runs at the sender."""
+        """Update a lease's expiry from a replica at which it is active."""
         expires_at, was_running = now + record.remaining_s, lease.state is LEASED
         granted_at = now - record.granted_ago_ms / 1000
         if lease.released_at is not None and granted_at <= lease.released_at:

@@ -1,4 +1,4 @@
-"""Apply the sections of SYNC segments: join or merge the replica set, merge its records, answer comparisons."""
+"""Apply replication messages (SYNC): join or merge the replica set, merge leases, answer comparisons."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ MAX_LEFT: Final = 4096  # replica sets that this node remembers having left
 
 
 class SyncReceiver(Component):
-    """The receiving side of replication."""
+    """The receiving side of lease replication."""
 
     def __init__(
         self,
@@ -43,7 +43,7 @@ class SyncReceiver(Component):
         self.capacity = MAX_STORED_ADDRESSES
 
     def on_sync(self, message: Sync, peer: Peer, now: float) -> None:
-        """Handle a segment from a peer."""
+        """Handle a lease replication message (SYNC) from a peer."""
         for section in self._channels.receive(message, peer, now):
             index = self._context.pool.index_of(section.first)
             if section.flags & wire.IS_GONE:
@@ -58,7 +58,7 @@ class SyncReceiver(Component):
                 self._channels.update(peer, index, now)  # it learns that it is down, and rejoins
 
     def _on_gone(self, index: int, epoch: int, peer: Peer, now: float) -> None:
-        """Handle a member that has left, refuses to join, or has given the block up."""
+        """Handle a replica set member that has left, refuses to join, or has given the address block up."""
         replicas = self._replica_sets.get(index)
         if replicas is None or replicas.epoch != epoch or not replicas.has_live(peer.address):
             return
@@ -72,7 +72,7 @@ class SyncReceiver(Component):
         return self._leases.is_own(index) or not self._leases.is_vacant(index)
 
     def _merge_set(self, index: int, section: BlockSection, peer: Peer, now: float) -> ReplicaSet | None:
-        """Merge the replica set of a section. Returns None if this node does not store that block."""
+        """Merge the replica set in a replication message. Returns None if this node does not store that block."""
         sets, replicas = self._replica_sets, self._replica_sets.get(index)
         is_needed_there = bool(section.claim_s or section.flags & wire.IS_USED)
         if replicas is not None and replicas.epoch != section.epoch:
@@ -99,7 +99,7 @@ class SyncReceiver(Component):
         return replicas
 
     def _join(self, index: int, section: BlockSection, now: float, *, is_needed: bool) -> ReplicaSet | None:
-        """Begin to store a block."""
+        """Begin to store an address block's leases as a replica."""
         sets, pool = self._replica_sets, self._context.pool
         members = tuple(self._member(member, now) for member in section.members)
         own = next((member for member in members if member.node == SELF), None)
@@ -121,7 +121,7 @@ class SyncReceiver(Component):
         return replicas
 
     def _news(self, replicas: ReplicaSet, section: BlockSection, now: float) -> list[StoredMember]:
-        """Return the members of a section that may differ from this node's, without those that it has pruned."""
+        """Return the received replica set members that may differ from this node's, except those it has pruned."""
         found = []
         for member in section.members:
             address, rank, state, lost_s = member

@@ -67,7 +67,7 @@ class ExpiryQueue:
         return None
 
     def next_at(self) -> float | None:
-        """Return a lower bound for the next expiry, or None if the queue is empty."""
+        """Return a lower bound for the next expiry of a binding, or None if the queue is empty."""
         at = self._ends[0][0] if self._ends else math.inf
         if self._later_from and self._later_from[0][0] < at:
             at = self._later_from[0][0]

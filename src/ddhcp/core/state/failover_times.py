@@ -18,14 +18,14 @@ def with_margin_s(lease_s: float) -> float:
 
 
 class FailoverTimes:
-    """Computes the lease and lead times that apply to a block, in seconds."""
+    """Computes the lease times and lead times (MCLT) that apply to an address block, in seconds."""
 
     def __init__(self, context: Context, leases: LeaseTable) -> None:
         self._context = context
         self._leases = leases
 
     def lease_s(self, index: int) -> int:
-        """Return the default lease time in a block."""
+        """Return the default lease time in an address block."""
         plan, default_s = self._leases.plan, self._context.lease_time_s
         longest_s = 0
         for zone in plan.zones_in(index):
@@ -46,5 +46,5 @@ class FailoverTimes:
         )
 
     def lead_s(self, index: int) -> float:
-        """Return how long a lease can last that no other member has stored."""
+        """Return how long a lease can last that no other replica set member has stored."""
         return with_margin_s(min(self._context.config.lead_time_s, self.longest_s(index)))

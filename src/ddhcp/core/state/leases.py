@@ -36,7 +36,9 @@ SHORTEST_GRANT_S: Final = 10  # a shorter lease would keep the client renewing c
 
 
 class LeaseTable(FreeAddresses):
-    """Bindings by address, and by zone and client. Operations take constant time, but for the expiry heap.
+    """Bindings by address, and by zone (group of address ranges) and client.
+
+    Operations take constant time, but for the expiry heap.
 
     ``leased_count``: leases in the blocks that this node announces; ``replica_count``: in the others.
     """
@@ -61,7 +63,10 @@ class LeaseTable(FreeAddresses):
             yield from block.leases()
 
     def replan(self, plan: AddressPlan) -> bool:
-        """Apply a changed plan without ending a binding. Returns whether zones changed, which rebuilds all indices."""
+        """Apply a changed address plan without ending a binding.
+
+        Returns whether address ranges changed, which rebuilds all indices.
+        """
         changed_reservations = plan.changed_reservations(self.plan)
         if changed_reservations is not None:
             blocks = [self._blocks[x] for x in set(map(self._pool.index_of, changed_reservations)) if x in self._blocks]
@@ -95,7 +100,7 @@ class LeaseTable(FreeAddresses):
     # --- blocks ---------------------------------------------------------------------------------
 
     def add_block(self, index: int, founder: bytes) -> None:
-        """Begin to store a block, with all addresses free at ``founder``."""
+        """Begin to store a block, with all addresses free and assignable by the node ``founder``."""
         block = self._blocks[index] = BlockLeases(
             index, self._pool.first_address(index), self._pool.block_size, founder
         )
@@ -105,7 +110,7 @@ class LeaseTable(FreeAddresses):
             self._file_block(block)
 
     def drop_block(self, index: int) -> list[int]:
-        """Forget a block. Returns the addresses that had a record."""
+        """Forget an address block. Returns the addresses that had a record."""
         block = self._blocks[index]
         for lease in block.leases():
             self.forget(lease)
@@ -116,7 +121,7 @@ class LeaseTable(FreeAddresses):
         return block.recorded()
 
     def set_own(self, index: int, is_own: bool) -> None:
-        """Record whether this node announces a block."""
+        """Record whether this node announces an address block."""
         block = self._blocks[index]
         (self.own_indices if block.is_own else self.replica_indices).remove(index)
         (self.own_indices if is_own else self.replica_indices).add(index)
@@ -125,42 +130,42 @@ class LeaseTable(FreeAddresses):
         self._tally_block(block, 1)
 
     def set_founder(self, index: int, founder: bytes) -> None:
-        """Make ``founder`` the allocator of the addresses without a record."""
+        """Let the node ``founder`` assign those addresses of a block that have no lease record."""
         for address in self._blocks[index].addresses():
             if not self.generation(address):
                 self.set_version(address, 0, founder)
 
     def has_block(self, index: int) -> bool:
-        """Return whether this node stores a block."""
+        """Return whether this node stores an address block."""
         return index in self._blocks
 
     def is_own(self, index: int) -> bool:
-        """Return whether this node announces a block, or is reclaiming it."""
+        """Return whether this node announces an address block, or is reclaiming it."""
         return index in self.own_indices
 
     def in_block(self, index: int) -> list[Lease]:
-        """Return the latest bindings of a block, of any state."""
+        """Return the latest bindings of an address block, of any state."""
         block = self._blocks.get(index)
         return block.leases() if block is not None else []
 
     def recorded(self, index: int) -> list[int]:
-        """Return the addresses of a stored block that have a record."""
+        """Return the addresses of a stored block that have a lease record."""
         return self._blocks[index].recorded()
 
     def used_in_zone(self, zone: int) -> int:
-        """Return how many dynamic addresses of a zone are bound in the stored blocks."""
+        """Return how many dynamic addresses of a zone (group of address ranges) are bound in the stored blocks."""
         return self._subnets[zone].used
 
     def own_in_zone(self, zone: int) -> int:
-        """Return how many dynamic addresses of a zone are bound in the blocks that this node announces."""
+        """Return how many dynamic addresses of a range group are bound in the blocks that this node announces."""
         return self._subnets[zone].own
 
     def allocated_in_zone(self, zone: int) -> int:
-        """Return how many free addresses of a zone this node has offered or bound since the zones last changed."""
+        """Return how many free addresses of a range group this node has offered or bound since the ranges changed."""
         return self._subnets[zone].allocated
 
     def offered_in_zone(self, zone: int) -> int:
-        """Return how many addresses of a zone this node has offered."""
+        """Return how many addresses of a zone (group of address ranges) this node has offered."""
         return len(self._subnets[zone].offers)
 
     def usage(self, index: int) -> tuple[int, int]:
@@ -169,16 +174,16 @@ class LeaseTable(FreeAddresses):
         return block.offered, block.leased
 
     def is_unused(self, index: int) -> bool:
-        """Return whether a stored block has neither offers nor bindings."""
+        """Return whether a stored address block has neither offers nor bindings."""
         return not self._blocks[index].taken
 
     def has_bindings(self, index: int) -> bool:
-        """Return whether a stored block has leased, kept or declined addresses."""
+        """Return whether a stored block has leased, ended but not yet freed, or declined addresses."""
         block = self._blocks[index]
         return block.taken > block.offered
 
     def is_vacant(self, index: int) -> bool:
-        """Return whether all addresses of a stored block are free at one node."""
+        """Return whether all addresses of a stored block are free, and assignable by the same node."""
         return self.is_unused(index) and len(self.allocators(index)) == 1
 
     # --- lookup ---------------------------------------------------------------------------------
@@ -189,17 +194,20 @@ class LeaseTable(FreeAddresses):
         return None if block is None else block.bindings[address - block.first]
 
     def binding(self, address: int) -> Lease | None:
-        """Return the binding of an address if it is leased, kept or declined. To other nodes an offered one is free."""
+        """Return the binding of an address if it is leased, ended but not yet freed, or declined.
+
+        To other nodes an offered one is free.
+        """
         lease = self.at(address)
         return lease if lease is not None and lease.state is not OFFERED and is_taken(lease.state) else None
 
     def generation(self, address: int) -> int:
-        """Return the generation of an address in a stored block, 0 if it has no record."""
+        """Return the lease record version of an address in a stored block, 0 if it has no record."""
         block = self._block_at(address)
         return block.generations[address - block.first]
 
     def row(self, address: int) -> StoredLease:
-        """Return the record of an address as the store keeps it."""
+        """Return the lease record of an address as the store keeps it."""
         block = self._block_at(address)
         offset = address - block.first
         lease, generation, allocator = block.bindings[offset], block.generations[offset], block.allocators[offset]
@@ -213,7 +221,7 @@ class LeaseTable(FreeAddresses):
         block.bindings[address - block.first] = lease
 
     def of(self, identity: bytes, chaddr: bytes) -> Lease | None:
-        """Return a client's binding in any zone, preferring a current lease."""
+        """Return a client's binding in any zone (group of address ranges), preferring a current lease."""
         found = self.all_of(identity, chaddr)
         return next((lease for lease in found if lease.state in HELD), found[0] if found else None)
 
@@ -236,7 +244,7 @@ class LeaseTable(FreeAddresses):
         return self._subnets[zone].clients.of(identity, chaddr)
 
     def other_binding(self, address: int, identity: bytes) -> Lease | None:
-        """Return a client's other binding in the zone of ``address``, preferring leases to offers."""
+        """Return a client's other binding in the address range group of ``address``, preferring leases to offers."""
         return self._subnet_at(address).clients.other_binding(address, identity)
 
     @staticmethod
@@ -256,7 +264,7 @@ class LeaseTable(FreeAddresses):
         return lease.chaddr == chaddr or reservation.lists(lease.identity, lease.chaddr)
 
     def has_other_lease(self, address: int, identity: bytes, chaddr: bytes) -> bool:
-        """Return whether a client already leases a different address in the zone of ``address``."""
+        """Return whether a client already leases a different address in the address range group of ``address``."""
         other = self._subnet_at(address).clients.of(identity, chaddr)
         return other is not None and other.state is LEASED and other.address != address
 
@@ -296,7 +304,7 @@ class LeaseTable(FreeAddresses):
         return None
 
     def taken_by(self, chaddr: bytes, zone: int = 0) -> int:
-        """Return how many addresses of a subnet are offered to, leased to or kept for this hardware address."""
+        """Return how many addresses of a subnet are offered to, leased to or retained for this hardware address."""
         return self._subnets[zone].clients.count(chaddr)
 
     def has_served(self, chaddr: bytes, zone: int) -> bool:
@@ -314,7 +322,7 @@ class LeaseTable(FreeAddresses):
         self._subnet_at(lease.address).clients.bound(lease)
 
     def oldest_quarantined(self, zone: int, now: float) -> Lease | None:
-        """Return the oldest quarantined binding of a zone that may be probed again."""
+        """Return the oldest quarantined binding of a zone (group of address ranges) that may be probed again."""
         address = self._subnets[zone].oldest_quarantined(now)
         return self.at(address) if address is not None else None
 
@@ -365,7 +373,7 @@ class LeaseTable(FreeAddresses):
         return lease
 
     def set_version(self, address: int, generation: int, allocator: bytes) -> None:
-        """Set the generation and the allocator of an address."""
+        """Set the version of an address's lease record, and the node that may assign the address."""
         block = self._block_at(address)
         offset = address - block.first
         block.generations[offset] = min(generation, MAX_UINT32)
@@ -379,7 +387,7 @@ class LeaseTable(FreeAddresses):
         self._is_restoring = True
 
     def restore(self, index: int, rows: list[StoredLease], leases: list[Lease]) -> None:
-        """Load the stored rows of a block and their bindings, at a fraction of the cost of :meth:`bind`."""
+        """Load the stored rows of an address block and their bindings, at a fraction of the cost of :meth:`bind`."""
         block = self._blocks[index]
         for row in rows:
             block.generations[row.address - block.first] = row.generation or 1  # older stores have none
@@ -410,7 +418,7 @@ class LeaseTable(FreeAddresses):
             self._file_block(block)
 
     def remember(self, former: Lease) -> None:
-        """Enter the last client of a free address."""
+        """Record the last client of a free address."""
         self._put(former.address, former)
         self._subnet_at(former.address).clients.restored(former)
 
@@ -421,7 +429,7 @@ class LeaseTable(FreeAddresses):
         lease.has_agreed = lease.is_pending = False
 
     def keep(self, lease: Lease, until: float) -> None:
-        """Move a lease to the KEPT state; its client may use the address up to ``until``."""
+        """Mark a lease as ended but not yet freed (KEPT); its client may use the address up to ``until``."""
         self._count(lease, lease.state, KEPT)
         lease.state, lease.expires_at = KEPT, until
         self._expiries.add(lease)
@@ -433,7 +441,7 @@ class LeaseTable(FreeAddresses):
             self._expiries.add(lease)
 
     def close_proposals(self, index: int) -> None:
-        """Discard the agreements collected in a block."""
+        """Discard the replicas' collected agreements to end bindings in an address block."""
         for lease in self.in_block(index):
             lease.agreed_by = None
 
@@ -452,7 +460,7 @@ class LeaseTable(FreeAddresses):
         return self._expiries.next_at()
 
     def _count(self, lease: Lease, old: LeaseState | None, new: LeaseState | None) -> None:
-        """Update the counters and indices for a change of state."""
+        """Update the lease table's counters and indices for a binding's change of state."""
         if old is new:
             return
         address = lease.address

@@ -1,4 +1,4 @@
-"""Replica sets: which nodes store the leases of each block."""
+"""Replica sets: which nodes store the leases of each address block."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _MAX_ROUND: Final = 0xFFFF
 
 
 class ReplicaSet:
-    """The members of one block, and how far this node is synchronised with them.
+    """The nodes that store one address block's leases, and how far this node is synchronised with them.
 
     ``peers``: the other members that are not down. ``lost_at``: the latest instant at which a member was declared down
     or lost its disk. ``uncompared``: the peers that have not completed comparison ``round``. ``syncing_since``: since
@@ -58,12 +58,12 @@ class ReplicaSet:
         self.is_staffed = self.is_fenced = False
 
     def has_live(self, node: bytes) -> bool:
-        """Return whether ``node`` is a member that is not down."""
+        """Return whether ``node`` is a replica set member that is not down."""
         member = self.members.get(node)
         return member is not None and member.state != DOWN
 
     def has_active(self, node: bytes) -> bool:
-        """Return whether ``node`` is a member that has all records."""
+        """Return whether ``node`` is a replica set member that has all lease records."""
         member = self.members.get(node)
         return member is not None and member.state == ACTIVE
 
@@ -79,19 +79,19 @@ class ReplicaSet:
         return [x for x in self.members.values() if x.state == DOWN and not x.is_covered]
 
     def is_settling(self, now: float) -> bool:
-        """Return whether clients should wait a moment for the first comparison."""
+        """Return whether clients should wait a moment for the first comparison of lease records with replicas."""
         return self.syncing_since is not None and now < self.syncing_since + SYNC_WAIT_S
 
     def is_connected(self) -> bool:
-        """Return whether all live members are reachable and have been compared with."""
+        """Return whether all live replica set members are reachable and have compared leases with this node."""
         return not self.uncompared and not any(peer.is_unreachable for peer in self.peers)
 
     def current_peers(self) -> list[Peer]:
-        """Return the members that are reachable and have been compared with."""
+        """Return the replica set members that are reachable and have compared leases with this node."""
         return [peer for peer in self.peers if not peer.is_unreachable and peer.address not in self.uncompared]
 
     def stored(self) -> StoredReplicaSet:
-        """Return the durable part."""
+        """Return the part of the replica set that is persisted."""
         return StoredReplicaSet(self.index, self.epoch, self.founder, tuple(self.members.values()))
 
 
@@ -113,45 +113,45 @@ class ReplicaSets:
         self.to_review: dict[int, None] = {}
 
     def get(self, index: int) -> ReplicaSet | None:
-        """Return the set of block ``index``, None if this node does not store the block."""
+        """Return the replica set of address block ``index``, None if this node does not store the block."""
         return self._sets.get(index)
 
     def at(self, address: int) -> ReplicaSet:
-        """Return the set of an address in a stored block."""
+        """Return the replica set of an address in a stored block."""
         return self._sets[self._context.pool.index_of(address)]
 
     def all(self) -> Collection[ReplicaSet]:
-        """Return all sets."""
+        """Return all replica sets."""
         return self._sets.values()
 
     def shared_with(self, node: bytes) -> Collection[ReplicaSet]:
-        """Return the sets in which ``node`` is a live member."""
+        """Return the replica sets in which ``node`` is a live member."""
         shared = self._by_peer.get(node)
         return () if shared is None else shared.values()
 
     def is_shared(self, index: int) -> bool:
-        """Return whether another node stores block ``index`` with this one."""
+        """Return whether another node stores address block ``index`` with this one."""
         found = self._sets.get(index)
         return found is not None and bool(found.peers)
 
     def seniority(self, replicas: ReplicaSet, node: bytes) -> tuple[int, bytes]:
-        """Return the sort key of a member by the order of joining."""
+        """Return the sort key of a replica set member by the order of joining."""
         return replicas.members[node].rank, node or self._context.address
 
     def precedes(self, replicas: ReplicaSet, node: bytes) -> bool:
-        """Return whether member ``node`` rather than this one announces the block: the founder, else the senior."""
+        """Return whether replica ``node`` outranks this one as a block's owner: the first claimant, else the oldest."""
         if replicas.founder in (node, SELF):
             return replicas.founder == node
         return self.seniority(replicas, node) < self.seniority(replicas, SELF)
 
     def is_leader(self, replicas: ReplicaSet) -> bool:
-        """Return whether no reachable member precedes this node."""
+        """Return whether no reachable replica set member outranks this node as the address block's owner."""
         return not any(not peer.is_unreachable and self.precedes(replicas, peer.address) for peer in replicas.peers)
 
     # --- creation and removal ---------------------------------------------------------------------
 
     def open(self, stored: StoredReplicaSet) -> ReplicaSet:
-        """Begin to hold a block in memory."""
+        """Begin to keep an address block's replica set and leases in memory."""
         replicas = self._sets[stored.index] = ReplicaSet(stored.index, stored.epoch, stored.founder)
         replicas.members = {member.node: member for member in stored.members}
         self._leases.add_block(stored.index, stored.founder)
@@ -159,13 +159,13 @@ class ReplicaSets:
         return replicas
 
     def create(self, index: int) -> ReplicaSet:
-        """Create a set without a founder, in which nobody allocates."""
+        """Create the replica set of an unclaimed block, in which no node assigns free addresses."""
         replicas = self.open(StoredReplicaSet(index, 0, NOBODY, (StoredMember(SELF, 0, ACTIVE),)))
         self.save(replicas)
         return replicas
 
     def found(self, index: int) -> None:
-        """Make this node the founder of a block that it has claimed, unless the block has one."""
+        """Make this node the founder (first claimant) of a block that it has claimed, unless the block has one."""
         replicas = self._sets.get(index)
         if replicas is not None and replicas.epoch:
             return
@@ -177,13 +177,13 @@ class ReplicaSets:
             self.refound(replicas, epoch, SELF)
 
     def refound(self, replicas: ReplicaSet, epoch: int, founder: bytes) -> None:
-        """Give a set another founder, which allocates the addresses without a record."""
+        """Change a replica set's founder, the node that assigns the addresses without a lease record."""
         replicas.epoch, replicas.founder = epoch, founder
         self._leases.set_founder(replicas.index, founder)
         self.save(replicas)
 
     def drop(self, index: int) -> None:
-        """Remove a block and its records from memory and from the store."""
+        """Remove an address block and its lease records from memory and from the store."""
         replicas = self._sets.pop(index)
         replicas.members.clear()
         self._index(replicas)
@@ -193,23 +193,23 @@ class ReplicaSets:
     # --- membership -------------------------------------------------------------------------------
 
     def join(self, replicas: ReplicaSet, node: bytes, lost_at: float | None = None) -> None:
-        """Add ``node``, or admit it again, as the most junior member."""
+        """Add or readmit ``node`` to a replica set as its newest member."""
         if lost_at is not None:
             self.note_intact(replicas, node, False)
         rank = min(MAX_UINT32, 1 + max(member.rank for member in replicas.members.values()))
         self.update(replicas, StoredMember(node, rank, JOINING, lost_at))
 
     def set_state(self, replicas: ReplicaSet, node: bytes, state: int, lost_at: float | None = None) -> None:
-        """Advance a member to ACTIVE or DOWN."""
+        """Advance a replica set member to ACTIVE or DOWN."""
         self.update(replicas, StoredMember(node, replicas.members[node].rank, state, lost_at))
 
     def update(self, replicas: ReplicaSet, member: StoredMember) -> None:
-        """Merge an entry made by this node, and have it sent to the other members."""
+        """Merge this node's change of a member into a replica set, and have it sent to the other members."""
         self.merge(replicas, (member,), 0.0)
         self.to_send[replicas.index] = None
 
     def merge(self, replicas: ReplicaSet, members: Iterable[StoredMember], delay_s: float = 2 * TRANSIT_S) -> None:
-        """Merge entries into a set. Any change but a member's activation begins a comparison.
+        """Merge member entries into a replica set. Any change but an activation begins a comparison of leases.
 
         Instants of loss that differ by less than ``delay_s`` are the same: they would grow with every transmission.
         """
@@ -230,7 +230,7 @@ class ReplicaSets:
             self.compare(replicas)
 
     def note_intact(self, replicas: ReplicaSet, node: bytes, is_intact: bool) -> None:
-        """Record whether a member rejoins with all its records."""
+        """Record whether a replica set member rejoins with all its lease records."""
         replicas.intact = tuple(x for x in replicas.intact if x != node) + (node,) * is_intact
 
     def cover(self, replicas: ReplicaSet) -> None:
@@ -242,12 +242,12 @@ class ReplicaSets:
             self.save(replicas)
 
     def note_contender(self, replicas: ReplicaSet, node: bytes) -> None:
-        """Record that a non-member announces a block that this node announces."""
+        """Record that a node outside the replica set claims an address block that this node claims."""
         replicas.contender = node
         self.to_review[replicas.index] = None
 
     def prune(self, replicas: ReplicaSet, before: float) -> None:
-        """Forget the members that were declared down before that instant."""
+        """Forget the replica set members that were declared down before that instant."""
         old = [x.node for x in replicas.members.values() if x.state == DOWN and _lost_at(x) < before]
         for node in old:
             del replicas.members[node]
@@ -255,7 +255,7 @@ class ReplicaSets:
             self.save(replicas)
 
     def save(self, replicas: ReplicaSet) -> None:
-        """Persist a changed set."""
+        """Persist a changed replica set."""
         self._index(replicas)
         self._context.effects.append(SaveReplicaSet(replicas.stored()))
 
@@ -274,20 +274,20 @@ class ReplicaSets:
     # --- comparison -------------------------------------------------------------------------------
 
     def compare(self, replicas: ReplicaSet) -> None:
-        """Begin to compare records with all live members."""
+        """Begin to compare lease records with all live replica set members."""
         replicas.round = replicas.round % _MAX_ROUND + 1
         replicas.uncompared = [peer.address for peer in replicas.peers]
         self.to_compare[replicas.index] = self.to_review[replicas.index] = None
 
     def resynchronise(self, replicas: ReplicaSet, now: float) -> None:
-        """Stop allocating until the records have been compared with those of all reachable members."""
+        """Stop allocating until the records have been compared with those of all reachable replica set members."""
         if replicas.peers:
             replicas.syncing_since = now
             self._leases.allow_allocation(replicas.index, False)
             self.compare(replicas)
 
     def note_compared(self, replicas: ReplicaSet, node: bytes, number: int) -> None:
-        """Record that ``node`` has completed comparison ``number``."""
+        """Record that ``node`` has completed lease record comparison ``number``."""
         if number == replicas.round and node in replicas.uncompared:
             replicas.uncompared.remove(node)
             self.to_review[replicas.index] = None
@@ -308,7 +308,7 @@ def _merged(ours: StoredMember, theirs: StoredMember, delay_s: float) -> StoredM
 
 
 def _trim(replicas: ReplicaSet) -> None:
-    """Keep a set within the size of a message: members that have been down longest go first, then the most junior."""
+    """Trim a replica set to fit a message: members that have been down longest go first, then the newest."""
     while len(replicas.members) > MAX_MEMBERS:
         others = [member for member in replicas.members.values() if member.node]
         down = [member for member in others if member.state == DOWN]

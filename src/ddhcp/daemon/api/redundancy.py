@@ -22,7 +22,7 @@ _UNANSWERED = frozenset({"no-free-address", "too-many-waiting", "not-promised", 
 
 
 def redundancy_status(view: RedundancyView) -> dict[str, object]:
-    """Return the "redundancy" object of the status."""
+    """Return the status's "redundancy" object, which shows how well leases are replicated."""
     return {
         "leases": view.leases,
         "unreplicated": view.unreplicated,
@@ -110,7 +110,7 @@ def declare_peer_down(node: Node, feed: Callable[[DeclarePeerDown], None], argum
 
 
 def _find_peer(node: Node, wanted: str, now: float) -> ReplicaPeerView:
-    """Look a peer up by name, server link address, client link address or node id."""
+    """Look a peer up by name, inter-server link address, client link address or node id."""
     if not wanted:
         raise RequestError('"node" must be the name or address of a peer')
     try:

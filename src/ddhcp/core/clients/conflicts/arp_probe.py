@@ -33,7 +33,7 @@ class _Probe:
 
 
 class ArpProbes(Component):
-    """Runs probes and caches their results. ``links``: the client links of each zone; ARP probes go to all."""
+    """Runs conflict probes and caches their results. ``links``: the client links of each zone; ARP probes go to all."""
 
     def __init__(self, state: State, proxy_arp: ProxyArpDetector) -> None:
         super().__init__(state)
@@ -53,7 +53,7 @@ class ArpProbes(Component):
         return len(self._under_way)
 
     def can_ask(self, zone: int) -> bool:
-        """Whether the addresses of a zone can be probed by ARP now."""
+        """Whether the addresses of a zone (group of address ranges) can be probed by ARP now."""
         return self._is_on and bool(self.links.get(zone)) and len(self._under_way) < MAX_CHECKS
 
     def can_check(self, exchange: Exchange, address: int) -> bool:
@@ -116,7 +116,7 @@ class ArpProbes(Component):
         return min(at, self._proxy_arp.deadline())
 
     def run(self, now: float) -> None:
-        """Finish the probes that have timed out."""
+        """Finish the conflict probes that have timed out."""
         self._proxy_arp.run(now)
         while self._under_way:
             address, check = next(iter(self._under_way.items()))
