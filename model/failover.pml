@@ -46,11 +46,12 @@
 #define JOIN_NEEDS_ACTIVE 14      /* if none of them is active, it waits a lease time */
 #define REJOIN_OUTWAITS_OTHERS 15 /* as it does if both it and another member were lost */
 #define DROP_OLD_INCARNATION 16   /* records from or for an earlier incarnation are dropped */
+#define COVER_COMPARES 17         /* a loss stops counting only after a comparison with all live members */
 /* So can each assumption. */
-#define MEMBERS_ARE_KNOWN 17      /* the other running members know each other when one is lost */
-#define RETURNS_CONNECTED 18      /* a server that was declared down reaches all members before it serves,
+#define MEMBERS_ARE_KNOWN 18      /* the other running members know each other when one is lost */
+#define RETURNS_CONNECTED 19      /* a server that was declared down reaches all members before it serves,
                                      and before one of them loses its disk */
-#define DECLARED_IS_STOPPED 19    /* only a stopped server is declared down */
+#define DECLARED_IS_STOPPED 20    /* only a stopped server is declared down */
 #if defined(WITHOUT) && !WITHOUT
 #error WITHOUT names no rule or assumption
 #endif
@@ -84,6 +85,7 @@ typedef Server {
     byte agreed_by; /* bit masks over the members, for the current round */
     byte compared_with;
     byte intact; /* members that were active when declared down, and rejoin with their records */
+    byte covered; /* members that are down, and whose replicated leases this server is known to have */
     bit is_pending;
     bit has_agreed;
     bit is_returning; /* it was declared down, and has not yet reached all members */
@@ -113,7 +115,9 @@ byte k, top, is_changed, is_current;
 #define is_active(i) (!is_stopped[i] && entry(i, i).state == ACTIVE)
 #define others(i) ((is_live(i, 0) | is_live(i, 1) << 1 | is_live(i, 2) << 2) & ~(1 << i))
 #define knows_active(i) (entry(i, 0).state == ACTIVE || entry(i, 1).state == ACTIVE || entry(i, 2).state == ACTIVE)
-#define has_lost(i, j) (entry(i, j).lost && entry(i, j).state != ACTIVE)
+#define has_lost(i, j) (entry(i, j).lost && entry(i, j).state != ACTIVE && !(server[i].covered >> j & 1))
+#define down(i) ((entry(i, 0).state == DOWN) | (entry(i, 1).state == DOWN) << 1 | (entry(i, 2).state == DOWN) << 2)
+#define has_uncovered(i) (FAILURES > 1 && down(i) != server[i].covered) /* a single loss is harmless */
 #define losses(i) (has_lost(i, 0) + has_lost(i, 1) + has_lost(i, 2))
 #define has_records(i, j) (entry(i, j).state != DOWN && (entry(i, j).state != JOINING || server[i].intact >> j & 1))
 #define is_whole(i) (has_records(i, 0) && has_records(i, 1) && has_records(i, 2))
@@ -148,6 +152,7 @@ inline erase(e) {
     set_record(e, 0, 0, 0);
     server[e].is_returning = 0;
     server[e].intact = 0;
+    server[e].covered = 0;
     server[e].compared_with = 0
 }
 
@@ -184,6 +189,7 @@ inline merge_set(to, from) {
         if
         :: version(from, k) > version(to, k) ->
             is_changed = is_changed || entry(from, k).state != ACTIVE || version(from, k) != version(to, k) + 1;
+            server[to].covered = server[to].covered & ~(1 << k);
             entry(to, k).rank = entry(from, k).rank;
             entry(to, k).state = entry(from, k).state
         :: else
@@ -258,13 +264,17 @@ end:
         printf("%d takes over\n", i);
         set_record(i, server[i].generation + TAKEOVER_STEP, i, 0);
         server[i].compared_with = 0 END
+    :: STEP is_active(i) && has_uncovered(i) && NEEDS(COVER_COMPARES, has_compared(i)) &&
+            (losses(i) < 2 || waited(i, LEASE)) ->
+        printf("%d stops counting the members that are down\n", i);
+        server[i].covered = down(i) END
     :: STEP is_member(i) && !is_active(i) &&
             (has_compared(i) || !RULE(JOIN_COMPARES_ALL) && server[i].compared_with) &&
             NEEDS(JOIN_NEEDS_ACTIVE, knows_active(i) || is_whole(i) || waited(i, LEASE)) &&
             NEEDS(REJOIN_OUTWAITS_OTHERS, !entry(i, i).lost || losses(i) < 2 || is_whole(i) || waited(i, LEASE)) ->
         printf("%d becomes active\n", i);
         entry(i, i).state = ACTIVE;
-        server[i].compared_with = (wants_takeover(i) -> server[i].compared_with : 0) END
+        server[i].compared_with = (wants_takeover(i) || has_uncovered(i) -> server[i].compared_with : 0) END
     :: STEP is_member(i) && failures < FAILURES ->
         printf("%d stops\n", i);
         fail(i);
@@ -313,7 +323,7 @@ end:
         printf("%d sends its record to %d\n", i, j);
         merge_set(j, i);
         merge_record(j, i, i) END
-    :: STEP can_send && in_step && (!is_active(i) || wants_takeover(i)) ->
+    :: STEP can_send && in_step && (!is_active(i) || wants_takeover(i) || has_uncovered(i)) ->
         printf("%d compares with %d\n", i, j);
         merge_set(j, i);
         merge_set(i, j);
@@ -322,6 +332,7 @@ end:
         :: else
         fi;
         merge_record(i, j, j);
+        server[i].covered = (has_uncovered(i) && !is_changed && !has_uncovered(j) -> down(i) : server[i].covered);
         server[i].intact = server[i].intact & ~(1 << j) | server[j].intact & 1 << j;
         server[i].compared_with = server[i].compared_with | !is_changed << j;
         server[i].is_returning = server[i].is_returning && !has_compared(i) END

@@ -31,6 +31,8 @@ class AllocationChecker:
         self._free_at = {address: 0.0 for address in segment.addresses if address not in self._reserved.values()}
         self._complete_at = 0.0  # when all servers were last connected and recovered
         self._free_then = 0
+        self._outage_since = math.inf
+        self._declared_at = -math.inf  # when a server was last declared down, at the latest
 
     def acknowledged(self, client: Client) -> None:
         """Check and record the address in an ACK to a simulated client."""
@@ -48,10 +50,19 @@ class AllocationChecker:
     def checkpoint(self) -> None:
         """Record the free addresses if no outage is under way. Call before connectivity changes."""
         availability, now = self._availability, self._observer.engine.now
+        self._note_declarations()
         if availability.is_complete and availability.stable_s >= availability.sync_s + self._lead_s:
             if not self._is_recovering():
                 self._complete_at = now - availability.sync_s
             self._free_then = self._free(self._complete_at)
+
+    def _note_declarations(self) -> None:
+        availability, now, lan = self._availability, self._observer.engine.now, self._observer.setup.lan
+        self._declared_at = max([self._declared_at, *availability.declared_down_at.values()])
+        self._outage_since = math.inf if availability.is_complete else min(self._outage_since, availability.changed_at)
+        timer_s = 2 * self._segment.lease_s + 100
+        if lan and lan.has_peer_down_timer and now + availability.sync_s >= self._outage_since + timer_s:
+            self._declared_at = max(self._declared_at, min(now, availability.changed_at + timer_s))
 
     def waiting(self, client: Client, servers: list[int]) -> None:
         """Check a simulated client that still has no address and can reach these servers."""
@@ -92,8 +103,8 @@ class AllocationChecker:
         return FAIR_SHARE * self._free_then * ready / len(availability.hosts) - (self._free_then - free)
 
     def _is_recovering(self) -> bool:
-        """Return whether a lost disk or an upgrade may still keep expired leases from being reused."""
-        lost_at = max([self._availability.upgraded_at, *self._availability.disk_lost_at.values()])
+        """Return whether a lost disk, a peer-down or an upgrade may still keep expired leases from being reused."""
+        lost_at = max(self._declared_at, self._availability.upgraded_at, *self._availability.disk_lost_at.values())
         return (
             self._observer.engine.now - lost_at
             < self._observer.setup.lease_s + self._lead_s + self._availability.sync_s
