@@ -225,7 +225,7 @@ def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writ
 
 
 def _merged(failed: list[StoreEffect], batch: list[StoreEffect]) -> list[StoreEffect]:
-    """Return a batch together with the failed rows that it does not supersede."""
+    """Return a batch of lease store changes together with the failed rows that it does not supersede."""
     return list({key_of(row): row for row in failed + batch}.values()) if failed else batch
 
 

@@ -14,7 +14,7 @@ from ..state.replica_sets import ACTIVE, DOWN, ReplicaSet
 
 
 class Takeover(Component):
-    """Waits out the leases that a lost member can have granted unseen.
+    """Delays the takeover of a lost peer's free addresses until the leases that it granted unseen have expired.
 
     One that no other member stored ends within the lead time. If two members are lost with no comparison between,
     both copies of a lease may be, and the wait is a full lease time.
@@ -41,7 +41,7 @@ class Takeover(Component):
         return math.inf
 
     def cover_losses(self, replicas: ReplicaSet, now: float) -> float:
-        """Stop counting a loss once this node has the survivors' records. Returns when to look again."""
+        """Stop counting a lost replica once this node has the survivors' leases. Returns when to look again."""
         if not replicas.uncovered() or replicas.uncompared or not replicas.has_active(SELF):
             return math.inf
         complete_at = replicas.lost_at + self._lease_s(replicas)

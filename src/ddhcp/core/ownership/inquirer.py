@@ -140,7 +140,7 @@ class Inquirer(Component):
         return now - self._context.link_up_at >= LISTENED_S
 
     def _hurry(self, gap_s: float, now: float) -> None:
-        """Shorten the interval between the remaining inquiries for free blocks."""
+        """Shorten the interval between the remaining requests for objections to claims on free address blocks."""
         self._hurried_at = now
         for block in self._table.claiming.values():
             if block.was_free and block.inquiry_gap_s > gap_s and self._has_listened(block.claimed_since):

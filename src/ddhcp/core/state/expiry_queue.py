@@ -38,7 +38,7 @@ class ExpiryQueue:
             _heappush(self._later_from, (at, period))
 
     def _open_bucket(self, period: int) -> None:
-        """Move the bindings of a bucket into the heap, or on to a later bucket if they have been renewed."""
+        """Move the bindings of a time bucket into the expiry heap, or to a later bucket if they were renewed."""
         self._earliest.pop(period, None)
         for lease in self._later.pop(period, []):
             if not lease.scheduled_at or int(lease.scheduled_at) // LATER_PERIOD_S != period:

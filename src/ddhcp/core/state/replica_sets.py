@@ -68,14 +68,14 @@ class ReplicaSet:
         return member is not None and member.state == ACTIVE
 
     def losses(self) -> int:
-        """Count the lost members that may have replicated leases of which this node does not know."""
+        """Count the lost replica set members that may have replicated leases of which this node does not know."""
         members = self.members.values()
         return sum(
             x.lost_at is not None and x.state != ACTIVE and x.node != NOBODY and not x.is_covered for x in members
         )
 
     def uncovered(self) -> list[StoredMember]:
-        """Return the members that are down and whose replicated leases this node may lack."""
+        """Return the replica set members that are down and whose replicated leases this node may lack."""
         return [x for x in self.members.values() if x.state == DOWN and not x.is_covered]
 
     def is_settling(self, now: float) -> bool:
@@ -234,7 +234,7 @@ class ReplicaSets:
         replicas.intact = tuple(x for x in replicas.intact if x != node) + (node,) * is_intact
 
     def cover(self, replicas: ReplicaSet) -> None:
-        """Record that this node has every lease that the members that are down replicated."""
+        """Record that this node has every lease replicated by the replica set members that are down."""
         uncovered = replicas.uncovered()
         for member in uncovered:
             replicas.members[member.node] = StoredMember(member.node, member.rank, DOWN, member.lost_at, True)

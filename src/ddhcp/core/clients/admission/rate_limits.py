@@ -28,7 +28,7 @@ class RateLimits(Component):
         self._informed = RateLimiter(per_s, burst, INFORMS_PER_S, INFORMS_AT_ONCE)
 
     def is_known(self, chaddr: bytes, zone: int) -> bool:
-        """Return whether a hardware address has or had a lease in a zone."""
+        """Return whether a hardware address has or had a lease in a zone (group of address ranges)."""
         return self._leases.has_served(chaddr, zone)
 
     def has_address(self, chaddr: bytes, address: int) -> bool:
@@ -45,7 +45,7 @@ class RateLimits(Component):
         )
 
     def may_be_informed(self, exchange: Exchange, now: float) -> bool:
-        """Return whether to answer an INFORM."""
+        """Return whether the rate limit admits an INFORM."""
         return self._informed.allows(
             exchange.chaddr, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.zone)
         )

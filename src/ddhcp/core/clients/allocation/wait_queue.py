@@ -30,7 +30,7 @@ class _Client:
 
 
 class WaitQueue(Component):
-    """FIFO queues by zone, in which known clients precede new ones."""
+    """FIFO queues of clients that wait for an address, by range group; known clients precede new ones."""
 
     def __init__(
         self,
@@ -50,7 +50,7 @@ class WaitQueue(Component):
         self._borrow_every_s = BORROW_EVERY_S
 
     def add(self, exchange: Exchange, now: float) -> bool:
-        """Queue a client. Returns False if the queue is full."""
+        """Queue a client until an address is free. Returns False if the queue is full."""
         self._context.count("dhcp.no_address")
         zone = exchange.policy.zone
         is_new = not self._rate_limits.is_known(exchange.chaddr, zone)
@@ -72,7 +72,7 @@ class WaitQueue(Component):
         return True
 
     def remove(self, exchange: Exchange) -> None:
-        """Remove a client that was answered or has left."""
+        """Remove a client that was answered or has left from the queue of those waiting for an address."""
         if not self._demand.total:
             return
         for is_new in (False, True):
@@ -80,7 +80,7 @@ class WaitQueue(Component):
                 self._demand.change(exchange.policy.zone, -1)
 
     def served_elsewhere(self, exchange: Exchange, now: float) -> None:
-        """Remove a client that got an address from a peer, and borrow for the next one at once."""
+        """Dequeue a client that got an address from a peer, and borrow one for the next waiting client at once."""
         self.remove(exchange)
         self._borrow_at, self._borrow_every_s = now, BORROW_EVERY_S
 
@@ -124,7 +124,7 @@ class WaitQueue(Component):
         return at
 
     def run(self, now: float) -> None:
-        """Drop the clients that have not retransmitted, and borrow addresses for the others."""
+        """Drop the queued clients that have not retransmitted, and borrow addresses from peers for the others."""
         if not self._demand.total:
             return
         for clients in self._queues.values():

@@ -73,12 +73,12 @@ class ArpProbes(Component):
         return found[1] if found is not None and now - found[0] <= FRESH_S else None
 
     def is_awaited(self, address: int) -> bool:
-        """Return whether a client waits for the probe of ``address``."""
+        """Return whether a client waits for the conflict probe of ``address``."""
         check = self._under_way.get(address)
         return check is not None and any(check.then)
 
     def ask(self, address: int, zone: int, now: float, then: Then, client: bytes = b"") -> None:
-        """Probe ``address``, then call ``then``. Of several calls for one ``client`` the last counts."""
+        """Probe ``address`` for a conflict, then call ``then``. Of several calls for one ``client`` the last counts."""
         check = self._under_way.get(address)
         if check is None:
             check = self._under_way[address] = _Probe(now + self._timeout_s)
@@ -89,15 +89,15 @@ class ArpProbes(Component):
         check.then[client] = then
 
     def note(self, address: int, user: bytes, now: float) -> None:
-        """Cache a result."""
+        """Cache which device uses ``address``, as the result of a conflict probe."""
         remember(self._found, address, (now, user), MAX_CHECKS)
 
     def forget(self, address: int) -> None:
-        """Discard the cached result of an address that is about to be used."""
+        """Discard the cached conflict probe result of an address that is about to be used."""
         self._found.pop(address, None)
 
     def probed(self, event: AddressProbed, now: float) -> None:
-        """Handle the result of a probe."""
+        """Handle the result of an address conflict probe."""
         if event.in_use and event.link != ROUTED and self._proxy_arp.is_answer_void(event, now):
             return
         if event.address in self._under_way:

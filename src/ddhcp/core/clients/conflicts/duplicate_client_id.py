@@ -40,7 +40,7 @@ class DuplicateClientIds(Component):
         return user is not None and user != NOBODY
 
     def find_out(self, exchange: Exchange, lease: Lease, now: float, then: Then) -> bool:
-        """Probe a doubtful lease, then call ``then``. Returns False if there is nothing to wait for."""
+        """Probe a lease that may be a cloned machine's, then call ``then``. Returns whether to wait for that."""
         if (
             self._is_certain(exchange, lease)
             or exchange.request.giaddr

@@ -26,7 +26,7 @@ _STRIDE: Final = 0x9E3779B1  # odd, so that its multiples pass through every add
 
 @dataclass(slots=True)
 class _Device:
-    """A device that has ``answered`` probes.
+    """A device that has ``answered`` ARP probes.
 
     It is tested after ``suspicious_at`` addresses, and is a proxy if it answers for all ``samples`` before ``until``.
     """
@@ -49,7 +49,7 @@ class ProxyArpDetector(Component):
         self._tested: dict[bytes, _Device] = {}
 
     def is_answer_void(self, event: AddressProbed, now: float) -> bool:
-        """Record a reply, and return whether to ignore it because it comes from a proxy or belongs to a test."""
+        """Record an ARP reply, and return whether to ignore it because it comes from a proxy or belongs to a test."""
         mac = event.mac
         if mac in self._known:
             return True
@@ -71,7 +71,7 @@ class ProxyArpDetector(Component):
         return mac in self._known
 
     def _test(self, mac: bytes, device: _Device, link: ClientLink, now: float) -> None:
-        """Probe addresses that the device is unlikely to have."""
+        """Test a device for proxy ARP by probing addresses that it is unlikely to have."""
         device.samples = self._samples(device, link)
         device.until = now + SAMPLE_WAIT_S
         if not device.samples:  # there is no other address in this network
@@ -108,7 +108,7 @@ class ProxyArpDetector(Component):
         return min((device.until for device in self._tested.values()), default=math.inf) if self._tested else math.inf
 
     def run(self, now: float) -> None:
-        """End the expired tests: those devices merely have several addresses."""
+        """End the expired proxy ARP tests: those devices merely have several addresses."""
         for mac, device in list(self._tested.items()):
             if device.until <= now:
                 del self._tested[mac]
