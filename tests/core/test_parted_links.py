@@ -115,7 +115,7 @@ def test_a_link_that_parts_while_blocks_are_inquired_has_no_address_leased_twice
     swarm.run_for(300)
     for client in range(180, 250):
         swarm.client_sends(client % 3, message(c.DISCOVER, client))
-    swarm.run_for(60)
+    swarm.run_for(10)
     assert owned(swarm) >= 15, "healed, the whole pool is used"
 
 

@@ -159,7 +159,7 @@ class ControlTarget:
             segment.node, store, Committer(store), log, None, counters, lambda effect, now: None, report=_raise
         )
         self._operator = ControlHandler(
-            segment.node, log, _Links(), performer=self._effect_runner, is_durable=False, counters=counters,  # type: ignore[arg-type]
+            segment.node, log, _Links(), effect_runner=self._effect_runner, is_durable=False, counters=counters,  # type: ignore[arg-type]
             hooks=None, statistics=segment.node.statistics, stop=lambda reason, now: None, reload=lambda: {},
             history=lambda arguments: {}, config=config_manager(segment.node, segment.feed),
         )  # fmt: skip

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 class ControlHandler:
     """Handles classic (ddhcpd) control requests, and passes JSON requests to ``api``.
 
-    ``performer`` applies operator events to the node. ``statistics()`` returns all counters; ``counters`` holds the
+    ``effect_runner`` applies operator events to the node. ``statistics()`` returns all counters; ``counters`` holds the
     daemon's own, for resetting. ``stop(reason, now)`` shuts down gracefully. ``history(arguments)`` queries the lease
     history. ``reload()`` reloads the configuration, and fails with ValueError.
     """
