@@ -37,7 +37,7 @@ def is_host_address(address: int) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Pool:
-    """A home (primary) prefix, any further addresses, and the size of the blocks that both are divided into.
+    """A home prefix (``-N``), any further addresses, and the size of the blocks that both are divided into.
 
     ``prefix`` (an integer) and ``prefix_len``: the home prefix, which message headers carry and classic nodes share.
     ``block_size``: in addresses, a power of two. ``more``: (first, last) spans of further addresses, widened to whole
@@ -103,7 +103,7 @@ class Pool:
         return self.is_home(index) or (0 <= index < self.index_limit and self.first_address(index) in self)
 
     def is_home(self, index: int) -> bool:
-        """Return whether address block ``index`` is in the home (primary) prefix."""
+        """Return whether address block ``index`` is in the home prefix (``-N``)."""
         return 0 <= index << self._block_shift < self._home_size
 
     def blocks_in(self, spans: Iterable[Span]) -> list[range]:
@@ -116,12 +116,12 @@ class Pool:
 
     @property
     def spans(self) -> tuple[Span, ...]:
-        """All address ranges of the pool, the home (primary) prefix first."""
+        """All address ranges of the pool, the home prefix (``-N``) first."""
         return ((self.prefix, self.broadcast), *self.more)
 
     @property
     def home_blocks(self) -> int:
-        """The number of address blocks in the home (primary) prefix."""
+        """The number of address blocks in the home prefix (``-N``)."""
         return self._home_size >> self._block_shift
 
     @property
@@ -131,12 +131,12 @@ class Pool:
 
     @property
     def netmask(self) -> int:
-        """The subnet mask of the home (primary) prefix."""
+        """The subnet mask of the home prefix (``-N``)."""
         return 0xFFFFFFFF ^ (self._home_size - 1)
 
     @property
     def broadcast(self) -> int:
-        """The last address of the home (primary) prefix."""
+        """The last address of the home prefix (``-N``)."""
         return self.prefix + self._home_size - 1
 
     def __str__(self) -> str:

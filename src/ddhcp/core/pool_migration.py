@@ -1,4 +1,4 @@
-"""Translate the messages of nodes that have another home (primary) prefix but the same address block size.
+"""Translate the messages of nodes that have another home prefix (``-N``) but the same address block size.
 
 Block indices are relative to the prefix in the message header. A node with ``CAN_SUBNETS`` is a full peer once its
 indices are rebased. Of classic and older nodes only claims and inquiries are accepted, which keeps both sides out of

@@ -138,7 +138,7 @@ def _client_networks(
 def node_config(
     settings: Settings, network: ipaddress.IPv4Network, clients: Sequence[Interface] | None = None
 ) -> NodeConfig:
-    """Build the configuration of a node with the home (primary) prefix ``network``. Raises :class:`StartError`.
+    """Build the configuration of a node with the home prefix (``-N``) ``network``. Raises :class:`StartError`.
 
     ``clients``: the client interfaces that exist; None to go by the settings alone.
     """

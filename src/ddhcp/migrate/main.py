@@ -174,7 +174,7 @@ def _save(given: argparse.Namespace, generated: Output) -> None:
 
 
 def _config(settings: Settings) -> NodeConfig:
-    """Build the node's configuration, with the first subnet as home (primary) prefix unless the file names one."""
+    """Build the node's configuration, with the first subnet as home prefix (``-N``) unless the file names one."""
     subnets = (entry.get(dhcp.SUBNET_NETWORK) for entry in settings.all_of(dhcp.SUBNET))
     network = settings[schema.NETWORK_SETTING] or next(subnets, None)
     if network is None:

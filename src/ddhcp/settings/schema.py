@@ -185,7 +185,7 @@ SHARED_CONFIG = Setting(
 )  # fmt: skip
 SHARED_RESERVATIONS = Setting(
     "swarm.shared-reservations", SWITCH, True,
-    "Earlier name of `shared-config`; setting either to false opts out of the configuration replicated among nodes",
+    "Earlier name of `shared-config`. If either is false, this node ignores the configuration shared among nodes",
     reloadable=True,
 )  # fmt: skip
 

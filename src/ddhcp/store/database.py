@@ -70,7 +70,7 @@ class MemoryStore:
     path = None
 
     def load(self) -> StoreContents:
-        """Return empty lease store contents."""
+        """Return no leases, as the in-memory store keeps nothing across restarts."""
         return StoreContents()
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:

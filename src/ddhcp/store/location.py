@@ -43,7 +43,7 @@ def pin_store(path: Path, name: str) -> None:
 
 
 def stored_pool(path: Path) -> Pool | None:
-    """The home (primary) prefix and address block size of the previous run; None if they cannot be read."""
+    """The home prefix (``-N``) and address block size of the previous run; None if they cannot be read."""
     try:
         with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True)) as db:
             return Pool(*db.execute("select prefix, prefix_len, block_size from pool").fetchone())

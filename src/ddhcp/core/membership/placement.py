@@ -64,7 +64,7 @@ class Placement(Component):
         return self.first_before(place, count, self._among_sharers(index, is_eligible), now)
 
     def _has_common_index(self, index: int) -> bool:
-        """Return whether all nodes that share the address block have it in the same home (primary) prefix."""
+        """Return whether all nodes that share the address block have it in the same home prefix (``-N``)."""
         pool = self._context.pool
         first = pool.first_address(index)
         return pool.is_home(index) and not any(peer.knows(first) for peer in self._peers.other_homes.values())

@@ -140,7 +140,7 @@ class Authority(Component):
     # --- lease time -------------------------------------------------------------------------------
 
     def has_older_nodes(self, now: float) -> bool:
-        """Return whether classic (ddhcpd) or older nodes share the home (primary) prefix.
+        """Return whether classic (ddhcpd) or older nodes share the home prefix (``-N``).
 
         They avoid a block only while it is claimed.
         """

@@ -229,7 +229,7 @@ class Peers:
             self._is_one_forgotten, self._sharing_until = True, -math.inf
 
     def set_home(self, peer: Peer, home: Pool | None) -> None:
-        """Record the home (primary) prefix in a peer's latest message; None if it is the same as this node's."""
+        """Record the home prefix (``-N``) in a peer's latest message; None if it is the same as this node's."""
         peer.home = home
         if home is None:
             self.other_homes.pop(peer.address, None)

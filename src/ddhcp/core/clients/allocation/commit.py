@@ -57,7 +57,7 @@ class LeaseCommitter(Component):
         self._replies.offer(exchange, address, int(min(self._authority.limit_s(address, lease_s, now), longest_s)), now)
 
     def send_unheld_offer(self, exchange: Exchange, address: int, lease_s: int, now: float) -> None:
-        """Send an OFFER without recording a local binding: of a peer's address, or of no address (0)."""
+        """Send an OFFER that binds nothing here: another node leases the address, or it is 0.0.0.0 (RFC 8925)."""
         self._replies.offer(exchange, address, lease_s, now)
 
     def commit(

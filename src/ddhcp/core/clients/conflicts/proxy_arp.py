@@ -49,7 +49,7 @@ class ProxyArpDetector(Component):
         self._tested: dict[bytes, _Device] = {}
 
     def is_answer_void(self, event: AddressProbed, now: float) -> bool:
-        """Record an ARP reply, and return whether to ignore it because it comes from a proxy or belongs to a test."""
+        """Record an ARP reply, and return whether to ignore it as proxy ARP or as part of a check for that."""
         mac = event.mac
         if mac in self._known:
             return True

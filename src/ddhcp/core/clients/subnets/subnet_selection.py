@@ -160,7 +160,7 @@ class SubnetSelector(Component):
         return next(ready, next(to_come, zones[0]))
 
     def _is_worth_waiting(self, zone: int) -> bool:
-        """Return whether a zone is a class's address range that is not full, so that its clients wait for a block."""
+        """Return whether a class's address range has room, so that its clients wait rather than use another range."""
         return self._plan.zones[zone].network != zone and zone not in self._demand.full
 
 
