@@ -92,7 +92,7 @@ def measure_recovery(count: int = RECOVERED) -> dict[str, float]:
 
 def cross_check(rate: int) -> dict[str, float]:
     """Let perfdhcp begin ``rate`` exchanges a second at one ddhcp server, and return how many completed."""
-    with _serving(ALONE, 1):
+    with _serving(Setup("ddhcp", more_settings=f'dhcp.relays = "{BEHIND}"'), 1):  # perfdhcp acts as a relay
         subprocess.run(["ip", "address", "add", f"{BEHIND}/{ADDRESS.network.prefixlen}", "dev", LAN_END], check=True)
         load = ["-4", "-l", LAN_END, "-r", rate, "-R", 10 * CLIENTS, "-p", max(1, CLIENTS // rate), "-g", "single"]
         command = [*kea_program("perfdhcp"), *map(str, load), str(ADDRESS.ip)]

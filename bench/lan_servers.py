@@ -33,6 +33,7 @@ class Setup:
     servers: int = 1
     is_kea: bool = False
     has_key: bool = False
+    more_settings: str = ""
 
 
 def _kea_libraries() -> Path:
@@ -69,7 +70,7 @@ class Servers:
         self._running[number] = process, home
 
     def _ddhcp(self, home: Path) -> Start:
-        (home / "ddhcp.toml").write_text(f"dhcp.lease-time = {LEASE_TIME_S}\n")
+        (home / "ddhcp.toml").write_text(f"dhcp.lease-time = {LEASE_TIME_S}\n{self._setup.more_settings}")
         options = ["-c", INTERFACE, "-i", INTERFACE, "-N", ADDRESS.network, "--config", home / "ddhcp.toml"]
         options += ["-C", home / "ctl", "--store", home / "leases.sqlite"]
         if self._setup.has_key:

@@ -1,4 +1,4 @@
-"""The whole benchmark over a real link, against the echo."""
+"""The benchmark over real links."""
 
 from __future__ import annotations
 
@@ -12,6 +12,17 @@ from bench.peers import CEILING
 
 pytestmark = pytest.mark.netns
 ROOT = Path(__file__).parents[2]
+
+
+@pytest.mark.slow
+def test_a_pair_with_default_settings_serves_every_client_of_the_headline() -> None:
+    program = (
+        "import json; from bench import headline; from ddhcp.testbed import kernel; kernel.isolate();"
+        "print(json.dumps(headline.measure_setup(headline.PAIR, 300)))"
+    )
+    found = json.loads(subprocess.check_output([sys.executable, "-c", program], cwd=ROOT, timeout=180))
+    assert (found["burst"]["bound"], found["acquire"]["done"], found["renew"]["done"]) == (200, 300, 300)
+    assert found["acquire"]["duplicates"] == 0
 
 
 @pytest.mark.slow
