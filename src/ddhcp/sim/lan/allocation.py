@@ -30,7 +30,7 @@ class AllocationChecker:
         self._reserved = dict(segment.reservations)
         self._free_at = {address: 0.0 for address in segment.addresses if address not in self._reserved.values()}
         self._complete_at = 0.0  # when all servers were last connected and recovered
-        self._free_then = 0
+        self._free_then = len(self._free_at)
         self._outage_since = math.inf
         self._declared_at = -math.inf  # when a server was last declared down, at the latest
 
