@@ -60,8 +60,8 @@ def campaign_lines(paths: Sequence[Path]) -> list[str]:
         return []
     lines = [
         "## Random faults", "",
-        "Swarms of ddhcp nodes drawn from seeds, with faults that are shorter than a claim, by what the",
-        "[family](simulator.md) aims at. A seed fails if any invariant does not hold.", "",
+        "Swarms of ddhcp nodes drawn from seeds, with faults within the assumptions of the protocol, by",
+        "[family](simulator.md). A seed fails if any invariant does not hold.", "",
         "| family | seeds | virtual hours | faults | address-seconds with two clients | seeds that failed |",
         "| --- | --- | --- | --- | --- | --- |",
     ]  # fmt: skip
