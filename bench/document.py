@@ -75,12 +75,13 @@ def headline_table(found: Results) -> str:
     rows = [
         [
             title, _number(row["burst"]["slowest_ms"]), _number(row["acquire"]["per_s"]),
-            _number(row["acquire"]["server_cpu_us"]), _number(row["renew"]["per_s"]),
-            _number(sum(row[phase]["retries"] for phase in ("burst", "acquire", "renew"))),
+            _number(row["acquire"]["server_cpu_us"]), _number(row["renew"]["per_s"]), _number(row["repeat"]["per_s"]),
+            _number(sum(row[phase]["retries"] for phase in ("burst", "acquire", "renew", "repeat"))),
         ]
         for title, row in found["rows"].items()
     ]  # fmt: skip
-    heads = ["", f"{BURST} at once: slowest, ms", "new clients /s", "CPU µs each", "renewals /s", "retransmissions"]
+    heads = ["", f"{BURST} at once: slowest, ms", "new clients /s", "CPU µs each", "first renewals /s"]
+    heads += ["repeated renewals /s", "retransmissions"]
     recovery, memory, perfdhcp = found["recovery"], found["rows"][OURS]["memory"], found["perfdhcp"]
     return (
         f"{table(heads, rows)}\n\n"

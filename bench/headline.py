@@ -29,6 +29,7 @@ SETUPS = (
 BURST = 200
 CLIENTS = 40_000
 RECOVERED = 50_000
+REPEATING, REPEATS = 2000, 10  # few enough clients for the renewal cache
 WINDOW = 64
 PATIENCE_S = 60.0
 SETTLE_S = 1.0  # between phases
@@ -53,7 +54,7 @@ def _serving(setup: Setup, count: int) -> Iterator[tuple[Servers, Clients]]:
 
 
 def measure_setup(setup: Setup, count: int = CLIENTS) -> dict[str, Any]:
-    """Measure a burst at idle servers, then ``count`` new clients, then one renewal of each."""
+    """Measure a burst at idle servers, then ``count`` new clients, one renewal of each, and repeated renewals."""
     with _serving(setup, count + BURST) as (servers, clients):
         idle_mb = servers.memory_mb()
         burst = OpenLoop(clients, random.Random(1)).run(range(count, count + BURST), 0.0, PATIENCE_S)
@@ -66,6 +67,7 @@ def measure_setup(setup: Setup, count: int = CLIENTS) -> dict[str, Any]:
             "burst": {**burst.summary(), "slowest_ms": quantile_ms(burst.bound_ns, 1.0)},
             "acquire": {**acquired.summary(), "duplicates": clients.duplicates()},
             "renew": loop.renew(range(count)).summary(),
+            "repeat": loop.renew(list(range(min(count, REPEATING))) * REPEATS).summary(),
             "memory": {"idle_mb": idle_mb, "lease_bytes": round(lease_bytes)},
         }
 

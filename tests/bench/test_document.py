@@ -47,6 +47,7 @@ def test_a_headline_run_leaves_the_other_sections_alone() -> None:
     row = {
         "burst": {"slowest_ms": 400.0, "retries": 1}, "acquire": {**CLOSED, "retries": 2},
         "renew": {"per_s": 3000.0, "retries": 4}, "memory": {"idle_mb": 25.0, "lease_bytes": 500},
+        "repeat": {"per_s": 9000.0, "retries": 0},
     }  # fmt: skip
     headline = {
         "kea": "2.6.3", "is_compiled": True, "rows": {"ddhcp": row}, "perfdhcp": {"offered_per_s": 800, "per_s": 790.0},
@@ -54,7 +55,7 @@ def test_a_headline_run_leaves_the_other_sections_alone() -> None:
     }  # fmt: skip
     kept = f"{MARK.format('servers')}\nold\n{END}"
     filled = fill(f"{MARK.format('headline')}{END}{kept}", {**results(), "servers": {}, "headline": headline})
-    assert "| ddhcp | 400 | 1,000 | 50 | 3,000 | 7 |" in filled
+    assert "| ddhcp | 400 | 1,000 | 50 | 3,000 | 9,000 | 7 |" in filled
     assert filled.endswith(kept)
 
 
