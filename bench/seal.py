@@ -57,7 +57,7 @@ def trust_between(ring: KeyRing) -> tuple[Authenticator, Authenticator]:
     ends[SENDER], ends[RECEIVER] = make(SENDER, b"epoch001"), make(RECEIVER, b"epoch002")
     for end in ends.values():
         end.catch_up(10.0)
-    first = ends[SENDER].for_all(codec.inquire([]))[0]
+    first = ends[SENDER].wrap_multicast(codec.inquire([]))[0]
     ends[RECEIVER].incoming(first, SENDER, True, 10.0)
     while on_the_way:
         data, source, destination = on_the_way.pop(0)
@@ -78,7 +78,7 @@ def measure() -> list[dict[str, float | int | str]]:
 
         def through(sender: Authenticator = sender, receiver: Authenticator = receiver, packet: bytes = packet) -> None:
             for _ in range(PACKETS):
-                assert receiver.incoming(sender.for_one(packet, RECEIVER), SENDER, False, 11.0)
+                assert receiver.incoming(sender.wrap_unicast(packet, RECEIVER), SENDER, False, 11.0)
 
         def seal(sealer: Sealer = sealer, packet: bytes = packet) -> None:
             for _ in range(PACKETS):
