@@ -342,3 +342,13 @@ def test_leases_that_two_lost_servers_shared_are_waited_out():
         lan.run_for(LEAD_S + 30)
     assert lan.arrive(ALL)
     assert not lan.duplicates
+
+
+def test_a_partner_behind_a_one_way_link_is_not_taken_for_a_classic_node():
+    week_s = 7 * 86400
+    lan, clients = pair(5, lease_time_s=week_s)
+    lan.cut = lambda sender, receiver: sender == 0
+    lan.restart(0)
+    for _ in range(10):
+        lan.run_for(600)
+        assert lan.renew(clients, at=0) == {week_s}

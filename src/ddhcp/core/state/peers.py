@@ -184,7 +184,7 @@ class Peers:
         peer.node_id, peer.has_left, peer.gone_at = node_id, False, math.inf
         peer.heard_at = max(peer.heard_at, now)
         # A partner from the store is not classic, unless it ignores HELLO and sends no extension message.
-        if not peer.is_ddhcp and not (peer.partner_address and peer.hello_count <= HELLO_ATTEMPTS):
+        if not peer.is_ddhcp and not (peer.partner_address and peer.hello_count <= 2 * HELLO_ATTEMPTS):
             self._classic.note_message(address, peer.hello_count >= HELLO_ATTEMPTS, now)
         self._join_ring(peer)
         return peer
