@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import subprocess
+import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -65,9 +66,13 @@ def can(user: int, read: Callable[[], object]) -> bool:
 def test_the_service_reads_what_the_manual_has_made(
     page: str, file: str, read: Callable[[Path], object], etc: Path
 ) -> None:
-    commands = re.findall(r"^(?:mkdir|\(umask) .*", (ROOT / "docs" / page).read_text(), re.M)
-    assert any("umask" in command for command in commands)
+    commands = re.findall(r"^(?:mkdir|\(umask|ddhcpctl key generate) .*", (ROOT / "docs" / page).read_text(), re.M)
+    assert commands
+    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    groups = etc.parent / "group"
+    groups.write_text(f"ddhcp:x:{SERVICE}:\n")  # as the package creates it
     for command in commands:
-        subprocess.run(["sh", "-ec", command.replace("/etc/ddhcp", str(etc))], check=True)
+        script = f"mount --bind {groups} /etc/group; {command.replace('/etc/ddhcp', str(etc))}"
+        subprocess.run(["unshare", "--mount", "sh", "-ec", script], check=True, env=environment)
     assert can(SERVICE, lambda: read(etc / file))
     assert not can(STRANGER, lambda: read(etc / file))
