@@ -6,6 +6,8 @@ BIN := $(VENV)/bin
 # Namespace tests mostly wait for protocol timers, so they get more workers than there are cores.
 JOBS ?= $(shell nproc)
 NETNS_JOBS ?= 4
+# This one runs alone: it needs one core for the flood and one for the server.
+FLOOD_TEST := tests/netns/test_flood_of_strangers.py
 PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
 # A process with threads, as pytest's workers are, cannot enter a user namespace by itself.
@@ -98,7 +100,8 @@ test-all: test test-slow test-compiled ## run all tests: also packages, browser,
 test-slow: venv-dev deb pages compiled build/wheels.stamp build/roots.stamp build/newest-python ## run only the tests marked slow (as root)
 	@tools/unpack test slow
 	@$(PYTEST) -n $(JOBS) -m "slow and not netns" $(PYTEST_ARGS)
-	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" $(PYTEST_ARGS)
+	@$(PYTEST) -n $(NETNS_JOBS) -m "slow and netns" --ignore $(FLOOD_TEST) $(PYTEST_ARGS)
+	@$(BIN)/python -m pytest $(FLOOD_TEST) $(PYTEST_ARGS)
 
 test-compiled: compiled ## run the tests of the core, the codecs and the daemon with the compiled package
 	@tools/unpack test slow
