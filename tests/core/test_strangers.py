@@ -190,3 +190,12 @@ def test_a_relay_counts_only_on_the_link_that_leads_to_it() -> None:
     astray.is_astray = True
     segment.feed(astray)
     assert segment.why(3) == ("ignored", "relay-elsewhere")
+
+
+def test_a_client_renews_after_a_forged_release_although_its_rate_limit_is_used_up() -> None:
+    segment = Segment()
+    bound = segment.lease(1)
+    for _ in range(200):
+        segment.send(discover(1), wait_s=0)
+    segment.send(say(c.RELEASE, 1, ciaddr=bound, o54=SERVER), wait_s=0)
+    assert [reply.kind for reply in segment.send(request(1, ciaddr=bound), source=bound, wait_s=0)] == [c.ACK]

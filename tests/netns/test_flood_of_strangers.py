@@ -75,7 +75,8 @@ def test_a_flood_leaves_those_who_were_there_with_what_they_have(
     calls.write_text("")
     with flood(before):
         crowd.run(lambda: False, 1.5 * LEASE_S)
-    assert not [change.reason for client in clients for change in client.changes if change.reason in ("NAK", "EXPIRE")]
+    lost = [client.mac for client in clients if any(x.reason in ("NAK", "EXPIRE") for x in client.changes)]
+    assert not [(mac.hex(":"), dotted(before[mac])) for mac in lost]
     assert crowd.run(lambda: told <= set(calls.read_text().splitlines()), PATIENCE_S), "hooks"
     assert before == {client.mac: client.address for client in clients}
     assert node.statistics()["dhcp.recv_pkg"] > 100 * CLIENTS, "there was a flood"

@@ -19,6 +19,9 @@ FLOOD_BATCH: Final = 8  # batch size for non-renewals during a flood, so that th
 SHARE: Final = 4  # prioritised messages per client and type; allows for retransmissions
 
 _NO_ADDRESS = bytes(4)
+# Option 53 of RELEASE and DECLINE. In a flood they are likely forged, and without them a lease merely expires.
+_RELEASE = bytes((53, 1, 7))
+_DECLINE = bytes((53, 1, 4))
 
 _Queue = deque[tuple[DhcpReceived, float]]  # with the time of receipt
 
@@ -65,6 +68,7 @@ class ReceiveQueue:
         events: list[DhcpReceived] = []
         others = FLOOD_BATCH if is_flooded else AT_ONCE
         known = FLOOD_BATCH if is_flooded else KNOWN_AT_ONCE
+        is_crowded = len(self._strangers) > AT_ONCE
         for queue, most in (
             (self._renewing, KNOWN_AT_ONCE),
             (self._known, known),
@@ -74,6 +78,10 @@ class ReceiveQueue:
             room = most if is_flooded else most - len(events)
             for _ in range(min(len(queue), room)):
                 event, since = queue.popleft()
+                kind = event.data[240:243]
+                if is_crowded and kind in (_RELEASE, _DECLINE):
+                    self.dropped += 1
+                    continue
                 event.waited_s += now - since
                 events.append(event)
         self._shares.clear()

@@ -71,7 +71,8 @@ class ProbedAddresses(Component):
             address = list(ready)[_crc32(client) % len(ready)] if len(ready) <= FEW else next(iter(ready))
             probed_at = ready.pop(address)
             stock.known.discard(address)
-            if self._leases.is_free(address):
+            former = self._leases.at(address)  # a lease since the probe voids its result
+            if self._leases.is_free(address) and (former is None or former.expires_at <= probed_at):
                 if now - probed_at > FRESH_S:  # the client gets it, and is moved if it turns out to be in use
                     self._arp_probes.ask(address, zone, now, partial(self._on_probed_late, address))
                 self._arp_probes.note(address, NOBODY, now)

@@ -90,7 +90,7 @@ class AckNakDecider(Component):
             if not self._may_keep(exchange, holder, now, is_selecting=is_selecting):
                 self._replies.nak(exchange, "in-use", address, now)
                 return
-        elif not self._admission.check_rate(exchange, "request-rate", now, address):
+        elif not self._is_admitted(exchange, address, holder, now):
             return
         elif reason := self._allocator.refusal(exchange, address, holder, is_selecting):
             self._replies.nak(exchange, reason, address, now)
@@ -110,6 +110,11 @@ class AckNakDecider(Component):
         lease_s = self._committer.lease_time_s(exchange, address)
         if not self._committer.commit(exchange, address, lease_s, now, is_repeat=is_repeat):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-promised", address)
+
+    def _is_admitted(self, exchange: Exchange, address: int, holder: Lease | None, now: float) -> bool:
+        """Apply the rate limit, except to a client that renews its last address, as after a forged RELEASE."""
+        is_renewing = exchange.request.ciaddr == address and exchange.owns(holder)
+        return is_renewing or self._admission.check_rate(exchange, "request-rate", now, address)
 
     def _may_keep(self, exchange: Exchange, holder: Lease, now: float, *, is_selecting: bool) -> bool:
         """Return whether an address that is already bound belongs to the requesting client."""
