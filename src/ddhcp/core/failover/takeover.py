@@ -7,7 +7,6 @@ import math
 
 from ..replication.publisher import TAKE_OVER, Publisher
 from ..state.component import Component, State
-from ..state.failover_times import with_margin_s
 from ..state.internal_events import AddressesFree
 from ..state.lease import SELF
 from ..state.replica_sets import ACTIVE, DOWN, ReplicaSet
@@ -34,7 +33,7 @@ class Takeover(Component):
         is_whole = all(
             x.state == ACTIVE or (x.state != DOWN and x.node in replicas.intact) for x in replicas.members.values()
         )
-        complete_at = replicas.lost_at + self._lease_s(replicas)
+        complete_at = self._times.lost_leases_end_at(replicas)
         if may_lack and not is_whole and complete_at > now:
             return complete_at
         self._replica_sets.set_state(replicas, SELF, ACTIVE)
@@ -44,7 +43,7 @@ class Takeover(Component):
         """Stop counting a lost replica once this node has the survivors' leases. Returns when to look again."""
         if not replicas.uncovered() or replicas.uncompared or not replicas.has_active(SELF):
             return math.inf
-        complete_at = replicas.lost_at + self._lease_s(replicas)
+        complete_at = self._times.lost_leases_end_at(replicas)
         if replicas.losses() > 1 and complete_at > now:
             return complete_at
         self._replica_sets.cover(replicas)
@@ -79,6 +78,3 @@ class Takeover(Component):
             self._context.log(logging.INFO, "addresses-taken-over", block=index, addresses=len(addresses))
             self._context.internal_events.append(AddressesFree())
         return math.inf
-
-    def _lease_s(self, replicas: ReplicaSet) -> float:
-        return with_margin_s(self._times.longest_s(replicas.index))

@@ -40,10 +40,13 @@ class FailoverTimes:
 
     def takeover_at(self, replicas: ReplicaSet) -> float:
         """Return when the last lease ends that lost members of a replica set can have granted unseen."""
-        index = replicas.index
-        return replicas.lost_at + (
-            with_margin_s(self.longest_s(index)) if replicas.losses() > 1 else self.lead_s(index)
-        )
+        if replicas.losses() > 1:
+            return self.lost_leases_end_at(replicas)
+        return replicas.lost_at + self.lead_s(replicas.index)
+
+    def lost_leases_end_at(self, replicas: ReplicaSet) -> float:
+        """Return when even a full-length lease from a lost member of a replica set has ended."""
+        return replicas.lost_at + with_margin_s(self.longest_s(replicas.index))
 
     def lead_s(self, index: int) -> float:
         """Return how long a lease can last that no other replica set member has stored."""
