@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from test_node import PEER, POOL, claimed, message, own_block
-from test_replication import lease
-from test_replication import message as of_its_client
+from test_node import PEER, POOL, claimed, lease, message, own_block
 
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
@@ -58,7 +56,7 @@ def test_what_a_client_asked_long_ago_is_not_answered(waited_s: float, is_answer
     swarm = claimed(1)
     address = lease(swarm, 0)
     before = len(swarm.answers)
-    data = of_its_client(c.REQUEST, ciaddr=address).encode()
+    data = message(c.REQUEST, ciaddr=address).encode()
     swarm.feed(0, e.DhcpReceived("client0", data, address, 0xFFFFFFFF, waited_s))
     assert (len(swarm.answers) > before) is is_answered
 
@@ -71,7 +69,7 @@ def test_an_address_that_was_given_back_long_ago_stays_its_clients(kind: int, wa
     swarm = claimed(1)
     address = lease(swarm, 0)
     options = {"ciaddr": address} if kind == c.RELEASE else {"o50": address}
-    data = of_its_client(kind, **options).encode()
+    data = message(kind, **options).encode()
     swarm.feed(0, e.DhcpReceived("client0", data, address, 0xFFFFFFFF, waited_s))
     (known,) = swarm.nodes[0].leases()
     assert (known.state != "leased") is is_heard
@@ -85,8 +83,8 @@ def test_an_address_that_was_given_back_a_moment_ago_may_have_been_granted_by_a_
     swarm = claimed(3)
     address = lease(swarm, 0)
     swarm.run_for(60)
-    data = of_its_client(c.RELEASE, ciaddr=address).encode()
-    swarm.client_sends(1, of_its_client(c.REQUEST, ciaddr=address))
+    data = message(c.RELEASE, ciaddr=address).encode()
+    swarm.client_sends(1, message(c.REQUEST, ciaddr=address))
     swarm.run_for(1)
     swarm.feed(0, e.DhcpReceived("client0", data, address, 0xFFFFFFFF, waited_s))
     swarm.run_for(2)
