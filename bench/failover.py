@@ -51,7 +51,7 @@ class Client(DhcpClient):
         super().start(now)
 
     def waited_s(self, now: float) -> int:
-        """See :class:`~ddhcp.client.LeaseClient`."""
+        """See :class:`~ddhcp.dhcp_client.LeaseClient`."""
         return min(int(now - self.switched_on_at), 0xFFFF)
 
 

@@ -30,7 +30,7 @@ from bench.kills import Load, Tally, daemon
 from bench.network import CLIENTS_END, realms
 from bench.peers import ADDRESS
 from ddhcp import swarm
-from ddhcp.control_protocol.answers import parse_statistics
+from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.dhcp import Message, udp_frame

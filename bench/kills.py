@@ -30,9 +30,9 @@ from pathlib import Path
 
 from bench.network import CLIENTS_END, inside, realms
 from bench.peers import ADDRESS, INTERFACE, SWARM_INTERFACE
-from ddhcp.client import ClientState
 from ddhcp.clock import boot_time
 from ddhcp.dhcp import DecodeError, Message, parse_udp_frame
+from ddhcp.dhcp_client import ClientState
 from ddhcp.store.database import SqliteStore
 from ddhcp.testbed import kernel
 from ddhcp.testbed.dhcpclient import Answer, DhcpClient

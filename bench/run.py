@@ -21,7 +21,7 @@ from bench.network import CLIENTS_END, inside, realms
 from bench.peers import AVALANCHE_SPARES, BLOCK_BITS, Peer, all_peers, version
 from bench.report import describe, machine, table
 from bench.statistics import summarise
-from ddhcp.control_protocol.answers import parse_blocks
+from ddhcp.control_protocol.classic_responses import parse_blocks
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.main import CtlError, ask
 from ddhcp.testbed import kernel

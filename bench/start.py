@@ -15,7 +15,7 @@ from bench.network import inside, realms
 from bench.node import stored
 from bench.peers import daemon_command
 from ddhcp.clock import boot_time
-from ddhcp.control_protocol.answers import parse_statistics
+from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.core import Pool
 from ddhcp.core.effects import SaveBlock, SaveLease

@@ -14,7 +14,7 @@ from bench.link import BatchLink
 from bench.loadgen import CLIENT_PORT, process_cpu_s
 from bench.network import inside, realms
 from bench.peers import ADDRESS, INTERFACE, SWARM_INTERFACE, TENTATIVE_S, daemon_command
-from ddhcp.control_protocol.answers import parse_statistics
+from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.testbed import layout

@@ -21,7 +21,7 @@ from ddhcp.daemon.cli import build_parser as daemon_parser
 from ddhcp.install import build_parser as install_parser
 from ddhcp.migrate.main import build_parser as import_parser
 from ddhcp.plan.main import build_parser as plan_parser
-from ddhcp.settings.document import default_of
+from ddhcp.settings.render import default_of
 from ddhcp.settings.schema import ENTRIES, SETTINGS, TABLES
 from ddhcp.settings.setting import Setting
 from ddhcp.sim.main import build_parser as sim_parser

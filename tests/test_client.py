@@ -8,9 +8,9 @@ import random
 
 import pytest
 
-from ddhcp.client import ClientState, LeaseClient
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from ddhcp.dhcp_client import ClientState, LeaseClient
 from ddhcp.testbed.dhcpclient import DhcpClient
 
 SERVER, ADDRESS, OTHER = 0x0A000001, 0x0A000010, 0x0A000011

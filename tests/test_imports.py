@@ -17,7 +17,7 @@ PURE = {
     "ddhcp.digests": (),
     "ddhcp.pickling": (),
     "ddhcp.dhcp": ("ddhcp.pickling",),
-    "ddhcp.client": ("ddhcp.dhcp",),
+    "ddhcp.dhcp_client": ("ddhcp.dhcp",),
     "ddhcp.swarm": ("ddhcp.pickling", "ddhcp.digests"),
     "ddhcp.core": ("ddhcp.pickling", "ddhcp.digests", "ddhcp.dhcp", "ddhcp.swarm"),
 }

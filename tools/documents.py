@@ -14,7 +14,7 @@ from pathlib import Path
 import block_states
 
 from ddhcp.daemon.logs.catalogue import EVENTS
-from ddhcp.settings.document import example, option_table, reference
+from ddhcp.settings.render import example, option_table, reference
 
 _LEVELS = {level: name.lower() for name, level in logging.getLevelNamesMapping().items()}
 _EVENTS_HEAD = (

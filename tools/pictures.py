@@ -29,7 +29,7 @@ sys.path.insert(0, str(ROOT / "tests"))
 
 from ddhcp.control_protocol.protocol import RUNTIME_DIR_VARIABLE  # noqa: E402
 from ddhcp.core import dotted  # noqa: E402
-from ddhcp.ctl.daemon import Daemon  # noqa: E402
+from ddhcp.ctl.daemon_client import Daemon  # noqa: E402
 from ddhcp.testbed import kernel, layout  # noqa: E402
 from ddhcp.testbed.dhcpclient import Crowd, DhcpClient  # noqa: E402
 from ddhcp.testbed.links import Netlink  # noqa: E402

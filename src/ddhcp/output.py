@@ -7,7 +7,7 @@ import select
 import sys
 import time
 
-EXIT_UNREAD = 128 + 13  # the shell's exit status for SIGPIPE
+EXIT_BROKEN_PIPE = 128 + 13  # the shell's exit status for SIGPIPE
 PROGRESS_S = 2.0  # update interval on a terminal
 LOGGED_PROGRESS_S = 30.0  # update interval in a pipe or file
 _STDOUT = 1
@@ -32,15 +32,15 @@ class Progress:
     def __init__(self, *, is_quiet: bool) -> None:
         self._is_quiet = is_quiet
         self._is_terminal = sys.stderr.isatty()
-        self._told_at = time.monotonic()
+        self._updated_at = time.monotonic()
         self._width = 0
 
-    def tell(self, text: str) -> None:
+    def update(self, text: str) -> None:
         """Show the progress ``text`` if the update interval has passed."""
         now = time.monotonic()
-        if self._is_quiet or now - self._told_at < (PROGRESS_S if self._is_terminal else LOGGED_PROGRESS_S):
+        if self._is_quiet or now - self._updated_at < (PROGRESS_S if self._is_terminal else LOGGED_PROGRESS_S):
             return
-        self._told_at = now
+        self._updated_at = now
         if self._is_terminal:
             print(f"\r{text:{self._width}}", end="", file=sys.stderr, flush=True)
             self._width = len(text)

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ddhcp.control_protocol.answers import Parser, parse_blocks, parse_options, parse_statistics
+from ddhcp.control_protocol.classic_responses import Parser, parse_blocks, parse_options, parse_statistics
 from ddhcp.core.views import BlockView, NodeView
 from ddhcp.daemon.control_socket.classic_output import CLASSIC_STATISTICS, blocks_text, options_text, statistics_text
 

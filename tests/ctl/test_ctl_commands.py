@@ -21,8 +21,8 @@ import pytest
 
 from ddhcp.control_protocol.protocol import ERROR_PREFIX, Command, Request
 from ddhcp.ctl import main as ctl
-from ddhcp.ctl.text import duration, safe
-from ddhcp.output import EXIT_UNREAD
+from ddhcp.ctl.formatting import duration, safe
+from ddhcp.output import EXIT_BROKEN_PIPE
 from support.ctl_daemon import Daemon
 
 CAPTURES = Path(__file__).parent.parent / "captures"
@@ -261,7 +261,7 @@ def test_it_ends_when_nobody_reads_on(daemon: Daemon, arguments: list[str]) -> N
             process.stdout.read(1)  # from then on it waits for events that do not come
         process.stdout.close()
         assert process.stderr.read() == b""
-    assert process.returncode == EXIT_UNREAD
+    assert process.returncode == EXIT_BROKEN_PIPE
 
 
 def test_following_events_goes_on_after_a_restart(run: Run, daemon: Daemon) -> None:

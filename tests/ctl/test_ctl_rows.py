@@ -8,7 +8,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from ddhcp.ctl.rows import TABLE_ROWS, print_json, show_rows
+from ddhcp.ctl.streaming import TABLE_ROWS, print_json, show_rows
 
 PLAIN = st.none() | st.booleans() | st.integers() | st.text(max_size=9)
 ANSWERS = st.dictionaries(

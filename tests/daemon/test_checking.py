@@ -10,8 +10,8 @@ from ddhcp.daemon.assemble import misfits, network_warnings, node_config
 from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.daemon.links.ipv6 import diagnose_link_local
 from ddhcp.daemon.main import main
-from ddhcp.settings import load, parse, tell
-from ddhcp.settings.document import effective, example
+from ddhcp.settings import load, locate_problems, parse
+from ddhcp.settings.render import effective, example
 
 ALONE = 'network = "10.0.0.0/16"\nclient-interfaces = []\n'
 
@@ -117,7 +117,7 @@ def test_a_router_outside_its_clients_network_is_a_warning(text, says):
     settings = parse(text.encode(), "f.toml")
     clients = [interface("client0", "10.0.0.1/24"), interface("client1", "10.0.1.1/24")]
     config = node_config(settings, IPv4Network("10.0.0.0/22"), clients)
-    told = "\n".join(tell(settings, network_warnings(settings, config, clients)))
+    told = "\n".join(locate_problems(settings, network_warnings(settings, config, clients)))
     assert says in told
     assert bool(says) is bool(told)
 

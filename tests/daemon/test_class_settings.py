@@ -7,8 +7,8 @@ import pytest
 from ddhcp.core.policy import AddressRange, Policy, Sent
 from ddhcp.errors import StartError
 from ddhcp.settings import Settings, combine, parse
-from ddhcp.settings.document import effective
 from ddhcp.settings.policy import make_policy
+from ddhcp.settings.render import effective
 
 FILE = """
 network = "10.0.0.0/16"

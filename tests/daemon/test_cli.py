@@ -61,8 +61,8 @@ def test_defaults_are_the_classic_ones() -> None:
 
 def test_options_may_be_given_by_name() -> None:
     given = parsed("-o routers=10.0.0.1,10.0.0.2 -o 6=10.0.0.53 -o lease-time=600 -o domain-name=a=b:c")
-    assert given[dhcp.OPTIONS_OF_ALL] == {3: bytes([10, 0, 0, 1, 10, 0, 0, 2]), 6: bytes([10, 0, 0, 53]), 15: b"a=b:c"}
-    assert given[dhcp.LEASE_TIME_OF_ALL] == 600
+    assert given[dhcp.GLOBAL_OPTIONS] == {3: bytes([10, 0, 0, 1, 10, 0, 0, 2]), 6: bytes([10, 0, 0, 53]), 15: b"a=b:c"}
+    assert given[dhcp.GLOBAL_LEASE_TIME] == 600
 
 
 def test_the_server_identifier_may_be_named_as_with_the_classic_daemon() -> None:

@@ -14,8 +14,8 @@ from ddhcp.daemon.names.ddns.records import Conflict, NoZone, Registration, Unre
 from ddhcp.daemon.names.ddns.tsig_key import TsigKey, parse_key
 from ddhcp.daemon.names.table import Name
 from ddhcp.dhcp import Fqdn, FqdnPolicy
-from ddhcp.settings.kinds import BadValue
 from ddhcp.settings.names import parse_server
+from ddhcp.settings.value_types import BadValue
 
 ON = FqdnPolicy(forward=True, reverse=True)
 

@@ -13,7 +13,7 @@ from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.http.metrics import exposition
 from ddhcp.histogram import COMMIT_BOUNDS_S, Histogram
 from ddhcp.settings import failover
-from ddhcp.settings.kinds import BadValue
+from ddhcp.settings.value_types import BadValue
 from support.segment import discover, request
 from support.virtual_lan import VirtualLan, mac
 from support.virtual_swarm import VirtualSwarm

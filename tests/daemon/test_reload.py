@@ -122,7 +122,7 @@ def test_options_are_compared_by_what_they_mean(tmp_path: Path) -> None:
     path.write_text('[options]\n6 = "10.0.0.1"  # the same\n')
     change = service.prepare()
     assert change.applied == ()
-    assert change.settings[dhcp.OPTIONS_OF_ALL] == {6: bytes([10, 0, 0, 1])}
+    assert change.settings[dhcp.GLOBAL_OPTIONS] == {6: bytes([10, 0, 0, 1])}
 
 
 # -- beside the loop ------------------------------------------------------------------------------------------

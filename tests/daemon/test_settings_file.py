@@ -17,10 +17,10 @@ from ddhcp.daemon.assemble import node_config
 from ddhcp.daemon.cli import parse as parse_command_line
 from ddhcp.errors import SettingsError, StartError
 from ddhcp.settings import Setting, Settings, dhcp, load, parse, schema
-from ddhcp.settings.document import effective, example
-from ddhcp.settings.kinds import BadValue
 from ddhcp.settings.line_numbers import lines_of_keys
 from ddhcp.settings.policy import make_policy
+from ddhcp.settings.render import effective, example
+from ddhcp.settings.value_types import BadValue
 
 NETWORK = IPv4Network("10.0.0.0/16")
 
@@ -68,12 +68,12 @@ def test_an_empty_file_means_the_defaults() -> None:
     [("90", 90), ('"90"', 90), ('"90s"', 90), ('"1h30m"', 5400), ('"2d"', 172800), ('"1w"', 604800)],
 )
 def test_times_are_seconds_or_text_with_units(written: str, seconds: int) -> None:
-    assert read(f"[dhcp]\nlease-time = {written}")[dhcp.LEASE_TIME_OF_ALL] == seconds
+    assert read(f"[dhcp]\nlease-time = {written}")[dhcp.GLOBAL_LEASE_TIME] == seconds
 
 
 def test_options_are_given_by_name_or_code() -> None:
     settings = read('[options]\nrouters = ["10.0.0.1", "10.0.0.2"]\n6 = "10.0.0.53"\ndomain-name = "mesh.example"\n')
-    assert settings[dhcp.OPTIONS_OF_ALL] == {
+    assert settings[dhcp.GLOBAL_OPTIONS] == {
         3: bytes([10, 0, 0, 1, 10, 0, 0, 2]), 6: bytes([10, 0, 0, 53]), 15: b"mesh.example",
     }  # fmt: skip
 
@@ -146,7 +146,7 @@ def test_flags_go_before_the_file(tmp_path: Path) -> None:
     settings = command_line("-B 50 -o 6:4:10.0.0.53 -o ntp-servers=10.0.0.5 -v", path)
     assert (settings[schema.SERVER_INTERFACE], settings[schema.BLOCK_TIMEOUT]) == ("bat0", 50)
     assert settings[schema.TENTATIVE_TIMEOUT] == 9
-    assert settings[dhcp.OPTIONS_OF_ALL] == {
+    assert settings[dhcp.GLOBAL_OPTIONS] == {
         3: bytes([10, 0, 0, 1]), 6: bytes([10, 0, 0, 53]), 42: bytes([10, 0, 0, 5]),
     }, "an option on the command line replaces that one option"  # fmt: skip
     assert settings[schema.LOG_LEVEL] == "info", "one step more than the file says"

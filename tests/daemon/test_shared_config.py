@@ -22,7 +22,7 @@ from ddhcp.daemon.shared_config.records import Record
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.settings import parse, schema
-from ddhcp.settings.document import example
+from ddhcp.settings.render import example
 from ddhcp.swarm import Key, KeyRing
 
 KEY = Key.derive(b"0123456789abcdef")

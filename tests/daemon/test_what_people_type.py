@@ -64,7 +64,7 @@ def test_beginnings_of_hardware_addresses(text):
     ],
 )  # fmt: skip
 def test_times(text, seconds):
-    assert read(f'[dhcp]\nlease-time = "{text}"')[dhcp.LEASE_TIME_OF_ALL] == seconds
+    assert read(f'[dhcp]\nlease-time = "{text}"')[dhcp.GLOBAL_LEASE_TIME] == seconds
 
 
 @pytest.mark.parametrize("text", ["5M", "1:30", "h", "5 parsecs", "1.0001s", "5m x", "-5m", "5 5m", ""])
@@ -138,7 +138,7 @@ def test_an_empty_value_leaves_an_option_out(empty):
     settings = read(
         f'[options]\nrouters = {empty}\nip-forwarding = false\n[[class]]\nname = "a"\noptions = {{ 3 = {empty} }}'
     )
-    assert settings[dhcp.OPTIONS_OF_ALL] == {3: b"", 19: b"\0"}, "false is a value where an option is a switch"
+    assert settings[dhcp.GLOBAL_OPTIONS] == {3: b"", 19: b"\0"}, "false is a value where an option is a switch"
     assert settings.all_of(dhcp.CLASS)[0].get(dhcp.OWN_OPTIONS) == {3: b""}
 
 

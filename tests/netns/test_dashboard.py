@@ -16,7 +16,7 @@ import pytest
 from playwright.sync_api import Browser, Locator, Page, Route, expect, sync_playwright
 
 from ddhcp.core import dotted
-from ddhcp.ctl.daemon import Daemon
+from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC

@@ -18,7 +18,7 @@ from bench.kills import Load, Tally, check, daemon
 from bench.network import CLIENTS_END, realms
 
 from ddhcp.clock import boot_time
-from ddhcp.control_protocol.answers import parse_statistics
+from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.testbed.waiting import wait_until

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from ddhcp.ctl.connection import CtlError
-from ddhcp.ctl.daemon import Daemon
+from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until

@@ -123,7 +123,7 @@ def test_no_update_is_lost_in_an_outage_and_a_crash(lan: Lan, server: NameServer
 class FqdnClient(DhcpClient):
     """Sends option 81 with the last byte of its MAC address as flags, and keeps the options of the last reply."""
 
-    def wishes(self) -> dict[int, bytes]:
+    def extra_options(self) -> dict[int, bytes]:
         return {81: self.mac[5:] + b"\0\0pc%d" % self.mac[5]}
 
     def handle(self, message: Message, source_mac: bytes, now: float) -> None:

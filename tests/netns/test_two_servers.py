@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.client import ClientState
 from ddhcp.core.pool import dotted
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from ddhcp.dhcp_client import ClientState
 from ddhcp.testbed.dhcpclient import DhcpClient
 from ddhcp.testbed.lan import Lan, new_clients
 from ddhcp.testbed.mesh import GRANTED, Mesh
@@ -145,8 +145,8 @@ class Picky(DhcpClient):
 class Hasty(DhcpClient):
     """A client that takes a lease at once (RFC 4039), or an offer if that is what it gets."""
 
-    def wishes(self) -> dict[int, bytes]:
-        return super().wishes() | {c.OPT_RAPID_COMMIT: b""}
+    def extra_options(self) -> dict[int, bytes]:
+        return super().extra_options() | {c.OPT_RAPID_COMMIT: b""}
 
     def handle(self, message: Message, source_mac: bytes, now: float) -> None:
         if message.message_type == c.ACK and self.state is ClientState.SELECTING:

@@ -14,7 +14,7 @@ from test_dashboard import CHROMIUM, FLAGS, PATIENCE_MS, TOKEN
 
 from ddhcp.core import dotted
 from ddhcp.ctl.connection import CtlError
-from ddhcp.ctl.daemon import Daemon
+from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
 from ddhcp.testbed.layout import realm_bridge
 from ddhcp.testbed.mesh import Mesh

@@ -137,4 +137,4 @@ def test_the_command_line_is_one_that_ddhcp_takes(capsys: pytest.CaptureFixture[
     assert main(["--nodes", "10", "--clients", "500", "--lease", "10m"]) == 0
     program, *flags = shlex.split(capsys.readouterr().out.splitlines()[-1])
     assert program == "ddhcp"
-    assert parse(flags).settings()[dhcp.LEASE_TIME_OF_ALL] == 600
+    assert parse(flags).settings()[dhcp.GLOBAL_LEASE_TIME] == 600

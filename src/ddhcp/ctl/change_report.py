@@ -5,7 +5,7 @@ from __future__ import annotations
 import tomllib
 from collections.abc import Iterator, Sequence
 
-from .daemon import Object
+from .daemon_client import Object
 
 MAX_CHANGES = 40  # printed after a change; --dry-run prints all that the daemon lists
 _MAX_NAMES = 12
@@ -21,7 +21,7 @@ _REASONS = {
 
 def say(*lines: str) -> None:
     """Print lines with control characters escaped."""
-    from .text import safe
+    from .formatting import safe
 
     for line in lines:
         print(safe(line))
@@ -38,7 +38,7 @@ def difference(reply: Object, limit: int | None = MAX_CHANGES) -> Iterator[str]:
 
 
 def _entry_lines(key: str, before: str | None, after: str | None) -> Iterator[str]:
-    from ..settings.kinds import toml
+    from ..settings.value_types import toml
 
     if key.startswith("deny "):
         yield f"{'+' if after else '-'} {key}"
@@ -75,7 +75,7 @@ def _names(nodes: Sequence[Object]) -> str:
 
 def summary(config: Object) -> str:
     """Describe the state of the shared configuration (status field ``config``) in one line."""
-    from .text import moment
+    from .formatting import moment
 
     if not config["enabled"]:
         return "local only (opted out)"

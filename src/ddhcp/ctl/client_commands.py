@@ -10,7 +10,7 @@ from .change_report import confirmations, say
 from .client_lookup import ClientLookup
 from .config_commands import change, read_input
 from .connection import CtlError
-from .daemon import Daemon, Object
+from .daemon_client import Daemon, Object
 from .lease_commands import show, warn_missing
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cached_property
 
 from .connection import CtlError
-from .daemon import Daemon, Object
+from .daemon_client import Daemon, Object
 from .lease_commands import ask_all_nodes, warn_missing
 
 _MAX_LISTED = 5

@@ -18,7 +18,7 @@ from ..control_protocol.client_search import about, address_of, name_filter, onl
 from ..control_protocol.protocol import Command, Request
 from ..durations import duration
 from .connection import CtlError, find_socket
-from .daemon import PAGE, ClassicDaemon, Daemon, map_of_blocks
+from .daemon_client import PAGE, ClassicDaemon, Daemon, map_of_blocks
 from .lease_commands import (
     ask_all_nodes,
     export_leases,
@@ -27,7 +27,7 @@ from .lease_commands import (
     show,
     warn_missing,
 )
-from .rows import print_json, show_rows
+from .streaming import print_json, show_rows
 
 Object = dict[str, Any]
 Handler = Callable[[Daemon, argparse.Namespace], Object | None]
@@ -168,7 +168,7 @@ def stats(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 def events(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     from . import views
-    from .text import console
+    from .formatting import console
 
     try:
         found = daemon.ask("events", limit=max(1, min(PAGE, options.lines)))
@@ -295,7 +295,7 @@ def _act(daemon: Daemon, options: argparse.Namespace, command: str, text: str, *
     except ClassicDaemon:
         raise ClassicDaemon(f"a classic daemon does not know {command!r}") from None
     if not options.json:
-        from .text import safe
+        from .formatting import safe
 
         print(safe(text.format_map(found)))
     return found
@@ -322,7 +322,7 @@ def drain(daemon: Daemon, options: argparse.Namespace) -> Object:
 def reload(daemon: Daemon, options: argparse.Namespace) -> Object:
     found = _act(daemon, options, "reload", "The configuration was reloaded.")
     if not options.json:
-        from .text import safe
+        from .formatting import safe
 
         print(f"in force now: {safe(', '.join(found['applied'])) or 'nothing new'}")
         if found["needs_restart"]:

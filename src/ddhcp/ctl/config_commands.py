@@ -8,7 +8,7 @@ import sys
 from ..control_protocol.protocol import MAX_REQUEST
 from .change_report import MAX_CHANGES, confirmations, difference, say, summary
 from .connection import CtlError
-from .daemon import Daemon, Object
+from .daemon_client import Daemon, Object
 
 MAX_FILE_BYTES = MAX_REQUEST // 2  # leaves room for JSON escapes
 
@@ -41,7 +41,7 @@ def change(daemon: Daemon, options: argparse.Namespace, command: str, **argument
 
 def apply(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Put the DHCP policy of a file in force on all nodes."""
-    from ..settings.text import decode
+    from ..settings.toml_syntax import decode
 
     try:
         toml = decode(read_input(options.file))

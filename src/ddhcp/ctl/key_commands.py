@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 from .connection import CtlError
-from .daemon import Object
+from .daemon_client import Object
 
 DEFAULT_PATH = "/etc/ddhcp/swarm.key"
 SERVICE_GROUP = "ddhcp"

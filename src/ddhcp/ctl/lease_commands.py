@@ -9,8 +9,8 @@ from collections.abc import Callable
 from typing import Any
 
 from ..control_protocol.client_search import Ranking, is_in_order, matcher, with_vendor
-from .daemon import ClassicDaemon, Daemon
-from .rows import show_rows
+from .daemon_client import ClassicDaemon, Daemon
+from .streaming import show_rows
 
 Object = dict[str, Any]
 
@@ -18,7 +18,7 @@ Object = dict[str, Any]
 def show(options: argparse.Namespace, render: Callable[[], Any]) -> None:
     """Print human-readable output unless ``--json`` is given."""
     if not options.json:
-        from .text import console  # lazy: rich is slow to import
+        from .formatting import console  # lazy: rich is slow to import
 
         console().print(render())
 
@@ -61,8 +61,8 @@ def leases_everywhere(daemon: Daemon, options: argparse.Namespace) -> Object | N
 
 def export_leases(daemon: Daemon, options: argparse.Namespace) -> None:
     """Print all matching leases as CSV."""
+    from .formatting import moment
     from .spreadsheet import write
-    from .text import moment
 
     is_local = options.here or options.copies
     nodes = {} if is_local else ask_all_nodes(daemon)

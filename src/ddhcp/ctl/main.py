@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from ddhcp import __version__
 
 from .. import output
-from ..control_protocol.answers import Parser as AnswerParser
-from ..control_protocol.answers import parse_blocks, parse_options, parse_statistics
+from ..control_protocol.classic_responses import Parser as AnswerParser
+from ..control_protocol.classic_responses import parse_blocks, parse_options, parse_statistics
 from ..control_protocol.protocol import MAX_LOG_LEVEL, Command, Request, default_socket_path, lease_time_request
-from ..missing import install_hint
+from ..optional_dependencies import install_hint
 from .arguments import Parser, add_subcommands
 from .commands import EXIT_FAILURE, run
 from .connection import CLASSIC_SOCKET_PATH, CtlError, ask, collect, find_socket, printable
@@ -151,7 +151,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return EXIT_FAILURE
     except BrokenPipeError:  # the reader closed the pipe
         output.discard()
-        return output.EXIT_UNREAD
+        return output.EXIT_BROKEN_PIPE
     except OSError as error:  # socket errors were already converted to CtlError
         output.discard()
         print(f"ddhcpctl: cannot write the answer: {error.strerror or error}", file=sys.stderr)

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from typing import TextIO
 
 from ..settings.addresses import read_ipv4, read_mac
-from ..settings.text import decode
+from ..settings.toml_syntax import decode
 from .connection import CtlError
 
 MAX_ERRORS = 20  # bad rows that are listed

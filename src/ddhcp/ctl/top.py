@@ -21,9 +21,9 @@ from rich.text import Text
 
 from . import views
 from .connection import CtlError
-from .daemon import ClassicDaemon, Daemon
-from .poolmap import PoolMap
-from .text import console, count, duration, safe, table, text
+from .daemon_client import ClassicDaemon, Daemon
+from .formatting import console, count, duration, safe, table, text
+from .pool_map import PoolMap
 
 Object = dict[str, Any]
 MAP_CELLS = 256  # four rows of the map

@@ -8,8 +8,7 @@ from ipaddress import IPv4Network
 from typing import Any
 
 from .change_report import summary
-from .poolmap import PoolMap
-from .text import (
+from .formatting import (
     Console,
     Group,
     RenderableType,
@@ -24,6 +23,7 @@ from .text import (
     table,
     text,
 )
+from .pool_map import PoolMap
 
 Object = dict[str, Any]
 _INFINITE_S = 0xFFFFFFFF  # RFC 2131 3.3

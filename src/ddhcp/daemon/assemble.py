@@ -15,9 +15,9 @@ from ..core import config as defaults
 from ..core.policy import Network, Policy
 from ..core.pool import MIN_PREFIX_LEN
 from ..errors import StartError
-from ..settings import Settings, blaming, dhcp, failover, names, refuse, schema
+from ..settings import Settings, dhcp, failover, names, raise_problems, schema, with_error_source
 from ..settings.policy import make_policy, pool_problems
-from ..settings.routers import router_problems
+from ..settings.router_checks import router_problems
 from ..settings.setting import Problem
 from ..swarm import MAX_NAME_BYTES
 from .hooks import parse_command
@@ -44,13 +44,13 @@ def key_source(settings: Settings) -> KeySource | None:
     if path is None:
         return None
     load = partial(load_keys, Path(path), is_mixed=settings[schema.KEY_MODE] == "mixed")
-    return partial(blaming, settings, schema.KEY_FILE, load)
+    return partial(with_error_source, settings, schema.KEY_FILE, load)
 
 
 def hook_command(settings: Settings) -> list[str] | None:
     """The hook as an argument vector, None if there is none. Raises :class:`StartError`."""
     hook = settings[schema.HOOK]
-    return blaming(settings, schema.HOOK, lambda: parse_command(hook)) if hook is not None else None
+    return with_error_source(settings, schema.HOOK, lambda: parse_command(hook)) if hook is not None else None
 
 
 def node_name(settings: Settings) -> str:
@@ -153,7 +153,7 @@ def node_config(
     elif links is not None and not policy.serves_links:
         ranges = [ipaddress.IPv4Address(each.first) for each in policy.ranges]
         links = [each for each in links if each.overlaps(network) or any(first in each for first in ranges)]
-    refuse(settings, pool_problems(settings, policy, pool, links))
+    raise_problems(settings, pool_problems(settings, policy, pool, links))
     try:
         return NodeConfig(
             pool=pool.including(policy.spans()),
@@ -165,7 +165,7 @@ def node_config(
             has_registry=bool(settings[schema.REGISTRY_ENDPOINTS]),
             prefer_availability=settings[schema.PREFER_AVAILABILITY],
             max_new_blocks_per_min=settings[schema.MAX_NEW_BLOCKS],
-            lease_time_s=settings[dhcp.LEASE_TIME_OF_ALL],
+            lease_time_s=settings[dhcp.GLOBAL_LEASE_TIME],
             fqdn_policy=names.fqdn_policy(settings),
             options=names.global_options(settings),
             serves_clients=bool(settings[schema.CLIENT_INTERFACES]),

@@ -14,8 +14,8 @@ from ..control_protocol.protocol import LEASE_TIME_OPTION, RUNTIME_DIR_VARIABLE,
 from ..core import Pool
 from ..errors import StartError
 from ..settings import DEFAULT_PATH, Setting, Settings, combine, dhcp, load, names, schema
-from ..settings.kinds import BadValue, Kind, ListOf
 from ..settings.options import parse_option
+from ..settings.value_types import BadValue, ListOf, ValueType
 from ..store.location import find_store
 
 _LEVELS = ("warning", "info", "debug")
@@ -106,7 +106,7 @@ class _Parser(argparse.ArgumentParser):
         raise StartError(f"{message}; ddhcp -h shows the usage")
 
 
-def _reads(kind: Kind[object]) -> Callable[[str], object]:
+def _reads(kind: ValueType[object]) -> Callable[[str], object]:
     """Adapt a value type to an argparse ``type`` callable."""
     item = kind.item if isinstance(kind, ListOf) else kind
 
@@ -231,13 +231,13 @@ def _apply_special_flags(given: dict[str, Any], flags: Settings) -> None:
         if len(lease_time) != 4:
             raise StartError("option 51 (lease time) has 4 bytes, for example 51:4:0.0.1.44 for 300 s")
         try:
-            lease_time_s = dhcp.LEASE_TIME_OF_ALL.kind.read(int.from_bytes(lease_time, "big"))
+            lease_time_s = dhcp.GLOBAL_LEASE_TIME.kind.read(int.from_bytes(lease_time, "big"))
         except BadValue as error:
             raise StartError(f"option 51 (lease time): {error}") from None
-        flags.put(dhcp.LEASE_TIME_OF_ALL, lease_time_s, "-o")
+        flags.put(dhcp.GLOBAL_LEASE_TIME, lease_time_s, "-o")
     if options:
-        flags.put(dhcp.OPTIONS_OF_ALL, options, "-o")
-        flags.sources.update((f"{dhcp.OPTIONS_OF_ALL.key}.{code}", "-o") for code in options)
+        flags.put(dhcp.GLOBAL_OPTIONS, options, "-o")
+        flags.sources.update((f"{dhcp.GLOBAL_OPTIONS.key}.{code}", "-o") for code in options)
 
 
 def default_store_path(server_interface: str, pool: Pool | None = None) -> Path:

@@ -15,8 +15,8 @@ from ..core.events import ClientLinkUp
 from ..core.views import NetworkView
 from ..dhcp import option_name
 from ..errors import SettingsError, StartError
-from ..settings import Settings, blaming, dhcp, names, schema, tell
-from ..settings.advice import advice
+from ..settings import Settings, dhcp, locate_problems, names, schema, with_error_source
+from ..settings.config_warnings import config_warnings
 from ..settings.listen_address import parse_listen
 from ..settings.setting import Problem
 from .assemble import hook_command, key_source, misfits, network_warnings, node_config, pool_network
@@ -44,10 +44,10 @@ def check(settings: Settings) -> list[str]:
     if wrong:
         raise SettingsError(wrong)
     remarks += _mismatch_warnings(settings, clients)
-    return tell(
+    return locate_problems(
         settings,
         [
-            *advice(settings),
+            *config_warnings(settings),
             *remarks,
             *_missing_options(settings),
             *_http_access_warnings(settings),
@@ -77,16 +77,16 @@ def _startup_steps(settings: Settings, clients: list[Interface]) -> Iterable[Cal
     yield lambda: node_config(settings, pool_network(settings, clients), clients)
     user, group = settings[schema.USER], settings[schema.GROUP]
     to_blame = schema.GROUP if user is None else schema.USER
-    yield lambda: blaming(settings, to_blame, lambda: find_identity(user, group))
+    yield lambda: with_error_source(settings, to_blame, lambda: find_identity(user, group))
     for setting in (schema.HTTP_TOKEN_FILE, schema.HTTP_READ_TOKEN_FILE):
         if (token := settings[setting]) is not None:
-            yield partial(blaming, settings, setting, partial(read_token, token))
+            yield partial(with_error_source, settings, setting, partial(read_token, token))
     if settings[schema.HTTP_LISTEN] is not None:
-        yield lambda: blaming(settings, schema.HTTP_LISTEN, require_libraries)
+        yield lambda: with_error_source(settings, schema.HTTP_LISTEN, require_libraries)
     if settings[schema.REGISTRY_ENDPOINTS]:
         yield lambda: _etcd(settings)
     if (log := settings[schema.LOG_FILE]) is not None:
-        yield lambda: blaming(settings, schema.LOG_FILE, lambda: _require_directory(Path(log)))
+        yield lambda: with_error_source(settings, schema.LOG_FILE, lambda: _require_directory(Path(log)))
 
 
 def _etcd(settings: Settings) -> object:
@@ -150,7 +150,7 @@ def _missing_options(settings: Settings) -> Iterable[Problem]:
         lacking = [option_name(code) for code in EXPECTED if code not in view.options]
         if lacking:
             reason = f"clients on {view.interface}, in {view.network}, get no {' and no '.join(lacking)}"
-            yield Problem(f'{reason}; set them, or set them to "" if this is intended', dhcp.OPTIONS_OF_ALL.place)
+            yield Problem(f'{reason}; set them, or set them to "" if this is intended', dhcp.GLOBAL_OPTIONS.place)
 
 
 def _http_access_warnings(settings: Settings) -> Iterable[Problem]:

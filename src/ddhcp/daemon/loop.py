@@ -19,7 +19,7 @@ from ..clock import boot_time, wall_minus_boot
 from ..core import Node, NodeConfig
 from ..core import effects as f
 from ..core import events as e
-from ..settings import Settings, schema, tell
+from ..settings import Settings, locate_problems, schema
 from ..store.committer import Committer
 from ..store.contents import StoreContents
 from ..store.database import Store
@@ -203,7 +203,7 @@ class Loop:
     def warn_about_networks(self, settings: Settings) -> None:
         """Log each doubtful router or interface of the configuration once."""
         problems = network_warnings(settings, self._node.config, with_address(settings[schema.CLIENT_INTERFACES]))
-        for line in tell(settings, [problem for problem in problems if str(problem) not in self._warned]):
+        for line in locate_problems(settings, [problem for problem in problems if str(problem) not in self._warned]):
             self._log.write(logging.WARNING, "config-warning", {"warning": line})
         self._warned = set(map(str, problems))
 

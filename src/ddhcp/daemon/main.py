@@ -84,7 +84,7 @@ def _show(invocation: Invocation, settings: Settings) -> int:
     for remark in check(settings):
         print(f"ddhcp: warning: {remark}", file=sys.stderr)
     if invocation.action == "print-config":
-        from ..settings.document import effective
+        from ..settings.render import effective
 
         sys.stdout.buffer.write(effective(settings, client_networks(settings)).encode())  # TOML is UTF-8
     else:

@@ -101,7 +101,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 0
     except BrokenPipeError:  # the reader has closed the pipe
         output.discard()
-        return output.EXIT_UNREAD
+        return output.EXIT_BROKEN_PIPE
     except (ImportFailed, StartError, OSError, sqlite3.Error) as error:
         progress.clear()
         for line in str(error).splitlines():
@@ -113,13 +113,13 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> None:
     machine = this_machine()
     for address in given.address:
         machine.add("", address)
-    findings = Findings(progress=progress.tell)
+    findings = Findings(progress=progress.update)
     generated = Output("", "")
     has_settings = read_all(list(map(Path, given.files)), findings, machine, time.time())
     overrides = Overrides(
         given.client_interface, given.server_interface, given.network, _full(given.store), str(_key_path(given))
     )
-    progress.tell("checking the configuration")
+    progress.update("checking the configuration")
     if has_settings:
         generated = write(findings, machine, overrides)
         settings = parse(generated.configuration.encode(), str(given.output))
@@ -134,7 +134,7 @@ def _run(given: argparse.Namespace, progress: output.Progress) -> None:
         _save(given, generated)
     if findings.leases and not given.dry_run:
         path = _store_path(settings, config, given.output, overrides.store)
-        progress.tell(f"writing {len(findings.leases)} leases")
+        progress.update(f"writing {len(findings.leases)} leases")
         result = hand_over(findings.leases.values(), config, path)
         progress.clear()
         _print_result(given, findings, config, result, str(path), has_settings=has_settings)

@@ -8,7 +8,7 @@ from functools import partial
 from ipaddress import IPv4Address, IPv4Network
 
 from ..settings.dhcp import MAX_CLASSES
-from ..settings.kinds import toml, toml_key
+from ..settings.value_types import toml, toml_key
 from . import ddns
 from .classes import Classes
 from .conditions import ALWAYS, KNOWN, NEVER, Condition, any_of

@@ -76,7 +76,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         sys.stdout.flush()
     except BrokenPipeError:
         output.discard()
-        return output.EXIT_UNREAD
+        return output.EXIT_BROKEN_PIPE
     return 0
 
 

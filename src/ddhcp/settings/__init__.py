@@ -1,6 +1,6 @@
 """Configuration: schema, TOML loading, validation and generated documentation."""
 
-from .loader import DEFAULT_PATH, blaming, combine, load, parse, refuse, tell
+from .loader import DEFAULT_PATH, combine, load, locate_problems, parse, raise_problems, with_error_source
 from .setting import Entries, Entry, Setting, Settings
 
 __all__ = [
@@ -9,10 +9,10 @@ __all__ = [
     "Entry",
     "Setting",
     "Settings",
-    "blaming",
     "combine",
     "load",
+    "locate_problems",
     "parse",
-    "refuse",
-    "tell",
+    "raise_problems",
+    "with_error_source",
 ]

@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass
 
 from ..durations import whole_number
-from .kinds import MAX_SHOWN, BadValue, shown
+from .value_types import MAX_SHOWN, BadValue, excerpt
 
 MAX_OCTETS = 255  # the maximum option length
 _MAC_SIZE = 6
@@ -43,7 +43,7 @@ class _Address:
 
     def read(self, value: object) -> ipaddress.IPv4Address:
         if not isinstance(value, str):
-            raise BadValue(f"{shown(value)} is not an IPv4 address; write it as 10.0.0.1")
+            raise BadValue(f"{excerpt(value)} is not an IPv4 address; write it as 10.0.0.1")
         return self.parse(value)
 
     def parse(self, text: str) -> ipaddress.IPv4Address:
@@ -51,7 +51,7 @@ class _Address:
         if address is None:
             alone = read_ipv4(text.partition("/")[0])
             example = f"write {alone} alone" if alone is not None else "write it as 10.0.0.1"
-            raise BadValue(f"{shown(text)} is not an IPv4 address; {example}")
+            raise BadValue(f"{excerpt(text)} is not an IPv4 address; {example}")
         return address
 
     def describe(self) -> str:
@@ -63,19 +63,21 @@ class _Network:
 
     def read(self, value: object) -> ipaddress.IPv4Network:
         if not isinstance(value, str):
-            raise BadValue(f"{shown(value)} is not a network; write it as 10.0.0.0/16")
+            raise BadValue(f"{excerpt(value)} is not a network; write it as 10.0.0.0/16")
         return self.parse(value)
 
     def parse(self, text: str) -> ipaddress.IPv4Network:
         parts = _NETMASK.split(text.strip(), maxsplit=1) if len(text) <= MAX_SHOWN else []
         address = read_ipv4(parts[0]) if parts else None
         if address is None:
-            raise BadValue(f"{shown(text)} is not a network; write it as 10.0.0.0/16")
+            raise BadValue(f"{excerpt(text)} is not a network; write it as 10.0.0.0/16")
         if len(parts) == 1:
             raise BadValue(f"{address} is an address; write a network with its length, as {_guess(address)}")
         length = _length(parts[1])
         if length is None:
-            raise BadValue(f"{shown(text)} is not a network: its length is a number up to 32, as in {_guess(address)}")
+            raise BadValue(
+                f"{excerpt(text)} is not a network: its length is a number up to 32, as in {_guess(address)}"
+            )
         network = ipaddress.IPv4Network((int(address), length), strict=False)
         if network.network_address != address:
             raise BadValue(f"{address}/{length} has host bits set; write {network}")
@@ -117,13 +119,13 @@ class _Mac:
 
     def read(self, value: object) -> bytes:
         if not isinstance(value, str):
-            raise BadValue(f"{shown(value)} is not a hardware address; write it as 02:00:5e:10:00:01, in quotes")
+            raise BadValue(f"{excerpt(value)} is not a hardware address; write it as 02:00:5e:10:00:01, in quotes")
         return self.parse(value)
 
     def parse(self, text: str) -> bytes:
         mac = read_mac(text)
         if mac is None:
-            raise BadValue(f"{shown(text)} is not a hardware address; write it as 02:00:5e:10:00:01")
+            raise BadValue(f"{excerpt(text)} is not a hardware address; write it as 02:00:5e:10:00:01")
         return mac
 
     def describe(self) -> str:
@@ -135,7 +137,7 @@ class _Octets:
 
     def read(self, value: object) -> bytes:
         if not isinstance(value, str):
-            raise BadValue(f"{shown(value)} is not text; put it in quotes")
+            raise BadValue(f"{excerpt(value)} is not text; put it in quotes")
         return self.parse(value)
 
     def parse(self, text: str) -> bytes:
@@ -144,7 +146,7 @@ class _Octets:
         else:
             digits = text.strip().removeprefix("hex:").removeprefix("0x")
             if not _HEX.fullmatch(digits):
-                raise BadValue(f"{shown(text)} is neither hexadecimal bytes, as 01:02:0a, nor text after text:")
+                raise BadValue(f"{excerpt(text)} is neither hexadecimal bytes, as 01:02:0a, nor text after text:")
             groups = _SEPARATORS.split(digits)
             data = bytes.fromhex("".join(group.zfill(2) for group in groups))
         if not 1 <= len(data) <= MAX_OCTETS:
@@ -184,7 +186,7 @@ class _Range:
 
     def read(self, value: object) -> Span:
         if not isinstance(value, str):
-            raise BadValue(f"{shown(value)} is not a range; write it as 10.0.0.10-10.0.0.99")
+            raise BadValue(f"{excerpt(value)} is not a range; write it as 10.0.0.10-10.0.0.99")
         return self.parse(value)
 
     def parse(self, text: str) -> Span:
@@ -193,7 +195,7 @@ class _Range:
             return Span(network[0], network[-1])
         found = _RANGE.fullmatch(text)
         if found is None:
-            raise BadValue(f"{shown(text)} is not a range; write it as 10.0.0.10-10.0.0.99")
+            raise BadValue(f"{excerpt(text)} is not a range; write it as 10.0.0.10-10.0.0.99")
         first = ADDRESS.parse(found[1])
         last = found[2] if "." in found[2] else f"{str(first).rpartition('.')[0]}.{found[2]}"
         return Span(first, ADDRESS.parse(last))
@@ -206,6 +208,6 @@ ADDRESS = _Address()
 NETWORK = _Network()
 SOURCE = _Source()
 MAC = _Mac()
-MAC_BEGINNING = _MacPrefix()
+PARTIAL_MAC = _MacPrefix()
 OCTETS = _Octets()
 RANGE = _Range()

@@ -7,12 +7,12 @@ from ipaddress import IPv4Address, IPv4Network
 
 from ..core import config as core
 from ..core import policy
-from .addresses import ADDRESS, MAC, MAC_BEGINNING, NETWORK, OCTETS, RANGE, SOURCE, Span
+from .addresses import ADDRESS, MAC, NETWORK, OCTETS, PARTIAL_MAC, RANGE, SOURCE, Span
 from .durations import LeaseTime, Seconds
-from .kinds import INTERFACE, SWITCH, Choice, ListOf, Number, OneOrMore, Text, Whole
 from .option_match import SENT
 from .options import OPTION_NAME, OPTIONS
 from .setting import Entries, Setting
+from .value_types import BOOLEAN, INTERFACE, Choice, Integer, ListOf, Number, OneOrMore, Text
 
 MAX_RESERVATIONS = 100_000
 MAX_CLASSES = 1024  # each is compared with every request
@@ -86,8 +86,8 @@ OWN_OPTIONS: Setting[Mapping[int, bytes]] = Setting(
 )  # fmt: skip
 
 _GLOBAL_PROFILE = tuple(setting.within("dhcp") for setting in PROFILE)
-LEASE_TIME_OF_ALL = LEASE_TIME.within("dhcp")
-OPTIONS_OF_ALL: Setting[Mapping[int, bytes]] = Setting(
+GLOBAL_LEASE_TIME = LEASE_TIME.within("dhcp")
+GLOBAL_OPTIONS: Setting[Mapping[int, bytes]] = Setting(
     "options", OPTIONS, {},
     "Global DHCP options, by name or code",
     "subnet mask, broadcast address, and this host's router and DNS servers",
@@ -101,21 +101,21 @@ OPTIONS_OF_ALL: Setting[Mapping[int, bytes]] = Setting(
 # --- global policy ----------------------------------------------------------------------------------
 
 IGNORE_CLIENT_ID = Setting(
-    "dhcp.ignore-client-id", SWITCH, _policy.ignore_client_id,
+    "dhcp.ignore-client-id", BOOLEAN, _policy.ignore_client_id,
     "Identify clients by MAC address only, so that a dual-boot host keeps one address",
     reloadable=True,
 )  # fmt: skip
 ECHO_CLIENT_ID = Setting(
-    "dhcp.echo-client-id", SWITCH, _policy.echo_client_id, "Return the client identifier in replies (RFC 6842)",
+    "dhcp.echo-client-id", BOOLEAN, _policy.echo_client_id, "Return the client identifier in replies (RFC 6842)",
     reloadable=True,
 )  # fmt: skip
 AUTHORITATIVE = Setting(
-    "dhcp.authoritative", SWITCH, _policy.authoritative,
+    "dhcp.authoritative", BOOLEAN, _policy.authoritative,
     "NAK requests for addresses of other networks immediately; use only if the networks have no other DHCP server",
     reloadable=True,
 )  # fmt: skip
 RAPID_COMMIT = Setting(
-    "dhcp.rapid-commit", SWITCH, _policy.rapid_commit,
+    "dhcp.rapid-commit", BOOLEAN, _policy.rapid_commit,
     "Allow the two-message exchange of RFC 4039. Servers that share a client network must also use it for traffic "
     "between servers",
     reloadable=True,
@@ -140,7 +140,7 @@ RANGES: Setting[tuple[Span, ...]] = Setting(
     flag_help="lease only these addresses of a client interface's network; repeatable",
 )  # fmt: skip
 SUBNET_SELECTION = Setting(
-    "dhcp.subnet-selection", SWITCH, _policy.subnet_selection,
+    "dhcp.subnet-selection", BOOLEAN, _policy.subnet_selection,
     "Honour the subnet selection option (118, RFC 3011) from any client", reloadable=True,
 )  # fmt: skip
 LEASEQUERY_SOURCES: Setting[tuple[IPv4Network, ...]] = Setting(
@@ -164,14 +164,14 @@ PROBATION = Setting(
     "How long a declined or conflicting address is withheld from clients", reloadable=True,
 )  # fmt: skip
 DECLINES_PER_CLIENT = Setting(
-    "conflicts.declines-per-client", Whole(1, 1000), _conflicts.declines_per_client,
+    "conflicts.declines-per-client", Integer(1, 1000), _conflicts.declines_per_client,
     "Maximum DECLINEs accepted per client within the time set by conflicts.probation", reloadable=True,
 )  # fmt: skip
 MAX_DECLINED_SHARE = Setting(
     "conflicts.max-declined-share", Number(0.001, 1.0), _conflicts.max_declined_share,
     "Maximum fraction of this node's addresses withheld after DECLINEs; further DECLINEs are ignored", reloadable=True,
 )  # fmt: skip
-_RATE, _COUNT = Number(0, 1e6), Whole(0, 1_000_000)
+_RATE, _COUNT = Number(0, 1e6), Integer(0, 1_000_000)
 LIMITS: dict[str, Setting[float]] = {
     name: Setting(f"limits.{name.replace('_per_s', '-per-second').replace('_', '-')}", kind, getattr(_limits, name),
                   text, reloadable=True)
@@ -194,7 +194,7 @@ LIMITS: dict[str, Setting[float]] = {
 SETTINGS: tuple[Setting[object], ...] = (
     RANGES, *_GLOBAL_PROFILE, IGNORE_CLIENT_ID, ECHO_CLIENT_ID, AUTHORITATIVE, RAPID_COMMIT, DENY, RELAYS,
     SUBNET_SELECTION, RELAY_INTERFACES, LEASEQUERY_SOURCES,
-    OPTIONS_OF_ALL, PROBE, PROBE_TIMEOUT, PROBATION, DECLINES_PER_CLIENT, MAX_DECLINED_SHARE, *LIMITS.values(),
+    GLOBAL_OPTIONS, PROBE, PROBE_TIMEOUT, PROBATION, DECLINES_PER_CLIENT, MAX_DECLINED_SHARE, *LIMITS.values(),
 )  # fmt: skip
 
 # --- hosts, classes, subnets --------------------------------------------------------------------------
@@ -206,7 +206,7 @@ NAME: Setting[str | None] = Setting(
     "Label in logs and command output",
     "a reservation's host name or identifier; a subnet's prefix",
 )
-DENIED = Setting("deny", SWITCH, False, "Deny service to matching clients")
+DENIED = Setting("deny", BOOLEAN, False, "Deny service to matching clients")
 
 HOST_MAC: Setting[_Names] = Setting("mac", OneOrMore(MAC, MAX_NAMES), (), "Match the host's MAC address")
 HOST_CLIENT_ID: Setting[_Names] = Setting(
@@ -263,7 +263,7 @@ USER_CLASS: Setting[tuple[str, ...]] = Setting(
     "user-class", OneOrMore(Text(), MAX_NAMES), (), "Match a user class (option 77) that equals or contains this value"
 )
 MAC_PREFIX: Setting[_Names] = Setting(
-    "mac-prefix", OneOrMore(MAC_BEGINNING, MAX_NAMES), (), "Match a prefix of the MAC address"
+    "mac-prefix", OneOrMore(PARTIAL_MAC, MAX_NAMES), (), "Match a prefix of the MAC address"
 )
 CIRCUIT_ID: Setting[_Names] = Setting(
     "circuit-id", OneOrMore(OCTETS, MAX_NAMES), (), "Match the relay agent's circuit ID (option 82)"
@@ -307,7 +307,7 @@ SUBNET_RANGES: Setting[tuple[Span, ...]] = Setting(
 )
 SUBNET_RESERVATIONS_ONLY = Setting(
     "reservations-only",
-    SWITCH,
+    BOOLEAN,
     False,
     "Serve only reserved addresses and the ranges of client classes; ignore other clients",
 )

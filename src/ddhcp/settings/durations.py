@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..core.policy import INFINITE_LEASE_S
 from ..durations import read_seconds
-from .kinds import BadValue, shown
+from .value_types import BadValue, excerpt
 
 _FOR_EVER = ("infinite", "infinity", "forever", "never", "unlimited")
 
@@ -22,21 +22,21 @@ class Seconds:
         if isinstance(value, str):
             return self.parse(value)
         if isinstance(value, bool) or not isinstance(value, int | float) or value != value // 1:
-            raise BadValue(f'{shown(value)} is not a time; give a whole number of seconds, or text such as "5m"')
+            raise BadValue(f'{excerpt(value)} is not a time; give a whole number of seconds, or text such as "5m"')
         return self._checked(int(value))
 
     def parse(self, text: str) -> int:
         """Parse a command-line argument as the setting's value."""
         if text.strip().lower() in _FOR_EVER:
-            raise BadValue(f"{shown(text)} is not possible; the longest time is {self.high} seconds")
+            raise BadValue(f"{excerpt(text)} is not possible; the longest time is {self.high} seconds")
         seconds = read_seconds(text)
         if seconds is None:
-            raise BadValue(f'{shown(text)} is not a time; give a whole number of seconds, or text such as "5m"')
+            raise BadValue(f'{excerpt(text)} is not a time; give a whole number of seconds, or text such as "5m"')
         return self._checked(seconds)
 
     def _checked(self, value: int) -> int:
         if not self.low <= value <= self.high:
-            raise BadValue(f"{shown(value)} s is out of range; give {self.low} to {self.high} seconds")
+            raise BadValue(f"{excerpt(value)} s is out of range; give {self.low} to {self.high} seconds")
         return value
 
     def describe(self) -> str:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from ..core.config import DEFAULT_LEAD_TIME_S, NEVER
 from .durations import Seconds
-from .kinds import BadValue
 from .setting import Setting, Settings
+from .value_types import BadValue
 
 _KEYWORDS = {"auto": None, "never": NEVER}
 _TIMER = Seconds(30, 365 * 86400)  # at least twice the time that failure detection takes

@@ -8,13 +8,13 @@ from pathlib import Path
 from typing import TypeVar
 
 from ..errors import SettingsError, StartError
-from .kinds import BadValue, shown, toml_key
 from .line_numbers import line_of, lines_of_keys
 from .options import OPTIONS, code_of, is_option
 from .schema import CHECKS, ENTRIES, SETTINGS, TABLES
 from .setting import Entries, Entry, Problem, Setting, Settings, problems_of
-from .suggestions import elsewhere, unknown
-from .text import cure, decode
+from .suggestions import misplaced_setting_hint, unknown_key_message
+from .toml_syntax import decode, syntax_hint
+from .value_types import BadValue, excerpt, toml_key
 
 DEFAULT_PATH = Path("/etc/ddhcp/ddhcp.toml")
 MAX_FILE_BYTES = 16 << 20  # enough for 100,000 reservations
@@ -59,11 +59,11 @@ class _Reader:
             elif key in _ENTRIES_BY_NAME:
                 self._entries(_ENTRIES_BY_NAME[key], value)
             elif key not in TABLES:
-                self.problems.append(Problem(unknown(name, ".".join(place)), at))
+                self.problems.append(Problem(unknown_key_message(name, ".".join(place)), at))
             elif isinstance(value, dict):
                 self.table(value, at)
             else:
-                self.problems.append(Problem(f"{shown(value)} is not a table; write [{key}]", at))
+                self.problems.append(Problem(f"{excerpt(value)} is not a table; write [{key}]", at))
 
     def _error_limit_reached(self) -> bool:
         """Return whether the limit on configuration errors is reached, and report that as a final error."""
@@ -82,7 +82,7 @@ class _Reader:
     def _read(self, setting: Setting[object], value: object, at: Place) -> object:
         """Convert the setting at TOML path ``at``. If it is invalid, record the error and return the default."""
         if setting.kind is OPTIONS and isinstance(value, dict):
-            misplaced = {name: told for name in value if not is_option(name) and (told := elsewhere(name))}
+            misplaced = {name: told for name in value if not is_option(name) and (told := misplaced_setting_hint(name))}
             self.problems += [Problem(told, (*at, name)) for name, told in misplaced.items()]
             value = {name: given for name, given in value.items() if name not in misplaced}
         try:
@@ -111,7 +111,7 @@ class _Reader:
         values: dict[str, object] = {}
         for name, value in table.items():
             if name not in known:
-                self.problems.append(Problem(unknown(name, entries.name), (*place, name)))
+                self.problems.append(Problem(unknown_key_message(name, entries.name), (*place, name)))
                 continue
             values[name] = self._read(known[name], value, (*place, name))
         missing = [name for name in entries.required if name not in table]
@@ -160,17 +160,17 @@ def combine(from_file: Settings, from_flags: Settings) -> Settings:
     settings = from_file.overridden_by(from_flags, [setting for setting in SETTINGS if setting.merges])
     problems = [problem for check in CHECKS for problem in check(settings)]
     settings.file, settings.lines = from_file.file, from_file.lines
-    refuse(settings, problems)
+    raise_problems(settings, problems)
     return settings
 
 
-def refuse(settings: Settings, problems: Sequence[Problem]) -> None:
+def raise_problems(settings: Settings, problems: Sequence[Problem]) -> None:
     """Raise :class:`~ddhcp.errors.SettingsError` for any ``problems``, each prefixed with its source."""
     if problems:
         raise _refusal(settings, problems)
 
 
-def blaming(settings: Settings, setting: Setting[object], make: Callable[[], T]) -> T:
+def with_error_source(settings: Settings, setting: Setting[object], make: Callable[[], T]) -> T:
     """Call ``make``, prefixing any :class:`~ddhcp.errors.StartError` with the source of ``setting``."""
     try:
         return make()
@@ -179,10 +179,10 @@ def blaming(settings: Settings, setting: Setting[object], make: Callable[[], T])
 
 
 def _refusal(settings: Settings, problems: Sequence[Problem]) -> SettingsError:
-    return InvalidSettings(tell(settings, problems), problems)
+    return InvalidSettings(locate_problems(settings, problems), problems)
 
 
-def tell(settings: Settings, problems: Iterable[Problem]) -> list[str]:
+def locate_problems(settings: Settings, problems: Iterable[Problem]) -> list[str]:
     """Format each configuration problem with its source: a flag, or file and line."""
     by_flag: list[str] = []
     in_file: list[Problem] = []
@@ -206,7 +206,7 @@ def _syntax(error: Exception, source: str, text: str) -> str:
         reason, number = reason.removesuffix(_AT_END), text.rstrip().count("\n") + 1
     line = text.split("\n")[number - 1][:MAX_LINE] if number else ""
     where = f"{source}:{number}" if number else source
-    return f"{where}: this is not TOML: {_one_line(cure(reason, line, _ENTRIES_BY_NAME) or reason)}"
+    return f"{where}: this is not TOML: {_one_line(syntax_hint(reason, line, _ENTRIES_BY_NAME) or reason)}"
 
 
 def _one_line(text: str) -> str:

@@ -10,8 +10,8 @@ from ..dhcp import FqdnPolicy
 from ..dhcp.constants import OPT_DOMAIN_NAME
 from . import dhcp
 from .durations import Seconds
-from .kinds import PATH, SWITCH, BadValue, Choice, OneOrMore, Text, shown
 from .setting import Problem, Setting, Settings
+from .value_types import BOOLEAN, PATH, BadValue, Choice, OneOrMore, Text, excerpt
 
 MAX_DOMAIN = 180  # characters; with a host's label before it, a name has at most 253
 MAX_SERVERS = 8  # each one that is down can delay a batch of updates by a timeout
@@ -24,7 +24,7 @@ _WITH_PORT = re.compile(r"(\[.+\]|[^:]+):([0-9]{1,5})|(.+)[#@]([0-9]{1,5})")
 def check_domain(text: str) -> None:
     """Raise BadValue unless ``text`` is a domain name."""
     if len(text) > MAX_DOMAIN or not _DOMAIN.fullmatch(text):
-        raise BadValue(f"{shown(text)} is not a domain name; write it as mesh.example.org")
+        raise BadValue(f"{excerpt(text)} is not a domain name; write it as mesh.example.org")
 
 
 def parse_server(text: str) -> tuple[str, int]:
@@ -37,7 +37,7 @@ def parse_server(text: str) -> tuple[str, int]:
     except ValueError:
         is_valid = bool(_DOMAIN.fullmatch(host)) and not host.replace(".", "").isdigit()
     if not is_valid or not 0 < port < 65536:
-        raise BadValue(f"{shown(text)} is not a server address; write it as 10.0.0.53 or ns.example.org:5353")
+        raise BadValue(f"{excerpt(text)} is not a server address; write it as 10.0.0.53 or ns.example.org:5353")
     return host, port
 
 
@@ -72,13 +72,13 @@ DDNS_KEY_FILE: Setting[str | None] = Setting(
     "none: updates are unsigned", example="/etc/ddhcp/ddns.key",
 )  # fmt: skip
 DDNS_TTL = Setting("ddns.ttl", Seconds(0, 7 * 86400), 300, "TTL of new DNS records")
-DDNS_REVERSE = Setting("ddns.reverse", SWITCH, True, "Update PTR records as well as A records")
+DDNS_REVERSE = Setting("ddns.reverse", BOOLEAN, True, "Update PTR records as well as A records")
 DDNS_OVERRIDE_CLIENT_UPDATE = Setting(
-    "ddns.override-client-update", SWITCH, False,
+    "ddns.override-client-update", BOOLEAN, False,
     "Update the A record even if the client wants to do so itself (option 81), as Windows does",
 )  # fmt: skip
 DDNS_OVERRIDE_NO_UPDATE = Setting(
-    "ddns.override-no-update", SWITCH, False, "Update DNS even if the client asks for no updates (option 81)"
+    "ddns.override-no-update", BOOLEAN, False, "Update DNS even if the client asks for no updates (option 81)"
 )
 SETTINGS: tuple[Setting[object], ...] = (
     FILE, DOMAIN, FORMAT,
@@ -105,7 +105,7 @@ def fqdn_policy(settings: Settings) -> FqdnPolicy:
 
 def global_options(settings: Settings) -> Mapping[int, bytes]:
     """Return the DHCP options for all clients, with ``names.domain`` as the default of option 15."""
-    options, domain = settings[dhcp.OPTIONS_OF_ALL], settings[DOMAIN]
+    options, domain = settings[dhcp.GLOBAL_OPTIONS], settings[DOMAIN]
     return {OPT_DOMAIN_NAME: domain.removesuffix(".").encode(), **options} if domain else options
 
 

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from ..control_protocol.options import encode_given
 from ..core.policy import Sent
 from .addresses import OCTETS
-from .kinds import BadValue, shown
 from .options import code_of
+from .value_types import BadValue, excerpt
 
 _ANY = "*"  # trailing wildcard
 
@@ -20,7 +20,7 @@ class _SentOptions:
 
     def read(self, value: object) -> Mapping[str, list[object]]:
         if not isinstance(value, dict):
-            raise BadValue(f'{shown(value)} is not a table of options; write it as {{ vendor-class = "PXEClient*" }}')
+            raise BadValue(f'{excerpt(value)} is not a table of options; write it as {{ vendor-class = "PXEClient*" }}')
         found = {name: given if isinstance(given, list) else [given] for name, given in value.items()}
         for name, values in found.items():
             try:
@@ -30,7 +30,7 @@ class _SentOptions:
         return found
 
     def parse(self, text: str) -> Mapping[str, list[object]]:
-        raise BadValue(f"{shown(text)} can only be set in a file")
+        raise BadValue(f"{excerpt(text)} can only be set in a file")
 
     def describe(self) -> str:
         return "a table of option names and values; a value may be text* or *text*"

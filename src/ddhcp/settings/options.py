@@ -10,7 +10,7 @@ from ..control_protocol.protocol import LEASE_TIME_OPTION
 from ..core.policy import OWN_OPTIONS
 from ..dhcp import option_code
 from ..dhcp.constants import OPT_SERVER_ID
-from .kinds import BadValue, shown
+from .value_types import BadValue, excerpt
 
 MAX_OPTION_BYTES = 1024  # split as in RFC 3396; more would not fit into a reply
 _NEVER_GIVEN = OWN_OPTIONS - {LEASE_TIME_OPTION, OPT_SERVER_ID}
@@ -24,7 +24,7 @@ class _Options:
 
     def read(self, value: object) -> Mapping[int, bytes]:
         if not isinstance(value, dict):
-            raise BadValue(f"{shown(value)} is not a table of options")
+            raise BadValue(f"{excerpt(value)} is not a table of options")
         options: dict[int, bytes] = {}
         wrong: list[BadValue] = []
         for name, given in value.items():
@@ -54,7 +54,7 @@ class _OptionName:
 
     def read(self, value: object) -> int:
         if isinstance(value, bool) or not isinstance(value, int | str):
-            raise BadValue(f"{shown(value)} is not the name of an option")
+            raise BadValue(f"{excerpt(value)} is not the name of an option")
         code = _code(value)
         _refuse(code, OWN_OPTIONS)
         return code
@@ -81,7 +81,7 @@ def _code(name: str | int) -> int:
 
 
 def code_of(text: str) -> int:
-    """The code of an option that is given by name or number. Raises :class:`~.kinds.BadValue`."""
+    """The code of an option that is given by name or number. Raises :class:`~.value_types.BadValue`."""
     return _code(int(text) if text.isascii() and text.isdecimal() and len(text) <= 3 else text)
 
 
@@ -116,7 +116,7 @@ def _checked(code: int, data: bytes) -> bytes:
 
 
 def parse_option(text: str) -> tuple[int, bytes]:
-    """Parse the argument of ``-o``, which may also set option 51. Raises :class:`~.kinds.BadValue`."""
+    """Parse the argument of ``-o``, which may also set option 51. Raises :class:`~.value_types.BadValue`."""
     try:
         code, data = control.parse_option(text)
     except ValueError as error:

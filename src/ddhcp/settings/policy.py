@@ -12,9 +12,9 @@ from ..core.pool import Pool
 from ..dhcp.constants import OPT_SERVER_ID
 from . import dhcp
 from .addresses import Span
-from .kinds import near
 from .option_match import conditions
 from .setting import Entries, Entry, Problem, Setting, Settings
+from .value_types import did_you_mean
 
 T = TypeVar("T")
 
@@ -128,7 +128,7 @@ def _unknown_classes(settings: Settings) -> list[Problem]:
         for setting in given:
             for name in entry.get(setting):
                 if name not in known:
-                    hint = near(name, known) or f"; there are {', '.join(known)}"
+                    hint = did_you_mean(name, known) or f"; there are {', '.join(known)}"
                     problems.append(
                         Problem(f"no class {name} is defined before this{hint}", (*entry.place, setting.name))
                     )
@@ -173,9 +173,9 @@ def _global_profile(settings: Settings) -> core.Profile:
     def get(setting: Setting[object]) -> object:
         return settings[by_name[setting.name]]
 
-    options = dict(settings[dhcp.OPTIONS_OF_ALL])
+    options = dict(settings[dhcp.GLOBAL_OPTIONS])
     options.pop(OPT_SERVER_ID, None)  # the server identifier is valid only globally
-    _make_profile(get, settings[dhcp.LEASE_TIME_OF_ALL], options)  # validates them together
+    _make_profile(get, settings[dhcp.GLOBAL_LEASE_TIME], options)  # validates them together
     return _make_profile(get, None, {})
 
 

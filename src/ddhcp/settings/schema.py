@@ -13,10 +13,10 @@ from . import dhcp, failover, names
 from .addresses import NETWORK
 from .durations import Seconds
 from .hook_events import EVENT_NAMES
-from .kinds import INTERFACE, PATH, STORE, SWITCH, BadValue, Choice, ListOf, Text, Whole, shown
 from .listen_address import parse_listen
 from .policy import policy_problems
 from .setting import Check, Entries, Problem, Setting, Settings
+from .value_types import BOOLEAN, INTERFACE, PATH, STORE, BadValue, Choice, Integer, ListOf, Text, excerpt
 
 MAX_BLOCK_BITS = 7
 MAX_CLIENT_INTERFACES = 256  # each needs two sockets
@@ -31,7 +31,7 @@ def check_node_name(text: str) -> None:
     """Raise BadValue unless ``text`` is a valid node name."""
     if len(text) > MAX_NAME_BYTES or not _NODE_NAME.fullmatch(text):
         raise BadValue(
-            f"{shown(text)} is not a node's name: letters, digits, dots and dashes, {MAX_NAME_BYTES} at most"
+            f"{excerpt(text)} is not a node's name: letters, digits, dots and dashes, {MAX_NAME_BYTES} at most"
         )
 
 
@@ -52,7 +52,7 @@ def check_endpoint(text: str) -> None:
     except ValueError:
         is_good = False
     if not is_good:
-        raise BadValue(f"{shown(text)} is not an etcd endpoint; write it as https://10.1.0.1:2379")
+        raise BadValue(f"{excerpt(text)} is not an etcd endpoint; write it as https://10.1.0.1:2379")
 
 
 def check_address(text: str) -> None:
@@ -60,9 +60,9 @@ def check_address(text: str) -> None:
     try:
         address = ip_address(text)
     except ValueError:
-        raise BadValue(f"{shown(text)} is not an IP address; write it as 10.1.0.1 or fd00::1") from None
+        raise BadValue(f"{excerpt(text)} is not an IP address; write it as 10.1.0.1 or fd00::1") from None
     if address.is_multicast or address.is_unspecified or "%" in text:
-        raise BadValue(f"{shown(text)} is not a routable unicast address")
+        raise BadValue(f"{excerpt(text)} is not a routable unicast address")
 
 
 # --- links and pool ---------------------------------------------------------------------------------
@@ -88,7 +88,7 @@ NETWORK_SETTING: Setting[IPv4Network | None] = Setting(
     flag_help="prefix to serve, /8 to /30",
 )  # fmt: skip
 BLOCK_BITS = Setting(
-    "block-bits", Whole(0, MAX_BLOCK_BITS, "BITS"), core.DEFAULT_BLOCK_BITS,
+    "block-bits", Integer(0, MAX_BLOCK_BITS, "BITS"), core.DEFAULT_BLOCK_BITS,
     "Size of the address blocks that nodes claim from the pool, as a power of two (5 means 32 addresses). Must be the "
     "same on all nodes",
     flags=("-b", "--block-bits"), flag_help="a block has 2^BITS addresses, 0 to 7",
@@ -121,23 +121,23 @@ NEEDLESS_TIMEOUT = Setting(
     flags=("-n", "--needless-timeout"), reloadable=True, flag_help="release a surplus block after this idle time",
 )  # fmt: skip
 SPARE_LEASES = Setting(
-    "claiming.spare-leases", Whole(0, MAX_SPARE_LEASES), core.DEFAULT_SPARE_LEASES,
+    "claiming.spare-leases", Integer(0, MAX_SPARE_LEASES), core.DEFAULT_SPARE_LEASES,
     "Number of free addresses to keep ready for new clients",
     flags=("-s", "--spare-leases"), reloadable=True, flag_help="free addresses to keep ready",
 )  # fmt: skip
 PREFER_AVAILABILITY = Setting(
-    "claiming.prefer-availability", SWITCH, False,
+    "claiming.prefer-availability", BOOLEAN, False,
     "Claim any free address block even while a peer is unreachable. Fewer clients wait, but a partition can cause "
     "duplicate addresses",
     reloadable=True,
 )  # fmt: skip
 MAX_NEW_BLOCKS = Setting(
-    "claiming.max-new-blocks", Whole(1, 65536), core.DEFAULT_MAX_NEW_BLOCKS_PER_MIN,
+    "claiming.max-new-blocks", Integer(1, 65536), core.DEFAULT_MAX_NEW_BLOCKS_PER_MIN,
     "Maximum number of address blocks that this node claims per minute in one subnet",
     reloadable=True,
 )  # fmt: skip
 LEARNING_PHASE = Setting(
-    "claiming.learning-phase", SWITCH, True,
+    "claiming.learning-phase", BOOLEAN, True,
     "At startup, learn which address blocks peers own before claiming any: a few seconds, or up to block-timeout with "
     "peers that run the C daemon ddhcpd",
     flags=("-L", "--no-learning"), flag_value=False, flag_help="skip the learning phase at startup",
@@ -159,32 +159,32 @@ KEY_MODE = Setting(
     flag_help="accept only authenticated peers (strict), or others too (mixed)",
 )  # fmt: skip
 REPLICAS = Setting(
-    "swarm.replicas", Whole(0, core.MAX_REPLICAS), core.DEFAULT_REPLICAS,
+    "swarm.replicas", Integer(0, core.MAX_REPLICAS), core.DEFAULT_REPLICAS,
     "Number of other servers that store each lease on disk",
     flags=("--replicas",), flag_help="number of other servers that store each lease",
 )  # fmt: skip
 REPLICAS_BEFORE_ACK = Setting(
-    "swarm.replicas-before-ack", Whole(0, core.MAX_REPLICAS), 0,
+    "swarm.replicas-before-ack", Integer(0, core.MAX_REPLICAS), 0,
     "Number of other servers that must store a new lease before its ACK, which waits 0.6 s at most. Leases longer "
     "than failover.lead-time (MCLT) always wait for one",
     reloadable=True,
 )  # fmt: skip
 
 SHARE_CLIENTS = Setting(
-    "swarm.share-clients", SWITCH, True,
+    "swarm.share-clients", BOOLEAN, True,
     "Answer peers' queries for this node's client list. Without peer authentication (swarm.key-file), any host on the "
     "network between servers can query it",
     reloadable=True,
 )  # fmt: skip
 
 SHARED_CONFIG = Setting(
-    "swarm.shared-config", SWITCH, True,
+    "swarm.shared-config", BOOLEAN, True,
     "Use the DHCP configuration that is replicated among all nodes. Without peer authentication (swarm.key-file) only "
     "reservations are shared, and any host on the network between servers can change them",
     reloadable=True,
 )  # fmt: skip
 SHARED_RESERVATIONS = Setting(
-    "swarm.shared-reservations", SWITCH, True,
+    "swarm.shared-reservations", BOOLEAN, True,
     "Earlier name of `shared-config`. If either is false, this node ignores the configuration shared among nodes",
     reloadable=True,
 )  # fmt: skip
@@ -294,7 +294,7 @@ HTTP_READ_TOKEN_FILE: Setting[str | None] = Setting(
     flag_help="file containing the token for read-only access",
 )  # fmt: skip
 HTTP_OPEN = Setting(
-    "http.open", SWITCH, False, "Allow HTTP reads without a token on any listen address",
+    "http.open", BOOLEAN, False, "Allow HTTP reads without a token on any listen address",
     flags=("--http-open",), flag_value=True, flag_help="allow HTTP reads without a token",
 )  # fmt: skip
 PID_FILE: Setting[str | None] = Setting(
@@ -303,7 +303,7 @@ PID_FILE: Setting[str | None] = Setting(
     flag_help="PID file (default with -d: beside the control socket)",
 )  # fmt: skip
 DAEMONIZE = Setting(
-    "process.daemonize", SWITCH, False, "Run in the background", flags=("-d", "--daemonize"), flag_value=True,
+    "process.daemonize", BOOLEAN, False, "Run in the background", flags=("-d", "--daemonize"), flag_value=True,
     flag_help="run in the background",
 )  # fmt: skip
 USER: Setting[str | None] = Setting(
@@ -321,7 +321,7 @@ LOG_FILE: Setting[str | None] = Setting(
     example="/var/log/ddhcp.log", flags=("--log-file",), flag_help="log to a file, reopened on SIGHUP", reloadable=True,
 )  # fmt: skip
 SYSLOG = Setting(
-    "log.syslog", SWITCH, False, "Log to syslog, unless there is a log file", "false; with -d, true",
+    "log.syslog", BOOLEAN, False, "Log to syslog, unless there is a log file", "false; with -d, true",
     flags=("--syslog",), flag_value=True, flag_help="log to syslog (default with -d)", reloadable=True,
 )  # fmt: skip
 LOG_FORMAT = Setting(

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Generic, TypeVar, cast
 
-from .kinds import BadValue, Kind
+from .value_types import BadValue, ValueType
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
@@ -23,7 +23,7 @@ class Setting(Generic[T_co]):
     """
 
     key: str
-    kind: Kind[T_co]
+    kind: ValueType[T_co]
     default: T_co
     help: str
     default_text: str = ""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ..dhcp import option_code, option_name
-from .kinds import near
 from .schema import ENTRIES, SETTINGS, TABLES
+from .value_types import did_you_mean
 
 # The equivalent keys of other DHCP servers.
 _FOREIGN_KEY_NAMES = {
@@ -35,7 +35,7 @@ _FOREIGN_KEY_NAMES = {
 }
 
 
-def unknown(name: str, table: str) -> str:
+def unknown_key_message(name: str, table: str) -> str:
     """Return the error message for an unknown TOML key in ``table`` ("" for the top level), with a suggestion."""
     siblings = _keys_of(table)
     spelled = name.strip().lower().replace("_", "-")
@@ -53,10 +53,10 @@ def unknown(name: str, table: str) -> str:
             return f"{meant} belongs {places}"
     if option:
         return f"{option} is an option; write it {_options_of(table)}"
-    return "unknown key" + (near(name, siblings) or _near_elsewhere(name))
+    return "unknown key" + (did_you_mean(name, siblings) or _near_elsewhere(name))
 
 
-def elsewhere(name: str) -> str:
+def misplaced_setting_hint(name: str) -> str:
     """Return a hint if a key under ``options`` is really a setting, else ""."""
     spelled = name.strip().lower().replace("_", "-")
     places = _places_of(spelled)
@@ -104,7 +104,7 @@ def _options_of(table: str) -> str:
 def _near_elsewhere(name: str) -> str:
     """Suggest a similar key from another TOML table."""
     by_name = {setting.name: setting.key for setting in SETTINGS if setting.key not in TABLES}
-    hint = near(name, list(by_name))
+    hint = did_you_mean(name, list(by_name))
     for known in by_name:
         if hint == f"; did you mean {known}?":
             return f"; did you mean {by_name[known]}?"

@@ -9,9 +9,9 @@ import math
 import random
 from typing import Protocol
 
-from ..client import ClientState, LeaseClient
 from ..dhcp import Message
 from ..dhcp import constants as c
+from ..dhcp_client import ClientState, LeaseClient
 from .behaviour import Behaviour
 from .engine import Engine, Timer
 from .machine import Host
@@ -154,8 +154,8 @@ class Client(LeaseClient[Answer]):
             self._other_xid = self.rng.getrandbits(32)
             self.send(self.message(c.DISCOVER, now, xid=self._other_xid), is_unicast=False)
 
-    def wished_address(self) -> int:
-        return super().wished_address() if self.behaviour.asks_for_old else 0
+    def preferred_address(self) -> int:
+        return super().preferred_address() if self.behaviour.asks_for_old else 0
 
     def waited_s(self, now: float) -> int:
         return int(now - self.waiting_since) & 0xFFFF if self.waiting_since is not None else 0

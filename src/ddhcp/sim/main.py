@@ -50,7 +50,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 128 + signal.SIGINT
     except BrokenPipeError:  # the reader closed the pipe
         output.discard()
-        return output.EXIT_UNREAD
+        return output.EXIT_BROKEN_PIPE
 
 
 def _run(arguments: Sequence[str] | None) -> int:
@@ -142,7 +142,7 @@ class _Runner:
                 self._describe(report)
             rate = totals.runs / (time.monotonic() - self._began_at)
             failed = totals.violations.total()
-            self._progress.tell(f"{totals.runs} of {options.seeds} seeds, {rate:.1f} a second, {failed} violations")
+            self._progress.update(f"{totals.runs} of {options.seeds} seeds, {rate:.1f} a second, {failed} violations")
         self._sum_up()
         if totals.violations:
             return next((status for names, status in _EXITS if totals.violations.keys() & set(names)), EXIT_SERVICE)
@@ -159,7 +159,7 @@ class _Runner:
 
             def tell(phase: str, now: float, end: float, seed: int = seed, began_at: float = began_at) -> None:
                 speed = now / max(time.monotonic() - began_at, 1e-9)
-                self._progress.tell(f"seed {seed}: {phase} phase, {now:.0f} of {end:.0f} s, {speed:.0f} x real time")
+                self._progress.update(f"seed {seed}: {phase} phase, {now:.0f} of {end:.0f} s, {speed:.0f} x real time")
 
             yield self._campaign.run(seed, self._trace, tell)
 
@@ -187,7 +187,7 @@ class _Runner:
             lines.append(f"  to reproduce: {again(self._options, report.seed)}{only}")
         self._say(*lines)
         if self._options.shrink:
-            shrunk = Shrinker(setup, report.seed, report.violations[0].invariant, self._progress.tell).shrink()
+            shrunk = Shrinker(setup, report.seed, report.violations[0].invariant, self._progress.update).shrink()
             if shrunk is not None:
                 self._say(*describe(shrunk))
 

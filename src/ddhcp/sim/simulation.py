@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 
-from ..client import ClientState
 from ..dhcp import Message
+from ..dhcp_client import ClientState
 from .checks.claims import ClaimChecker
 from .checks.ownership import HealChecker, IdleChecker, LeakChecker, OwnerChecker
 from .checks.service import NakChecker, OfferChecker

@@ -6,11 +6,11 @@ import math
 import random
 from collections.abc import Callable, Sequence
 
-from ..client import ClientState
 from ..core.effects import SendDhcp
 from ..core.events import DeclarePeerDown, SwarmReceived
 from ..core.pool import dotted
 from ..dhcp import Message
+from ..dhcp_client import ClientState
 from ..swarm import AddressOrder, SwarmCodec
 from .behaviour import Behaviour, draw_behaviour
 from .checks.addresses import AddressChecker

@@ -21,7 +21,7 @@ from typing import NoReturn, Protocol
 
 from .. import libc, syscalls
 from ..core.effects import StoreEffect, key_of
-from ..threads import shorten_switch_interval
+from ..gil import shorten_switch_interval
 from .changes import pack, unpack
 from .database import Handover, SqliteStore
 

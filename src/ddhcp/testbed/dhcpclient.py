@@ -23,10 +23,10 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from ddhcp.client import ClientState, LeaseClient
 from ddhcp.core.pool import dotted
 from ddhcp.dhcp import DecodeError, Message, parse_udp_frame, udp_frame
 from ddhcp.dhcp import constants as c
+from ddhcp.dhcp_client import ClientState, LeaseClient
 
 from .links import Netlink
 
@@ -127,7 +127,7 @@ class DhcpClient(LeaseClient[Answer]):
         delay_s = min(_FIRST_RETRY_S * 2.0 ** (self.attempts - 1), _MAX_RETRY_S)
         return min(delay_s, self.lease_ends_at - now) if self.address else delay_s
 
-    def wishes(self) -> dict[int, bytes]:
+    def extra_options(self) -> dict[int, bytes]:
         hostname = {c.OPT_HOSTNAME: self._hostname} if self._hostname else {}
         return {c.OPT_PARAMETER_LIST: _PARAMETERS, **hostname}
 

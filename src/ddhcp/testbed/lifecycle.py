@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from ddhcp.control_protocol.answers import parse_blocks, parse_options
+from ddhcp.control_protocol.classic_responses import parse_blocks, parse_options
 from ddhcp.control_protocol.protocol import SOCKET_NAME, Command, Request
 from ddhcp.core.ownership.claim_lifetime import ABUNDANCE, CLAIM_MARGIN_S, LOST_REFRESHES_TOLERATED, REFRESH_JITTER
 from ddhcp.core.state.context import CLAIM_SLACK_S

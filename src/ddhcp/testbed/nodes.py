@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from ddhcp.control_protocol.answers import parse_blocks, parse_statistics
+from ddhcp.control_protocol.classic_responses import parse_blocks, parse_statistics
 from ddhcp.control_protocol.protocol import SOCKET_NAME, Command, Request
 from ddhcp.ctl.connection import CtlError, ask
 

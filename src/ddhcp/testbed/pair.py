@@ -10,7 +10,7 @@ from subprocess import Popen
 from typing import Any
 
 from ddhcp.ctl.connection import CtlError
-from ddhcp.ctl.daemon import Daemon
+from ddhcp.ctl.daemon_client import Daemon
 
 from . import audit, kernel, layout
 from .dhcpclient import DhcpClient

@@ -15,7 +15,7 @@ from typing import Protocol
 
 from ... import __version__, build
 from ...clock import boot_time
-from ...control_protocol.answers import STATE_NAMES
+from ...control_protocol.classic_responses import STATE_NAMES
 from ...control_protocol.protocol import MAX_OPTION_CODE, MAX_OPTION_LEN, MIN_OPTION_CODE
 from ...core import Node, Pool, dotted
 from ...core import events as e

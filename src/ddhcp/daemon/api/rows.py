@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 
-from ...control_protocol.answers import STATE_NAMES
+from ...control_protocol.classic_responses import STATE_NAMES
 from ...core import Pool, dotted
 from ...core.inspection import Inspection
 from ...core.policy import Reservation

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...control_protocol.answers import STATE_NAMES
+from ...control_protocol.classic_responses import STATE_NAMES
 from ...control_protocol.protocol import MAX_OPTION_CODE
 from ..api.commands import API_VERSION, LEASE_STATES
 from .json_schema import (

@@ -10,9 +10,9 @@ from importlib.util import find_spec
 from typing import Any
 
 from ...errors import StartError
+from ...gil import shorten_switch_interval
 from ...histogram import Histogram
 from ...settings.listen_address import ListenAddress
-from ...threads import shorten_switch_interval
 from ..api.bridge import Bridge
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import MAX_REPORTED

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ...errors import StartError
-from ...settings import Settings, blaming, names
+from ...settings import Settings, names, with_error_source
 from ..process.secret_files import creation_hint, read_secret
 from .ddns.reconciler import Updates
 from .ddns.tsig_key import TsigKey, parse_key
@@ -43,7 +43,7 @@ def _dns_updates(settings: Settings) -> Updates:
         cure = "install it with `pip install dnspython` or `apt install python3-dnspython`"
         raise StartError(f"ddns.servers needs the Python package dnspython; {cure}") from None
     path = settings[names.DDNS_KEY_FILE]
-    key = blaming(settings, names.DDNS_KEY_FILE, lambda: _read_key(path)) if path is not None else None
+    key = with_error_source(settings, names.DDNS_KEY_FILE, lambda: _read_key(path)) if path is not None else None
     servers = [DnsClient(*names.parse_server(text), key) for text in settings[names.DDNS_SERVERS]]
     return DnsUpdates(servers, settings[names.DDNS_TTL])
 

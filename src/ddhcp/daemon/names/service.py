@@ -13,7 +13,7 @@ from queue import Empty, Queue
 from typing import TypeVar
 
 from ...core import Node
-from ...threads import shorten_switch_interval
+from ...gil import shorten_switch_interval
 from ..api.bridge import Bridge, Busy
 from ..logs.event_log import EventLog
 from .collector import IDLE_FACTOR, NameCollector

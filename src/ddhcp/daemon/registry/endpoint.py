@@ -10,7 +10,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from ...errors import StartError
-from ...missing import install_hint
+from ...optional_dependencies import install_hint
 
 try:
     from etcd3gw import Etcd3Client

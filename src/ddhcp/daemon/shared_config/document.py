@@ -9,14 +9,14 @@ from typing import Any
 
 from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Settings, combine, dhcp, parse
-from ...settings.document import plain
-from ...settings.kinds import toml, toml_key
 from ...settings.options import code_of
-from ...settings.text import decode
+from ...settings.render import to_toml_value
+from ...settings.toml_syntax import decode
+from ...settings.value_types import toml, toml_key
 from .entries import DENY, FIELDS, OPTION, SCALARS, TABLES, keys_of, option_key, table_key, unused_key
 from .records import ORDER, Values
 
-_LISTS = (dhcp.OPTIONS_OF_ALL.key, dhcp.DENY.key)  # settings with one entry per item
+_LISTS = (dhcp.GLOBAL_OPTIONS.key, dhcp.DENY.key)  # settings with one entry per item
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +39,7 @@ def read(text: str, source: str) -> Document:
     for name, tables in settings.entries.items():
         fields = {field for entry in tables for field in entry.values}
         ignored += sorted(f"{name}.{field}" for field in fields.difference(FIELDS.get(name, ())))
-    if OPT_SERVER_ID in settings[dhcp.OPTIONS_OF_ALL]:
+    if OPT_SERVER_ID in settings[dhcp.GLOBAL_OPTIONS]:
         ignored.append(option_key(OPT_SERVER_ID))
     root = tomllib.loads(decode(text.encode()))
 
@@ -49,7 +49,7 @@ def read(text: str, source: str) -> Document:
             for part in place:
                 value = value[part]
         except KeyError:  # derived from other keys, or given under an alias
-            return plain(parsed)
+            return to_toml_value(parsed)
         return value
 
     return Document(_values(settings, as_written), ignored)
@@ -57,12 +57,12 @@ def read(text: str, source: str) -> Document:
 
 def values_of(settings: Settings) -> Values:
     """Extract the part of the parsed settings that all nodes share."""
-    return _values(settings, lambda place, parsed: plain(parsed))
+    return _values(settings, lambda place, parsed: to_toml_value(parsed))
 
 
 def _values(settings: Settings, raw: Callable[[tuple[str | int, ...], object], Any]) -> Values:
     found = {key: raw(each.place, settings[each]) for key, each in SCALARS.items() if settings.is_given(each)}
-    options = raw(dhcp.OPTIONS_OF_ALL.place, settings[dhcp.OPTIONS_OF_ALL])
+    options = raw(dhcp.GLOBAL_OPTIONS.place, settings[dhcp.GLOBAL_OPTIONS])
     found |= {option_key(code_of(name)): value for name, value in options.items() if code_of(name) != OPT_SERVER_ID}
     found |= {DENY + mac.hex(":"): True for mac in settings[dhcp.DENY]}
     for name, table in TABLES.items():

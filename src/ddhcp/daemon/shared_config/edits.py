@@ -11,8 +11,8 @@ from typing import Any
 from ...dhcp import OPTIONS
 from ...dhcp.constants import OPT_DNS, OPT_ROUTER
 from ...settings import dhcp
-from ...settings.kinds import near, shown
 from ...settings.options import code_of, is_option
+from ...settings.value_types import did_you_mean, excerpt
 from .entries import DENY, OPTION, RESERVATION, SCALARS, option_key, try_parse, unused_key
 from .records import CONFLICT, Changes, RecordMap, Values
 
@@ -55,8 +55,8 @@ def set_values(values: Mapping[str, object]) -> Changes:
         key, option = short.get(name, name), name.removeprefix(OPTION)
         if key not in SCALARS:
             if not is_option(option):
-                hint = near(name, [*short, *(info.name for info in OPTIONS.values())])
-                raise ValueError(f"{shown(given)} is neither a shared setting nor a DHCP option{hint}")
+                hint = did_you_mean(name, [*short, *(info.name for info in OPTIONS.values())])
+                raise ValueError(f"{excerpt(given)} is neither a shared setting nor a DHCP option{hint}")
             key = option_key(code_of(option))
         changes[key] = None if value is None else json.dumps(value)
     return changes

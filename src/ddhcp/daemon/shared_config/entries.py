@@ -16,10 +16,10 @@ from ...dhcp import OPTIONS, option_name
 from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Entries, Entry, Setting, dhcp, schema
 from ...settings.addresses import MAC
-from ...settings.kinds import INTERFACE, PATH, ListOf, toml
+from ...settings.value_types import INTERFACE, PATH, ListOf, toml
 from .records import MAX_ENTRIES, ORDER, Record, Values
 
-OPTION: Final = f"{dhcp.OPTIONS_OF_ALL.key}."
+OPTION: Final = f"{dhcp.GLOBAL_OPTIONS.key}."
 DENY: Final = "deny "
 RESERVATION: Final = f"{dhcp.RESERVATION.name} "
 _BASIC_FIELDS: Final = {dhcp.HOST_MAC.name, dhcp.HOST_ADDRESS.name, dhcp.HOST_HOSTNAME.name}
@@ -35,7 +35,7 @@ def _is_portable(setting: Setting[object]) -> bool:
 SCALARS: Final = {
     setting.key: setting
     for setting in (schema.NETWORK_SETTING, *dhcp.SETTINGS)
-    if _is_portable(setting) and setting not in (dhcp.OPTIONS_OF_ALL, dhcp.DENY)
+    if _is_portable(setting) and setting not in (dhcp.GLOBAL_OPTIONS, dhcp.DENY)
 }
 TABLES: Final = {table.name: table for table in dhcp.ENTRIES}
 FIELDS: Final = {
@@ -84,7 +84,7 @@ def parse(key: str, value: str) -> Any:
     if key in SCALARS:
         return SCALARS[key].kind.read(raw)
     if key.startswith(OPTION):
-        options = dhcp.OPTIONS_OF_ALL.kind.read({key.removeprefix(OPTION): raw})
+        options = dhcp.GLOBAL_OPTIONS.kind.read({key.removeprefix(OPTION): raw})
         if OPT_SERVER_ID in options:
             raise ValueError("each node has its own server identifier; set it in the node's file")
         return options

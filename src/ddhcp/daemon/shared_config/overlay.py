@@ -112,16 +112,16 @@ class _Merge:
                 self.overridden[key] = f"set locally by {self._local.source(setting)}"
 
     def _add_options(self) -> None:
-        options = dict(self._local[dhcp.OPTIONS_OF_ALL])
+        options = dict(self._local[dhcp.GLOBAL_OPTIONS])
         for key in sorted(key for key in self._parsed if key.startswith(entries.OPTION)):
             for code, value in self._parsed[key].items():
                 if code not in options:
                     options[code] = value
                     self.settings.sources[f"{entries.OPTION}{code}"] = SOURCE
-                    self._keys[dhcp.OPTIONS_OF_ALL.key, code] = key
+                    self._keys[dhcp.GLOBAL_OPTIONS.key, code] = key
                 elif options[code] != value:
                     self.overridden[key] = f"set locally by {self._local.option_source(code)}"
-        self.settings.given[dhcp.OPTIONS_OF_ALL.key] = options
+        self.settings.given[dhcp.GLOBAL_OPTIONS.key] = options
 
     def _entry(self, table: Entries, key: str) -> Entry:
         place = (table.name, len(self._local.all_of(table)) + len(self._keys))
@@ -184,7 +184,7 @@ class _Merge:
         blamed = {}
         for problem in problems:
             place = problem.place[:2]
-            if len(place) == 2 and place[0] == dhcp.OPTIONS_OF_ALL.key and is_option(str(place[1])):
+            if len(place) == 2 and place[0] == dhcp.GLOBAL_OPTIONS.key and is_option(str(place[1])):
                 place = (place[0], code_of(str(place[1])))
             if key := self._keys.get(place):
                 reason = str(problem).removeprefix(f"{key}: ")

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...client import ClientState
 from ...core.effects import SendDhcp
 from ...dhcp import Message
 from ...dhcp import constants as c
+from ...dhcp_client import ClientState
 from ..client import CLIENT_DELAY_S, Client
 from ..fault import Fault
 from ..injector import FaultInjector

@@ -32,7 +32,7 @@ class BadValue(ValueError):
         self.others = tuple(others)
 
 
-class Kind(Protocol[T_co]):
+class ValueType(Protocol[T_co]):
     """The type of a setting. ``metavar`` stands for the value in a usage text."""
 
     metavar: str
@@ -47,14 +47,14 @@ class Kind(Protocol[T_co]):
         """Describe the setting's accepted values for the documentation."""
 
 
-def shown(value: object) -> str:
+def excerpt(value: object) -> str:
     """Truncate and escape a user's value for an error message."""
     text = toml(value) if isinstance(value, str | int | float | bool | list | dict) else str(value)
     text = "".join(char if char.isprintable() else "?" for char in text)
     return text if len(text) <= MAX_SHOWN else text[: MAX_SHOWN - 3] + "..."
 
 
-def near(name: str, known: Sequence[str]) -> str:
+def did_you_mean(name: str, known: Sequence[str]) -> str:
     """Return a "did you mean" hint for an unknown name, or ""."""
     from difflib import get_close_matches  # lazy: only needed for errors
 
@@ -92,20 +92,20 @@ class _Switch:
         if isinstance(value, str):
             return self.parse(value)
         if value not in (True, False):  # also accepts 1 and 0
-            raise BadValue(f"{shown(value)} is neither true nor false")
+            raise BadValue(f"{excerpt(value)} is neither true nor false")
         return bool(value)
 
     def parse(self, text: str) -> bool:
         value = _SWITCHES.get(text.strip().lower())
         if value is None:
-            raise BadValue(f"{shown(text)} is neither true nor false")
+            raise BadValue(f"{excerpt(text)} is neither true nor false")
         return value
 
     def describe(self) -> str:
         return "true or false"
 
 
-class Whole:
+class Integer:
     """A whole number from ``low`` to ``high``, both included."""
 
     metavar = "COUNT"
@@ -118,19 +118,19 @@ class Whole:
         if isinstance(value, str):
             return self.parse(value)
         if isinstance(value, bool) or not isinstance(value, int | float) or value != value // 1:
-            raise BadValue(f"{shown(value)} is not a whole number; {self._range()}")
+            raise BadValue(f"{excerpt(value)} is not a whole number; {self._range()}")
         return self._checked(int(value))
 
     def parse(self, text: str) -> int:
         """Parse a command-line argument as the setting's value."""
         number = whole_number(text)
         if number is None:
-            raise BadValue(f"{shown(text)} is not a whole number; {self._range()}")
+            raise BadValue(f"{excerpt(text)} is not a whole number; {self._range()}")
         return self._checked(number)
 
     def _checked(self, value: int) -> int:
         if not self.low <= value <= self.high:
-            raise BadValue(f"{shown(value)} is out of range; {self._range()}")
+            raise BadValue(f"{excerpt(value)} is out of range; {self._range()}")
         return value
 
     def _range(self) -> str:
@@ -158,15 +158,15 @@ class Number:
         if isinstance(value, str):
             return self.parse(value)
         if isinstance(value, bool) or not isinstance(value, int | float):
-            raise BadValue(f"{shown(value)} is not a number; give {_plain(self.low)} to {_plain(self.high)}")
+            raise BadValue(f"{excerpt(value)} is not a number; give {_plain(self.low)} to {_plain(self.high)}")
         if not self.low <= value <= self.high:  # also rejects NaN
-            raise BadValue(f"{shown(value)} is out of range; give {_plain(self.low)} to {_plain(self.high)}")
+            raise BadValue(f"{excerpt(value)} is out of range; give {_plain(self.low)} to {_plain(self.high)}")
         return float(value)
 
     def parse(self, text: str) -> float:
         """Parse a command-line argument as the setting's value."""
         if not _NUMBER.fullmatch(text.strip()):
-            raise BadValue(f"{shown(text)} is not a number; give {_plain(self.low)} to {_plain(self.high)}")
+            raise BadValue(f"{excerpt(text)} is not a number; give {_plain(self.low)} to {_plain(self.high)}")
         return self.read(float(text))
 
     def describe(self) -> str:
@@ -187,7 +187,7 @@ class Text:
         if isinstance(value, int) and not isinstance(value, bool):
             value = str(value)  # a port, or a name of digits
         if not isinstance(value, str):
-            raise BadValue(f"{shown(value)} is not text; put it in quotes")
+            raise BadValue(f"{excerpt(value)} is not text; put it in quotes")
         return self.parse(value)
 
     def parse(self, text: str) -> str:
@@ -195,7 +195,7 @@ class Text:
         if not text and not self._empty:
             raise BadValue("is empty; leave it out instead")
         if len(text) > MAX_TEXT or "\0" in text:
-            raise BadValue(f"{shown(text)} is longer than {MAX_TEXT} characters or contains a zero byte")
+            raise BadValue(f"{excerpt(text)} is longer than {MAX_TEXT} characters or contains a zero byte")
         if self._check is not None:
             self._check(text)
         return text
@@ -215,14 +215,14 @@ class Choice:
     def read(self, value: object) -> str:
         """Validate and convert a TOML value."""
         if not isinstance(value, str):
-            raise BadValue(f"{shown(value)} is not one of {', '.join(self.words)}")
+            raise BadValue(f"{excerpt(value)} is not one of {', '.join(self.words)}")
         return self.parse(value)
 
     def parse(self, text: str) -> str:
         """Parse a command-line argument as the setting's value."""
         word = text.strip().lower().replace("_", "-")
         if word not in self.words:
-            raise BadValue(f"{shown(text)} is not one of {', '.join(self.words)}{near(text, self.words)}")
+            raise BadValue(f"{excerpt(text)} is not one of {', '.join(self.words)}{did_you_mean(text, self.words)}")
         return word
 
     def describe(self) -> str:
@@ -233,7 +233,7 @@ class Choice:
 class ListOf(Generic[T]):
     """An ordered list without duplicates. A single value or a comma- or space-separated string is also accepted."""
 
-    def __init__(self, item: Kind[T], most: int) -> None:
+    def __init__(self, item: ValueType[T], most: int) -> None:
         self.item, self.most = item, most
         self.metavar = item.metavar
 
@@ -283,7 +283,7 @@ class OneOrMore(ListOf[T]):
 
 def _check_interface(text: str) -> None:
     if not _INTERFACE.fullmatch(text) or "/" in text or text in (".", ".."):
-        raise BadValue(f"{shown(text)} is not an interface name: 1 to 15 characters without spaces, / and commas")
+        raise BadValue(f"{excerpt(text)} is not an interface name: 1 to 15 characters without spaces, / and commas")
 
 
 class _PathText(Text):
@@ -296,7 +296,7 @@ class _PathText(Text):
     def read(self, value: object) -> str:
         text = super().read(value)
         if text != value:  # the file's meaning must not depend on where the daemon was started
-            raise BadValue(f"{shown(value)} is not a full path; begin it with /")
+            raise BadValue(f"{excerpt(value)} is not a full path; begin it with /")
         return text
 
     def parse(self, text: str) -> str:
@@ -304,7 +304,7 @@ class _PathText(Text):
         return text if text in self._words else os.path.abspath(text)
 
 
-SWITCH = _Switch()
+BOOLEAN = _Switch()
 INTERFACE = Text("the name of an interface", "IFACE", _check_interface)
 PATH = _PathText()
 STORE = _PathText(("memory",))

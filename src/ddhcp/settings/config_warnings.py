@@ -13,7 +13,7 @@ OPT_IEN116_NAME_SERVERS = 5
 _NO_DNS = "name-servers (5) is the obsolete IEN 116 service; for DNS use dns-servers (6)"
 
 
-def advice(settings: Settings) -> list[Problem]:
+def config_warnings(settings: Settings) -> list[Problem]:
     """Return warnings for settings that will not have their apparent effect."""
     found = [Problem(_NO_DNS, place) for place, options in _options(settings) if OPT_IEN116_NAME_SERVERS in options]
     found += names.warnings(settings)
@@ -38,7 +38,7 @@ def _late_timers(settings: Settings) -> Iterator[Problem]:
     numbers = {place: value for _, place, value in _numbers(settings)}
     longest_s = max((value for place, value in numbers.items() if place[-1] == dhcp.LEASE_TIME.name), default=0)
     for place, value in numbers.items():
-        lease_s = numbers.get((*place[:-1], dhcp.LEASE_TIME.name), max(longest_s, settings[dhcp.LEASE_TIME_OF_ALL]))
+        lease_s = numbers.get((*place[:-1], dhcp.LEASE_TIME.name), max(longest_s, settings[dhcp.GLOBAL_LEASE_TIME]))
         if place[-1] in (dhcp.RENEWAL_TIME.name, dhcp.REBINDING_TIME.name) and value >= lease_s:
             yield Problem(f"is ignored, because it is not shorter than the lease time of {lease_s} s", place)
 
@@ -51,7 +51,7 @@ def _capped(name: str, value: int) -> str | None:
 
 def _options(settings: Settings) -> Iterator[tuple[tuple[str | int, ...], Mapping[int, bytes]]]:
     """Yield the global, subnet, class and host option tables with their TOML key paths."""
-    yield dhcp.OPTIONS_OF_ALL.place, settings[dhcp.OPTIONS_OF_ALL]
+    yield dhcp.GLOBAL_OPTIONS.place, settings[dhcp.GLOBAL_OPTIONS]
     for entries in dhcp.ENTRIES:
         for entry in settings.all_of(entries):
             yield (*entry.place, dhcp.OWN_OPTIONS.name), entry.get(dhcp.OWN_OPTIONS)

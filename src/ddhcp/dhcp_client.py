@@ -81,7 +81,7 @@ class LeaseClient(Generic[Source]):
         """Return the value of the 16-bit DHCP ``secs`` field."""
         return 0
 
-    def wishes(self) -> dict[int, bytes]:
+    def extra_options(self) -> dict[int, bytes]:
         """Return additional options for DISCOVER and REQUEST."""
         return {}
 
@@ -170,14 +170,14 @@ class LeaseClient(Generic[Source]):
         """Build the message for the current state (RFC 2131 table 4)."""
         state = self.state
         if state is ClientState.SELECTING:
-            return self.message(c.DISCOVER, now, requested=self.wished_address())
+            return self.message(c.DISCOVER, now, requested=self.preferred_address())
         if state is ClientState.REQUESTING:
             return self.message(c.REQUEST, now, requested=self._offered, server_id=self.server_id)
         if state is ClientState.REBOOTING:
             return self.message(c.REQUEST, now, requested=self.address or self.old_address)
         return self.message(c.REQUEST, now, ciaddr=self.address)
 
-    def wished_address(self) -> int:
+    def preferred_address(self) -> int:
         """Return the address to request in a DISCOVER, or 0."""
         return self.address or self.old_address
 
@@ -191,7 +191,7 @@ class LeaseClient(Generic[Source]):
         if server_id:
             options[c.OPT_SERVER_ID] = server_id.to_bytes(4, "big")
         if kind in (c.DISCOVER, c.REQUEST):
-            options |= self.wishes()
+            options |= self.extra_options()
         return Message(
             xid=self.xid if xid is None else xid, secs=self.waited_s(now), ciaddr=ciaddr, chaddr=self.chaddr,
             flags=c.FLAG_BROADCAST if self.wants_broadcasts and not ciaddr else 0, options=options,

@@ -11,9 +11,9 @@ from ..core.policy import OWN_OPTIONS
 from ..core.views import NetworkView
 from ..dhcp import OPTIONS, option_aliases, option_name, option_text
 from . import dhcp
-from .kinds import toml, toml_key
 from .schema import ENTRIES, NEVER_GIVEN_BY_DEFAULT, SETTINGS, TABLES
 from .setting import Entries, Setting, Settings
+from .value_types import toml, toml_key
 
 _WIDTH = 100
 _NONE = "none"  # this default is left blank in tables
@@ -175,9 +175,9 @@ def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Ite
             if value is None or (setting in NEVER_GIVEN_BY_DEFAULT and not settings.is_given(setting)):
                 yield f"#{setting.name} =  # {default_of(setting)}"
             else:
-                yield f"{setting.name} = {toml(plain(value))}  # {_one_line(settings.source(setting))}"
+                yield f"{setting.name} = {toml(to_toml_value(value))}  # {_one_line(settings.source(setting))}"
         if whole is not None:
-            for code, value in settings[dhcp.OPTIONS_OF_ALL].items():
+            for code, value in settings[dhcp.GLOBAL_OPTIONS].items():
                 source = _one_line(settings.option_source(code))
                 yield f"{_option_key(code)} = {toml(_option_value(code, value))}  # {source}"
             yield from _defaults(networks)
@@ -185,7 +185,7 @@ def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Ite
         for entry in settings.all_of(entries):
             yield ""
             yield f"[[{entries.name}]]"
-            yield from (f"{name} = {toml(plain(value))}" for name, value in entry.values.items())
+            yield from (f"{name} = {toml(to_toml_value(value))}" for name, value in entry.values.items())
 
 
 def _defaults(networks: Iterable[NetworkView]) -> Iterator[str]:
@@ -203,13 +203,13 @@ def _one_line(source: str) -> str:
     return "".join(char if char.isprintable() else "?" for char in source)
 
 
-def plain(value: object) -> object:
+def to_toml_value(value: object) -> object:
     """Convert a value to TOML-compatible types."""
     match value:
         case bool() | int() | str() | float():
             return value
         case tuple() | list() | frozenset():
-            return [plain(item) for item in value]
+            return [to_toml_value(item) for item in value]
         case dict():
             return _options(value) if all(isinstance(key, int) for key in value) else value
         case bytes():

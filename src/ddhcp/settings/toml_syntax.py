@@ -61,7 +61,7 @@ _SYNTAX_HINTS: tuple[tuple[str, str | Callable[[str], str]], ...] = (
 )
 
 
-def cure(reason: str, line: str, repeatable: Collection[str]) -> str:
+def syntax_hint(reason: str, line: str, repeatable: Collection[str]) -> str:
     """Suggest a fix for a TOML syntax error, or return "". ``repeatable``: names of the arrays of tables."""
     if reason.startswith(("Cannot declare", "Cannot overwrite")):
         name = line.strip(" []\t")

@@ -20,10 +20,10 @@ _GATEWAYS: Mapping[int, Callable[[bytes], list[int]]] = {
 
 def router_problems(settings: Settings, networks: Sequence[IPv4Network]) -> list[Problem]:
     """Find configured routers outside their clients' subnets. ``networks``: all client networks."""
-    of_all = settings[dhcp.OPTIONS_OF_ALL]
+    of_all = settings[dhcp.GLOBAL_OPTIONS]
     # Flags are not checked, as in the classic daemon.
     in_file = {code: value for code, value in of_all.items() if not settings.option_source(code).startswith("-")}
-    problems = list(_outside(settings, in_file, networks, dhcp.OPTIONS_OF_ALL.place))
+    problems = list(_outside(settings, in_file, networks, dhcp.GLOBAL_OPTIONS.place))
     for entries in dhcp.ENTRIES:
         for entry in settings.all_of(entries):
             options = entry.get(dhcp.OWN_OPTIONS)

@@ -8,7 +8,7 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import Any
 
-from ..control_protocol.answers import parse_blocks, parse_options, parse_statistics
+from ..control_protocol.classic_responses import parse_blocks, parse_options, parse_statistics
 from ..control_protocol.protocol import Command, Request
 from .connection import TIMEOUT_S, CtlError, ask, collect
 

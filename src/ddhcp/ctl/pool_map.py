@@ -5,7 +5,7 @@ from __future__ import annotations
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
-from .text import Text, safe
+from .formatting import Text, safe
 
 COLUMNS = 64  # cells in a row; with the row's first address beside it, 80 columns
 ROWS = 16

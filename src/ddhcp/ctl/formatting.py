@@ -19,7 +19,7 @@ else:
         from rich.table import Table
         from rich.text import Text
     except ModuleNotFoundError:
-        from .plain import Console, Group, RenderableType, Table, Text
+        from .rich_fallback import Console, Group, RenderableType, Table, Text
 
 __all__ = [
     "Console",
