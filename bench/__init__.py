@@ -1,1 +1,1 @@
-"""Measurements of DHCP servers, ours and others, in network namespaces: ``python -m bench``."""
+"""Benchmark ddhcp and other DHCP servers in network namespaces: ``python -m bench``."""

@@ -1,5 +1,4 @@
-"""The open loop: all clients come within a moment, whatever the server makes of it, and each repeats itself by
-RFC 2131 4.1 until it is bound."""
+"""Open-loop load: all clients start within a short time and retransmit (RFC 2131 4.1) until they are bound."""
 
 from __future__ import annotations
 
@@ -18,9 +17,11 @@ JITTER_S = 1.0
 
 @dataclass(slots=True)
 class Avalanche:
-    """What became of the clients. ``bound_ns``: of each bound client, nanoseconds from its first DISCOVER to its ACK.
-    ``seconds``: from the start until the last was bound, or until patience ended. ``retries``: per client that came,
-    how often it had to send again."""
+    """The results of a burst of new clients.
+
+    ``bound_ns``: each bound client's latency from first DISCOVER to ACK. ``seconds``: the time until the last ACK or
+    the timeout. ``retries``: retransmissions by client.
+    """
 
     clients: int
     seconds: float = 0.0
@@ -29,7 +30,7 @@ class Avalanche:
     retries: dict[int, int] = field(default_factory=dict)
 
     def summary(self) -> dict[str, float | int | None]:
-        """Counts, seconds, and latency percentiles in milliseconds."""
+        """Return the burst's client counts, duration and latency percentiles."""
         return {
             "clients": self.clients,
             "bound": len(self.bound_ns),
@@ -44,18 +45,17 @@ class Avalanche:
 
 
 class OpenLoop:
-    """Lets ``clients`` come in the order of ``rng``."""
+    """A load generator that starts clients at random times, however fast the server replies."""
 
     def __init__(self, clients: Clients, rng: random.Random) -> None:
         self._clients = clients
         self._rng = rng
-        self._due_ns: dict[int, int] = {}  # of each client not yet bound; an entry of the queue that differs is stale
+        self._due_ns: dict[int, int] = {}  # next transmission by unbound client; other queue entries are stale
         self._queue: list[tuple[int, int]] = []
         self._began_ns: dict[int, int] = {}
 
     def run(self, arriving: Sequence[int], within_s: float, patience_s: float) -> Avalanche:
-        """All of ``arriving`` come within ``within_s``, evenly at random; ends when they are bound or after
-        ``patience_s``."""
+        """Start the ``arriving`` clients within ``within_s``, and run until all are bound or ``timeout_s`` passes."""
         clients, outcome = self._clients, Avalanche(len(arriving))
         for client in arriving:
             clients.discover(client)
@@ -76,7 +76,7 @@ class OpenLoop:
         return outcome
 
     def _due(self, now: int, outcome: Avalanche) -> list[int]:
-        """Whose time to send has come."""
+        """Return the clients that are due to transmit, and schedule their retransmissions."""
         out = []
         while self._queue and self._queue[0][0] <= now:
             due_ns, client = heapq.heappop(self._queue)
@@ -100,7 +100,7 @@ class OpenLoop:
         heapq.heappush(self._queue, (due_ns, client))
 
     def _on_reply(self, client: int, kind: int, address: int, now: int, outcome: Avalanche) -> bool:
-        """Whether the client has something to send now."""
+        """Process a server's reply; return whether the client has a message to send."""
         clients = self._clients
         if client not in self._due_ns:
             clients.foreign += 1

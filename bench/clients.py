@@ -1,4 +1,4 @@
-"""What the closed and the open loop have in common: many clients, what each sends next and what it holds."""
+"""Track the transactions and addresses of the load generator's DHCP clients."""
 
 from __future__ import annotations
 
@@ -22,31 +22,31 @@ NS_PER_S = 1_000_000_000
 
 
 class Link(Protocol):
-    """Where frames go and come from, see :class:`bench.link.BatchLink`."""
+    """The load generator's frame transport; see :class:`bench.packet_socket.BatchLink`."""
 
     @property
     def incoming(self) -> bytearray:
-        """What was received."""
+        """The receive buffer."""
 
     @property
     def starts(self) -> Sequence[int]:
-        """Where in it each message begins."""
+        """The offset of each frame in the receive buffer."""
 
     def send(self, numbers: Sequence[int]) -> None:
-        """Send these clients' frames."""
+        """Send the prepared frames of the clients with these numbers."""
 
     def receive(self, wait_s: float) -> int:
-        """How many messages came."""
+        """Wait up to ``wait_s`` for frames, and return the number received."""
 
     def length(self, index: int) -> int:
-        """The bytes of one of them."""
+        """Return the length of a received frame in bytes."""
 
 
 class Clients:
-    """Clients behind a link. Each stays with the server whose offer it took.
+    """The load generator's DHCP clients. Each renews with the server whose offer it accepted.
 
-    ``clock`` counts nanoseconds. ``addresses``: per client the address that it holds, as an integer, 0 for none.
-    ``asking``: per client, whether it has chosen an offer. ``foreign`` counts the replies that no client waits for.
+    ``clock`` returns nanoseconds. ``addresses``: each client's address, or 0. ``requesting``: whether each has accepted
+    an offer. ``foreign``: the number of replies that match no transaction.
     """
 
     def __init__(self, link: Link, frames: ClientFrames, clock: Callable[[], int] = time.perf_counter_ns) -> None:
@@ -59,38 +59,37 @@ class Clients:
         self._frames = frames
         self._xids = [-1] * frames.count
         self._tag = 0
-        self._servers: dict[bytes, tuple[int, bytes]] = {}  # identifier and MAC address, by the latter
-        self._offerers: dict[int, tuple[int, bytes]] = {}  # the same by offered address
+        self._servers: dict[bytes, tuple[int, bytes]] = {}  # (server identifier, MAC) by MAC
+        self._offerers: dict[int, tuple[int, bytes]] = {}  # (server identifier, MAC) by offered address
 
     def discover(self, client: int) -> None:
-        """Have the client begin: its next message is a new DISCOVER."""
+        """Prepare a DISCOVER with a new transaction ID as the client's next message."""
         self.asking[client] = 0
         self._frames.discover(client)
         self.begin_exchange(client)
 
     def choose(self, client: int, address: int) -> None:
-        """Have the client that sent a DISCOVER ask for the ``address`` it was offered."""
+        """Prepare a REQUEST for the offered ``address`` as the client's next message."""
         self.asking[client] = 1
         self._frames.request(client, address, self._offerers[address][0])
 
     def renew(self, client: int) -> None:
-        """Prepare the client, which holds an address, for renewals; each needs :meth:`begin_exchange`."""
+        """Prepare a renewal as a bound client's next message. Call :meth:`begin_exchange` before each transmission."""
         self._frames.renew(client, self.addresses[client], *self._offerers[self.addresses[client]])
 
     def begin_exchange(self, client: int) -> None:
-        """Give the client's next message a transaction id of its own."""
+        """Give the client's next message a new transaction ID."""
         self._tag = tag = (self._tag + 1) % TAG_COUNT
         self._xids[client] = self._frames.stamp(client, tag)
 
     def replies(self, count: int) -> list[tuple[int, int, int]]:
-        """Client, message type and yiaddr of those of the ``count`` messages received that answer a client's current
-        transaction and are addressed to it."""
+        """Parse ``count`` received frames; return (client, message type, yiaddr) for those that match a transaction."""
         incoming, starts, xids, known = self.link.incoming, self.link.starts, self._xids, self.count
         found = []
         for index in range(count):
             start = starts[index]
             version, length, xid, address, owner, option, kind = reply_fields(incoming, start)
-            # Most servers put the message type first, behind an IP header without options. The others take longer.
+            # Fast path: most servers send no IP options and put the message type first.
             if option != MESSAGE_TYPE or version != PLAIN_IPV4 or length < LEAST_REPLY:
                 reply = parse_reply(incoming, start, self.link.length(index))
                 if reply is None:
@@ -106,16 +105,16 @@ class Clients:
         return found
 
     def duplicates(self) -> int:
-        """How many clients hold an address that another one holds as well."""
+        """Return the number of duplicate address assignments."""
         held = [address for address in self.addresses if address]
         return len(held) - len(set(held))
 
     def holders(self, clients: Iterable[int]) -> list[int]:
-        """Those of ``clients`` that hold an address."""
+        """Return the clients that have a lease."""
         return [client for client in clients if self.addresses[client]]
 
     def probe(self, client: int, patience_s: float) -> bool:
-        """Whether anybody offers ``client`` an address within ``patience_s``. The offer is not taken."""
+        """Send DISCOVERs, and return whether any server makes an offer within ``timeout_s``."""
         give_up_ns = self.clock() + int(patience_s * NS_PER_S)
         while (left_ns := give_up_ns - self.clock()) > 0:
             self.discover(client)

@@ -1,4 +1,4 @@
-"""The closed loop: a fixed number of exchanges in flight, the next begins when one ends."""
+"""Closed-loop load: keep a fixed number of DHCP exchanges in flight."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from bench.clients import NS_PER_S, Clients
 from bench.frames import ACK, NAK, OFFER
 from bench.statistics import quantile_ms
 
-RETRY_S = 1.0  # a reply this late is taken for lost
+RETRY_S = 1.0  # retransmission timeout
 MAX_TRIES = 5
-SILENCE_S = 10.0  # a server that has not answered for so long has died; the rest of the clients fail
+SILENCE_S = 10.0  # give up on a server that sends no reply for this long
 _CHECK_NS = NS_PER_S // 10
 _IDLE_WAIT_S = 0.05
 _NOTHING, _SEND, _DONE = 0, 1, 2
@@ -20,9 +20,11 @@ _NOTHING, _SEND, _DONE = 0, 1, 2
 
 @dataclass(slots=True)
 class Outcome:
-    """What a loop measured. Latencies in nanoseconds: ``offer_ns`` from a DISCOVER to its OFFER, ``ack_ns`` from a
-    REQUEST to its ACK, ``whole_ns`` of the exchange, retries included. ``generator_cpu_s``, ``server_cpu_s``: seconds
-    on a processor (None: unknown)."""
+    """The counts, latencies and CPU times of one load phase.
+
+    ``offer_ns``: DISCOVER to OFFER. ``ack_ns``: REQUEST to ACK. ``whole_ns``: the whole exchange, including
+    retransmissions. ``server_cpu_s`` is None if unknown.
+    """
 
     seconds: float = 0.0
     generator_cpu_s: float = 0.0
@@ -35,8 +37,7 @@ class Outcome:
     whole_ns: list[int] = field(default_factory=list)
 
     def summary(self) -> dict[str, float | int | None]:
-        """Rate per second, latency percentiles in milliseconds, the generator's share of a core, the server's
-        microseconds on a processor per exchange; None where nothing was measured."""
+        """Return the load phase's throughput, latency percentiles and CPU usage; None for values not measured."""
         done, cpu_s = len(self.whole_ns), self.server_cpu_s
         return {
             "done": done,
@@ -56,8 +57,7 @@ class Outcome:
 
 
 class ClosedLoop:
-    """Drives ``clients``, ``window`` at a time. ``server_cpu_s`` tells how long the server has been on a processor so
-    far, in seconds."""
+    """A load generator with ``window`` exchanges in flight. ``server_cpu_s`` returns the server's total CPU time."""
 
     def __init__(self, clients: Clients, window: int, server_cpu_s: Callable[[], float | None] = lambda: None) -> None:
         self._clients = clients
@@ -67,14 +67,13 @@ class ClosedLoop:
         self._sent_ns = [0] * clients.count
 
     def acquire(self, order: Sequence[int]) -> Outcome:
-        """DISCOVER, OFFER, REQUEST, ACK for each client of ``order``."""
+        """Run a DISCOVER, OFFER, REQUEST, ACK exchange for each client in ``order``."""
         for client in order:
             self._clients.discover(client)
         return self._run(order, self._clients.begin_exchange, self._clients.discover, self._on_acquire)
 
     def renew(self, order: Sequence[int]) -> Outcome:
-        """REQUEST, ACK in the RENEWING state for each client of ``order`` that holds an address. A client may stand in
-        it several times; it waits for its former turn to end."""
+        """Renew the lease of each bound client in ``order``. Repeated entries of one client run in sequence."""
         holders = self._clients.holders(order)
         for client in set(holders):
             self._clients.renew(client)
@@ -136,7 +135,7 @@ class ClosedLoop:
     def _late(
         self, flying: set[int], tries: dict[int, int], now: int, again: Callable[[int], None], outcome: Outcome
     ) -> list[int]:
-        """Who has waited too long and sends again; who did so too often is given up."""
+        """Return the clients that must retransmit. Count those that exceed ``MAX_TRIES`` as failed."""
         late = [client for client in flying if now - self._sent_ns[client] > RETRY_S * NS_PER_S]
         sending = []
         for client in late:

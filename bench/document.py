@@ -1,4 +1,4 @@
-"""Put the figures of a run into docs/performance.md, between the marks that say which.
+"""Write benchmark results into the marked sections of docs/performance.md.
 
 Usage: python -m bench.document [build/bench.json]
 """
@@ -34,7 +34,7 @@ Results = Mapping[str, Any]
 
 
 def fill(text: str, results: Results) -> str:
-    """Replace the marked sections for which there are results. Raises ValueError for a mark without an end."""
+    """Insert benchmark results into a page's marked sections. Raises ValueError if an end marker is missing."""
     for name, make in SECTIONS.items():
         mark = MARK.format(name)
         if mark not in text or not results.get(_SOURCES[name]):
@@ -48,7 +48,7 @@ def fill(text: str, results: Results) -> str:
 
 
 def table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """A table in Markdown."""
+    """Format a Markdown table."""
     lines = [heads, ["---"] * len(heads), *rows]
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 
@@ -71,7 +71,7 @@ def _machine(results: Results) -> str:
 
 
 def headline_table(found: Results) -> str:
-    """Format the comparison with default settings."""
+    """Format the comparison of ddhcp and Kea with default settings as Markdown."""
     rows = [
         [
             title, _number(row["burst"]["slowest_ms"]), _number(row["acquire"]["per_s"]),
@@ -148,7 +148,7 @@ def _by_block_size(cases: Sequence[Results]) -> dict[int, list[Results]]:
 
 
 def _spread(cases: Sequence[Results], figure: str) -> float:
-    """Return the ratio of the highest cost to the lowest."""
+    """Return the ratio of the highest to the lowest value of ``figure`` among the benchmark cases."""
     costs = [case[figure] for case in cases]
     return max(costs) / min(costs)
 
@@ -228,7 +228,7 @@ def _times(value: float | None) -> str:
 
 
 def main() -> int:
-    """Run the command line."""
+    """Update the performance page and return the exit status."""
     path = Path(sys.argv[1]) if len(sys.argv) > 1 else ROOT / "build" / "bench.json"
     try:
         results = json.loads(path.read_text())

@@ -1,6 +1,7 @@
-"""A responder that turns every DHCP message around without thinking: the load generator's own ceiling.
+"""A stateless DHCP responder for measuring the load generator's maximum rate.
 
-It knows the generator's frames, keeps no state, and gives each client the address that its number spells."""
+It accepts only the generator's frames, and derives each address from the client's MAC address.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +10,7 @@ import struct
 import sys
 
 from bench.frames import DISCOVER, FRAME_SIZE, OFFER
-from bench.link import BatchLink
+from bench.packet_socket import BatchLink
 
 SERVER_PORT = 67
 _SERVER_ID = bytes([10, 77, 0, 1])
@@ -27,7 +28,7 @@ _IDENTIFIER = b"\x36\x04" + _SERVER_ID + b"\xff"
 
 
 def turn(frames: bytearray, at: int) -> None:
-    """Make the client's frame at ``at`` its reply."""
+    """Rewrite the request frame at offset ``at`` into an OFFER or ACK, in place."""
     frames[at : at + 6] = frames[at + 6 : at + 12]
     frames[at + 6 : at + 42] = _HEADERS
     frames[at + 42] = 2
@@ -37,7 +38,7 @@ def turn(frames: bytearray, at: int) -> None:
 
 
 def main() -> int:
-    """Run until killed."""
+    """Reply to the load generator until killed."""
     parser = argparse.ArgumentParser(prog="echo", description=__doc__)
     parser.add_argument("--interface", required=True)
     link = BatchLink(parser.parse_args().interface, SERVER_PORT, FRAME_SIZE)

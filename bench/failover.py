@@ -1,7 +1,7 @@
-"""What clients notice when one of two servers on a LAN is killed: a pair of ddhcp, and Kea's two ways to have a pair.
+"""Measure client delays when one server of a ddhcp or Kea HA pair is killed.
 
-Both servers are started and 20 clients get a lease. Then the first server is killed, and a new client comes every five
-seconds, until one is served at once. Each pair has the timers that it has by default.
+Twenty clients get a lease, then the first server is killed. A new client starts every five seconds until one is served
+without delay. All pairs use their default timers.
 
 Usage, as root: python -m bench.failover [--only ddhcp]
 """
@@ -23,7 +23,7 @@ from subprocess import Popen
 from rich.console import Console
 from rich.table import Table
 
-from bench.peers import program
+from bench.servers import program
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import DhcpClient
 from ddhcp.testbed.lan import Lan, new_clients
@@ -31,34 +31,36 @@ from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.mesh import Mesh
 
 CLIENTS = 20
-EVERY_S = 5.0  # a new client comes
-LEAST_NEW = 10  # of them, so that some come whom the dead server would have answered
-AT_ONCE_S = 1.5  # in which a client is served that does not notice anything
+EVERY_S = 5.0  # between new clients
+LEAST_NEW = 10  # enough for some to be load-balanced to the dead server
+AT_ONCE_S = 1.5  # a client that waits longer counts as affected
 PATIENCE_S = 300.0
-SETTLED_S = 3.0  # for the servers to tell each other of the leases
+SETTLED_S = 3.0  # time for lease replication
 _LEASE_S = 300
 _LIBRARIES = (Path("/usr/lib"), Path(__file__).resolve().parents[1] / "build/programs/root/usr/lib")
 
 
 class Client(DhcpClient):
-    """A client that says for how long it has been trying, by which Kea finds out that its partner does not answer."""
+    """A client that fills in the ``secs`` field, from which Kea detects its partner's failure."""
 
     switched_on_at = 0.0
 
     def start(self, now: float) -> None:
-        """See :class:`DhcpClient`."""
+        """Start the client and record the time."""
         self.switched_on_at = now
         super().start(now)
 
     def waited_s(self, now: float) -> int:
-        """See :class:`~ddhcp.dhcp_client.LeaseClient`."""
+        """Return the seconds since the client started, for the ``secs`` field."""
         return min(int(now - self.switched_on_at), 0xFFFF)
 
 
 @dataclass(frozen=True, slots=True)
 class Pair:
-    """``lines``: of configuration that each server needs for having a partner. ``start(lan, directory)``: starts both;
-    the first of the two processes is the one to be killed."""
+    """A failover pair to benchmark.
+
+    ``lines``: the lines of failover configuration per server. ``start`` returns both processes; the first is killed.
+    """
 
     name: str
     lines: int
@@ -67,9 +69,12 @@ class Pair:
 
 @dataclass(slots=True)
 class Outcome:
-    """``first_s``: from the start of both to the first lease. ``longest_s``: the longest wait of a client that came
-    after the kill, ``affected``: how many waited longer than they do otherwise, ``over_s``: when the last of these was
-    served, from the kill on. ``kept``: clients that could prolong their lease afterwards."""
+    """The results of one failover benchmark.
+
+    ``first_s``: startup to first lease. ``longest_s``: the longest wait of a new client after the kill. ``affected``:
+    the number of delayed clients. ``over_s``: from the kill until the last of those was served. ``kept``: the number of
+    clients that could rebind afterwards.
+    """
 
     first_s: float
     longest_s: float = 0.0
@@ -142,13 +147,13 @@ PAIRS = {
     for pair in (
         Pair("ddhcp", 0, _start_ddhcp),
         Pair("kea-hot-standby", _lines("hot-standby"), _start_kea("hot-standby")),
-        Pair("kea-load-balancing", _lines("load-balancing") + 4, _start_kea("load-balancing")),  # and its pool in two
+        Pair("kea-load-balancing", _lines("load-balancing") + 4, _start_kea("load-balancing")),  # 4 to split the pool
     )
 }
 
 
 def measure(pair: Pair) -> Outcome:
-    """Kill one server of a pair, and see what becomes of clients old and new."""
+    """Kill one server of a pair, and measure the effect on new and bound clients."""
     with Mesh(2) as mesh, tempfile.TemporaryDirectory() as directory:
         lan = Lan(mesh)
         processes = pair.start(lan, Path(directory))
@@ -194,7 +199,7 @@ def _waited_s(client: Client) -> float:
 
 
 def main() -> int:
-    """Measure and print; the exit status."""
+    """Run the failover benchmark, print its table and return the exit status."""
     parser = argparse.ArgumentParser(prog="python -m bench.failover", description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--only", choices=PAIRS, action="append", help="measure this pair; repeatable")
     wanted = parser.parse_args().only or list(PAIRS)

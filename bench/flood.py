@@ -1,12 +1,8 @@
-"""Floods the real daemon with malformed packets on both its links, and looks whether it lives, keeps its memory and
-still serves.
+"""Flood the daemon with malformed packets, and check that it keeps serving clients.
 
-The packets are those of clients and of nodes, of every kind, with bytes changed, cut, inserted and repeated, or nothing
-but random bytes. The sender waits for the daemon every few thousand packets, so that what is counted has been read,
-not lost in a full socket.
-
-What the daemon remembers of clients and nodes is bounded, but much. So more of them than it remembers come by first:
-after that its memory must not grow any more.
+The packets are mutated DHCP and peer messages, or random bytes. The sender waits for the daemon after each batch, so
+that socket buffers do not overflow. The daemon's bounded client tables are filled first, so that later memory growth
+indicates a leak.
 
 Usage: python -m bench.flood [--packets 1000000] [--seed 1] [--debug]
 """
@@ -28,7 +24,7 @@ from pathlib import Path
 
 from bench.kills import Load, Tally, daemon
 from bench.network import CLIENTS_END, realms
-from bench.peers import ADDRESS
+from bench.servers import ADDRESS
 from ddhcp import swarm
 from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
@@ -39,27 +35,29 @@ from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.network import Network
 from ddhcp.testbed.waiting import wait_until
 
-AT_ONCE = 500  # packets on one link before the daemon is waited for: fewer than its sockets hold
-PATIENCE_S = 60.0  # for clients to be served, and for blocks
-LOST_AFTER_S = 3.0  # without progress, packets that were not read are taken to be lost
+AT_ONCE = 500  # packets per link; fewer than the daemon's socket buffers hold
+PATIENCE_S = 60.0  # for leases and block claims
+LOST_AFTER_S = 3.0  # unread packets count as lost after this long without progress
 BUSY_TRIES, BUSY_S = 100, 0.1
-CLIENTS_AFTER = 20  # which must be served after the flood
-STRANGERS = 8_500  # that come by before it: more than any table of clients remembers (docs/fuzzing.md)
-WARM_UP = 0.1  # of the packets: what is allocated until then is what the daemon needs to work at all
-NODE_ADDRESS = "fe80::2/64"  # who speaks on the server link
+CLIENTS_AFTER = 20  # clients that must be served after the flood
+STRANGERS = 8_500  # more than any client table holds (docs/fuzzing.md)
+WARM_UP = 0.1  # fraction of the packets sent before the memory baseline is taken
+NODE_ADDRESS = "fe80::2/64"  # source address on the server link
 _MACS = 64
 _BROADCAST_MAC = b"\xff" * 6
 _READ = ("dhcp.recv_pkg", "mcast.recv_pkg", "direct.recv_pkg")
 _POOL = ADDRESS.network
-_ELSEWHERE = b"\xc0\xa8\xb2\x14"  # of another network
-_BLOCK_SIZE = 64  # of the daemon that bench.kills starts
+_ELSEWHERE = b"\xc0\xa8\xb2\x14"  # an address outside the served network
+_BLOCK_SIZE = 64  # as configured by bench.kills.daemon
 
 
 @dataclass(slots=True)
 class Outcome:
-    """What was seen. ``read``: packets of the flood that the daemon has read. Memory in KiB: when strangers came by
-    and it had warmed up, and at the end. ``exceptions``: errors that the daemon caught at the last moment. ``served``:
-    clients with a lease after it."""
+    """The results of a flood test.
+
+    ``read``: packets that the daemon read. ``rss_kib``, ``rss_after_kib``: memory after warm-up and at the end.
+    ``exceptions``: those caught by the event loop. ``served``: clients that got a lease afterwards.
+    """
 
     packets: int = 0
     read: int = 0
@@ -72,7 +70,7 @@ class Outcome:
     log_bytes: int = 0
 
     def problems(self) -> list[str]:
-        """What must not be."""
+        """Return the reasons why the flood test failed; empty if it passed."""
         found = []
         if not self.alive:
             found.append("the daemon is dead")
@@ -84,7 +82,7 @@ class Outcome:
 
 
 class Malformed:
-    """Packets that nobody should send, the same for one seed."""
+    """A seeded generator of malformed packets."""
 
     def __init__(self, seed: int) -> None:
         self._rng = random.Random(seed)
@@ -92,15 +90,15 @@ class Malformed:
         self._swarm = list(_node_messages())
 
     def client(self) -> bytes:
-        """A UDP payload for port 67."""
+        """Return a malformed DHCP message."""
         return self._spoilt(self._rng.choice(self._dhcp))
 
     def node(self) -> bytes:
-        """A UDP payload for the server link."""
+        """Return a malformed peer message."""
         return self._spoilt(self._rng.choice(self._swarm))
 
     def stranger(self, number: int) -> tuple[bytes, bytes]:
-        """What a client says that nobody has seen before: a DISCOVER, and a REQUEST for an address that is refused."""
+        """Return a new client's DISCOVER, and its REQUEST for an address on the wrong network."""
         chaddr = (b"\x02\xdf" + number.to_bytes(4, "big")).ljust(16, b"\0")
         elsewhere = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,)), c.OPT_REQUESTED_ADDRESS: _ELSEWHERE}
         return (
@@ -171,7 +169,7 @@ def _node_messages() -> Iterator[bytes]:
 
 
 def run(packets: int, seed: int, *, debug: bool, directory: Path, tell: bool = False) -> Outcome:
-    """Flood a daemon of its own. Raises RuntimeError if it cannot be begun, or does not read on."""
+    """Start a daemon and flood it. Raises RuntimeError if it serves no clients at first, or if sending fails."""
     outcome, source = Outcome(packets=packets), Malformed(seed)
     with realms() as network:
         load = Load(CLIENTS_END, random.Random(seed), Tally(), count=CLIENTS_AFTER, release_share=0)
@@ -214,7 +212,7 @@ def _let_strangers_come(clients: socket.socket, source: Malformed, directory: Pa
             sent += 1
         if sent % AT_ONCE == 0:
             _wait_until_read(directory, before + sent)
-    # It claims blocks for them, and has tables for their addresses once they are its own.
+    # The daemon allocates lease tables only once its block claims complete.
     wait_until(lambda: not _statistics(directory)["ddhcp.blocks.claiming"], PATIENCE_S, "the blocks for them")
 
 
@@ -223,7 +221,7 @@ def _frame(payload: bytes) -> bytes:
 
 
 def _server_link(network: Network) -> Callable[[bytes, bool], None]:
-    """What sends to the daemon, or to its group, from the other end of its server link."""
+    """Return a function that sends a unicast or multicast peer datagram to the daemon."""
     link = layout.SWARM_BRIDGE
     subprocess.run(["ip", "address", "add", NODE_ADDRESS, "dev", link, "nodad"], check=True, capture_output=True)
     node, index = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM), socket.if_nametoindex(link)
@@ -258,7 +256,7 @@ def _read_packets(directory: Path) -> int:
 
 
 def _wait_until_read(directory: Path, wanted: int) -> int:
-    """How many packets the daemon has read: ``wanted``, or fewer if it reads no more."""
+    """Wait until the daemon has read ``wanted`` packets or stalls, and return its packet count."""
     read, progress_at = 0, time.monotonic()
     while (now := _read_packets(directory)) < wanted and time.monotonic() < progress_at + LOST_AFTER_S:
         if now > read:
@@ -275,7 +273,7 @@ def _rss_kib(process: subprocess.Popen[bytes]) -> int:
 
 
 def main() -> int:
-    """Run it and print what was seen; the exit status is 1 if the daemon did not stand it."""
+    """Run the flood test and print the results; return 1 if the daemon failed it."""
     parser = argparse.ArgumentParser(prog="python -m bench.flood", description=__doc__.splitlines()[0])
     parser.add_argument("--packets", type=int, default=1_000_000, help="half of them on each link (default 1000000)")
     parser.add_argument("--seed", type=int, default=1)

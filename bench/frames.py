@@ -1,12 +1,11 @@
-"""Frames of DHCP clients: one buffer for all, each client's next message patched in place, checksums kept up
-incrementally (RFC 1624), so that nothing is assembled under load."""
+"""Build the load generator's DHCP frames in one buffer, patching fields and checksums in place (RFC 1624)."""
 
 from __future__ import annotations
 
 import struct
 from dataclasses import dataclass
 
-BOOTP_SIZE = 300  # the least that relays and servers of old accept (RFC 1542 2.1)
+BOOTP_SIZE = 300  # minimum message size (RFC 1542 2.1)
 FRAME_SIZE = 42 + BOOTP_SIZE
 SLOT_SIZE = 352  # FRAME_SIZE rounded up to whole words
 CLIENT_BITS = 20
@@ -20,7 +19,7 @@ _PARAMETERS = bytes([55, 4, 1, 3, 6, 51])
 _IP, _UDP, _BOOTP = 14, 34, 42
 _UDP_CHECKSUM, _CIADDR, _CHADDR, _OPTIONS = _UDP + 6, _BOOTP + 12, _BOOTP + 28, _BOOTP + 240
 _BOOTP_HEAD = 0x01010600  # op, htype, hlen, hops
-_CHECKSUM_AND_XID = struct.Struct(">HII")  # the UDP checksum, _BOOTP_HEAD and the xid lie side by side
+_CHECKSUM_AND_XID = struct.Struct(">HII")  # UDP checksum, _BOOTP_HEAD and xid are adjacent
 _MAC = struct.Struct(">HI")
 _WORD, _WORDS = struct.Struct(">H"), struct.Struct(">HH")
 _ADDRESS_AND_SERVER = struct.Struct(">IBBI")  # the values of options 50 and 54 in a REQUEST
@@ -31,8 +30,11 @@ _REPLY_XID = _BOOTP + 4
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """What a client looks at. ``kind``: DHCP message type, 0 without option 53. ``xid``, ``address`` (yiaddr),
-    ``server_id`` (option 54, 0 without) and ``client`` (whose MAC address is in chaddr, see :func:`mac`): integers."""
+    """The fields of a DHCP reply that the load generator needs.
+
+    ``kind``: option 53, or 0. ``address``: yiaddr. ``client``: the client number in chaddr. ``server_id``: option 54,
+    or 0.
+    """
 
     kind: int
     xid: int
@@ -41,8 +43,8 @@ class Reply:
     server_id: int
 
 
-# Of an Ethernet frame: version and header length and total length (IPv4), xid, yiaddr, the last four bytes of chaddr,
-# the first two bytes of the options and the third. Meaningful only for a plain IPv4 header.
+# Unpacks IP version and header length, total length, xid, yiaddr, the end of chaddr, and the first option's code,
+# length and first byte from an Ethernet frame. Valid only without IP options.
 reply_fields = _WHOLE_REPLY.unpack_from
 PLAIN_IPV4 = 0x45
 LEAST_REPLY = 28 + 240 + 3  # total length of a reply with a message type
@@ -76,9 +78,9 @@ class ClientFrames:
         self._discover_sum, self._request_sum, self._renew_sum = (
             _udp_sum(frame) for frame in (self._discover, self._request, self._renew)
         )
-        self._request_step = self._request_sum - self._discover_sum  # what turning a DISCOVER into a REQUEST adds
+        self._request_step = self._request_sum - self._discover_sum  # checksum difference of REQUEST and DISCOVER
         self._renew_ip_sum = _sum(self._renew[_IP : _IP + 10])  # without checksum and addresses
-        self._sums = [0] * count  # of everything that the UDP checksum covers but the xid
+        self._sums = [0] * count  # each client's UDP checksum sum, excluding the xid
         self.count = count
         self.buffer = bytearray(count * SLOT_SIZE)
         for client in range(count):
@@ -86,14 +88,14 @@ class ClientFrames:
             self.stamp(client, 0)
 
     def discover(self, client: int) -> None:
-        """Make the client's frame a DISCOVER. It must be stamped before it goes."""
+        """Reset the client's frame to a DISCOVER. Call :meth:`set_xid` before sending it."""
         at = client * SLOT_SIZE
         self.buffer[at : at + FRAME_SIZE] = self._discover
         self._identify(at, client)
         self._sums[client] = self._discover_sum + _mac_sum(client)
 
     def request(self, client: int, address: int, server_id: int) -> None:
-        """Make the client's DISCOVER a REQUEST in the SELECTING state for what was offered. The xid stays."""
+        """Turn the client's DISCOVER frame into a REQUEST for the offered address, keeping the xid."""
         if server_id != self._server_id:
             self._server_id = server_id
             self._request_step = self._request_sum - self._discover_sum + _odd_sum(server_id)
@@ -101,7 +103,7 @@ class ClientFrames:
         options = at + _OPTIONS
         buffer[options : options + len(self._selecting)] = self._selecting
         _ADDRESS_AND_SERVER.pack_into(buffer, options + 5, address, 54, 4, server_id)
-        # Four bytes at an odd offset: the middle two make a word, the outer ones halves of others.
+        # _odd_sum(address), inlined for speed.
         step = self._request_step + (address >> 24) + (address >> 8 & 0xFFFF) + ((address & 0xFF) << 8)
         self._sums[client] = total = self._sums[client] + step
         high, low = _WORDS.unpack_from(buffer, at + _REPLY_XID)
@@ -111,8 +113,7 @@ class ClientFrames:
         _WORD.pack_into(buffer, at + _UDP_CHECKSUM, total)
 
     def renew(self, client: int, address: int, server_id: int, server_mac: bytes) -> None:
-        """Make the client's frame a REQUEST in the RENEWING state: unicast from its address to the server's. It
-        must be stamped before it goes."""
+        """Turn the client's frame into a unicast renewal. Call :meth:`set_xid` before sending it."""
         buffer, at = self.buffer, client * SLOT_SIZE
         buffer[at : at + FRAME_SIZE] = self._renew
         buffer[at : at + 6] = server_mac
@@ -125,7 +126,7 @@ class ClientFrames:
         self._sums[client] = self._renew_sum - broadcast + addresses + ciaddr + _mac_sum(client)
 
     def stamp(self, client: int, tag: int) -> int:
-        """Give the client's frame the xid of ``tag`` (0 to ``TAG_COUNT`` - 1) and return it."""
+        """Set and return the frame's xid, composed of ``tag`` (below ``TAG_COUNT``) and the client number."""
         xid = tag << CLIENT_BITS | client
         total = self._sums[client] + (xid >> 16) + (xid & 0xFFFF)
         total = (total & 0xFFFF) + (total >> 16)
@@ -134,7 +135,7 @@ class ClientFrames:
         return xid
 
     def frame(self, client: int) -> bytes:
-        """The client's frame as it would go."""
+        """Return a copy of the client's next Ethernet frame."""
         return bytes(self.buffer[client * SLOT_SIZE : client * SLOT_SIZE + FRAME_SIZE])
 
     def _identify(self, at: int, client: int) -> None:
@@ -143,8 +144,7 @@ class ClientFrames:
 
 
 def parse_reply(data: bytes | bytearray, at: int, length: int) -> Reply | None:
-    """Read the frame of ``length`` bytes at ``data[at]``, which came to a client's port; None if it is no BOOTREPLY
-    over IPv4."""
+    """Parse the Ethernet frame at offset ``at``; return None unless it is a BOOTREPLY over IPv4."""
     if length < _OPTIONS or data[at + _IP] >> 4 != 4:
         return None
     shift = 4 * (data[at + _IP] & 15) - 20
@@ -183,13 +183,13 @@ def _template(flags: int, options: bytes) -> bytes:
 
 
 def _udp_sum(frame: bytes) -> int:
-    """What the UDP checksum of a template covers: pseudo header, header, data."""
+    """Return the unfolded checksum sum of a frame's UDP pseudo header, header and data."""
     pseudo = frame[_IP + 12 : _IP + 20] + struct.pack(">HH", 17, len(frame) - _UDP)
     return _sum(pseudo) + _sum(frame[_UDP:])
 
 
 def _sum(data: bytes) -> int:
-    """The sum of 16-bit words (RFC 1071), not folded; an even number of bytes."""
+    """Return the unfolded sum of the 16-bit words in ``data`` (RFC 1071), whose length must be even."""
     return sum(struct.unpack(f">{len(data) // 2}H", data))
 
 
@@ -198,11 +198,11 @@ def _mac_sum(client: int) -> int:
 
 
 def _odd_sum(value: int) -> int:
-    """What four bytes at an odd offset add to the sum."""
+    """Return the checksum contribution of a 32-bit value at an odd offset."""
     return (value >> 24) + (value >> 8 & 0xFFFF) + ((value & 0xFF) << 8)
 
 
 def _complement(total: int) -> int:
-    """The checksum for a sum, folded (RFC 1071). A UDP checksum of 0 must go as 0xFFFF (RFC 768)."""
+    """Fold and complement a sum into an Internet checksum (RFC 1071). UDP must send 0 as 0xFFFF (RFC 768)."""
     total = (total & 0xFFFF) + (total >> 16)
     return ~((total & 0xFFFF) + (total >> 16)) & 0xFFFF

@@ -15,10 +15,10 @@ from bench.clients import Clients
 from bench.closed_loop import ClosedLoop
 from bench.frames import FRAME_SIZE, SLOT_SIZE, ClientFrames
 from bench.lan_servers import KEA_ROOT, Servers, Setup, kea_program, running
-from bench.link import BatchLink
 from bench.loadgen import CLIENT_PORT
 from bench.network import BEHIND, LAN_END
-from bench.peers import ADDRESS, compiled_environment
+from bench.packet_socket import BatchLink
+from bench.servers import ADDRESS, compiled_environment
 from bench.statistics import quantile_ms, summarise
 
 KEA, ALONE, PAIR = Setup("Kea", is_kea=True), Setup("ddhcp"), Setup("ddhcp pair", 2)
@@ -33,12 +33,12 @@ REPEATING, REPEATS = 2000, 10  # few enough clients for the renewal cache
 WINDOW = 64
 PATIENCE_S = 60.0
 SETTLE_S = 1.0  # between phases
-PERFDHCP_LOAD = 0.8  # of the measured rate; perfdhcp sends at a fixed rate and needs CPU time itself
+PERFDHCP_LOAD = 0.8  # fraction of the measured rate; perfdhcp needs CPU time itself
 
 
 @contextmanager
 def _serving(setup: Setup, count: int) -> Iterator[tuple[Servers, Clients]]:
-    """Start a setup and ``count`` clients, and wait for a first offer."""
+    """Start the servers under test, create ``count`` clients, and wait for a first offer."""
     frames = ClientFrames(count + 1)
     with (
         running(setup) as servers,
@@ -93,7 +93,7 @@ def measure_recovery(count: int = RECOVERED) -> dict[str, float]:
 
 
 def cross_check(rate: int) -> dict[str, float]:
-    """Let perfdhcp begin ``rate`` exchanges a second at one ddhcp server, and return how many completed."""
+    """Run perfdhcp at ``rate`` exchanges a second against one ddhcp server, and return the achieved rate."""
     with _serving(Setup("ddhcp", more_settings=f'dhcp.relays = "{BEHIND}"'), 1):  # perfdhcp acts as a relay
         subprocess.run(["ip", "address", "add", f"{BEHIND}/{ADDRESS.network.prefixlen}", "dev", LAN_END], check=True)
         load = ["-4", "-l", LAN_END, "-r", rate, "-R", 10 * CLIENTS, "-p", max(1, CLIENTS // rate), "-g", "single"]
@@ -106,7 +106,7 @@ def cross_check(rate: int) -> dict[str, float]:
 
 
 def measure(runs: int, say: Callable[[str], None]) -> dict[str, Any]:
-    """Measure all setups in turn, ``runs`` times, and return the medians. Raises OSError."""
+    """Benchmark each server configuration ``runs`` times, and return the medians. Raises OSError."""
     if not KEA_ROOT.exists():
         raise FileNotFoundError(f"{KEA_ROOT} is missing; `make bench` unpacks it")
     found: dict[str, list[dict[str, Any]]] = {setup.title: [] for setup in SETUPS}

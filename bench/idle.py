@@ -1,5 +1,4 @@
-"""Life cycle packets of idle meshes, ours and (if there is one) of the classic daemon, side by side: every node has one
-client that holds a lease, and nothing happens. Prints one JSON object."""
+"""Measure the peer traffic of an idle ddhcp or ddhcpd mesh with one client per node, and print it as JSON."""
 
 from __future__ import annotations
 
@@ -11,20 +10,20 @@ import time
 from dataclasses import asdict
 
 from bench.network import inside
-from bench.peers import classic_program
+from bench.servers import classic_program
 from ddhcp.testbed import kernel, lifecycle
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import BUILTIN
 
 READY_S = 90.0
-# Clients come within ten seconds and renew their leases, which last 300 s, at some 135 to 150 s. Copies hear of that
-# within 15 s. So it is listened between the first renewals and the next.
+# Clients start within 10 s and renew after 135 to 150 s. Replication follows within 15 s. Capture between the first
+# renewals and the second.
 SETTLE_S = 170.0
 _POOL = "10.0.0.0/20"
 
 
 def measure(nodes: int, seconds: float, *, is_classic: bool) -> lifecycle.LifeCycle:
-    """What ``nodes`` nodes of one kind send."""
+    """Start an idle mesh and measure its peer traffic for ``seconds``."""
     program = classic_program() if is_classic else None
     with Mesh(nodes) as mesh:
         running = []
@@ -53,7 +52,7 @@ def measure(nodes: int, seconds: float, *, is_classic: bool) -> lifecycle.LifeCy
 
 
 def main() -> int:
-    """Run the command line."""
+    """Run the benchmark and return the exit status."""
     parser = argparse.ArgumentParser(prog="idle", description=__doc__)
     parser.add_argument("--nodes", type=int, default=10, metavar="N")
     parser.add_argument("--seconds", type=float, default=100.0, metavar="S")

@@ -1,11 +1,8 @@
-"""Kills the real daemon at random moments under load, and looks after every kill whether the database has each lease
-that a client saw acknowledged.
+"""Kill the daemon at random times under load, and check that every acknowledged lease was persisted.
 
-The daemon and the clients run in two network namespaces with real sockets between them. After a kill the database files
-are copied as they are and opened as the daemon would; then the daemon is started again on the originals. It keeps its
-learning phase, so if it did not resume its blocks at once, nobody would be answered for minutes, which counts as a
-failure. A kill ends the process, not the machine: that a commit survives a power cut is SQLite's full sync, and is not
-what this measures.
+After each SIGKILL, a copy of the lease store is checked and the daemon restarts on the original. It must resume its
+blocks without waiting for the learning phase. This tests process crashes only; durability across power loss relies on
+SQLite's full sync.
 
 Usage: python -m bench.kills [--kills 1000] [--seed 1]
 """
@@ -29,7 +26,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from bench.network import CLIENTS_END, inside, realms
-from bench.peers import ADDRESS, INTERFACE, SWARM_INTERFACE
+from bench.servers import ADDRESS, INTERFACE, SWARM_INTERFACE
 from ddhcp.clock import boot_time
 from ddhcp.dhcp import DecodeError, Message, parse_udp_frame
 from ddhcp.dhcp_client import ClientState
@@ -40,22 +37,22 @@ from ddhcp.testbed.mesh import GRANTED
 
 CLIENTS = 300
 LEASE_S = 120
-SLACKS_S = (0, 0, 60, 3600)  # of the store, for one life each: with 0 every renewal is written
+SLACKS_S = (0, 0, 60, 3600)  # store.renewal-slack, chosen per start; 0 persists every renewal
 IN_FLIGHT = 48
 RETRY_S = 0.3
-PATIENCE_S = 1.0  # then another client has its turn: this one may be waiting for a free address
-LIFE_S = (0.02, 1.2)  # of a daemon, from its first answer to its kill
+PATIENCE_S = 1.0  # per exchange, since the client may be waiting for a free address
+LIFE_S = (0.02, 1.2)  # range of the time from the daemon's first reply to the kill
 TOLERANCE_S = 0.1  # the daemon reads the clock once for a batch of datagrams, perhaps before the last of them was sent
-EARLY_SHARE = 0.1  # of the kills: those that do not wait for an answer
+EARLY_SHARE = 0.1  # fraction of the kills that do not wait for a first reply
 EARLY_S = 0.6
 BLOCK_TIMEOUT_S = 600
-ANSWER_WITHIN_S = 100.0  # of a start, beside other work; the learning phase takes 0.4 of the block timeout
-RELEASE_SHARE, DISCOVER_SHARE = 0.05, 0.15  # of what a client that has a lease does next; else it renews
+ANSWER_WITHIN_S = 100.0  # allows for a busy machine, but not for the learning phase (0.4 block timeouts)
+RELEASE_SHARE, DISCOVER_SHARE = 0.05, 0.15  # probabilities of a bound client's next action; otherwise it renews
 _ETH_P_IP = 0x0800
 
 
 class Client(DhcpClient):
-    """It asks again soon, and is content with a lease that began when it first asked."""
+    """A DHCP client that retransmits quickly and counts its lease time from its first request."""
 
     def __init__(self, mac: bytes, rng: random.Random) -> None:
         super().__init__(mac, rng, broadcast=True)
@@ -78,8 +75,11 @@ class Client(DhcpClient):
 
 @dataclass(slots=True)
 class Tally:
-    """What was seen. ``missing``, ``short``: leases that the database did not have, or not for long enough; ``twice``:
-    addresses acknowledged to a client while another's lease ran."""
+    """The counters of the kill test.
+
+    ``missing``, ``short``: acknowledged leases that the store lacked, or stored with too early an expiry. ``twice``:
+    duplicate assignments. ``refused``: NAKs. ``set_aside``: corrupt stores.
+    """
 
     kills: int = 0
     acks: int = 0
@@ -93,11 +93,11 @@ class Tally:
 
     @property
     def failures(self) -> int:
-        """How much of it must not be."""
+        """The total of lost leases, duplicate assignments and corrupt stores."""
         return self.missing + self.short + self.twice + self.set_aside
 
     def summary(self) -> dict[str, object]:
-        """For the report, in seconds."""
+        """Return the kill test's counters, and the median and maximum restart time."""
         times = sorted(self.recovery_s)
         figures = {name: getattr(self, name) for name in self.__slots__ if name != "recovery_s"}
         return figures | {
@@ -107,7 +107,7 @@ class Tally:
 
 
 class Load:
-    """``count`` clients, numbered from ``first``, behind one packet socket."""
+    """Generates random DHCP traffic from ``count`` clients, numbered from ``first``, on one packet socket."""
 
     def __init__(
         self,
@@ -135,7 +135,7 @@ class Load:
         self.answered_at = 0.0
 
     def run(self, until: float, *, until_answered: bool = False) -> None:
-        """Keep the clients at work until an instant of the boot clock, or until the first answer."""
+        """Run the clients until the boot clock reaches ``until``, or optionally until the first reply."""
         before = self.answered_at
         while (now := boot_time()) < until and not (until_answered and self.answered_at > before):
             while self._idle and len(self._busy) < IN_FLIGHT:
@@ -150,7 +150,7 @@ class Load:
             self.drain()
 
     def serve_all(self, within_s: float) -> bool:
-        """Keep the clients at work until each has been served once more."""
+        """Run the clients until each has received a new ACK; return False on timeout."""
         give_up_at = boot_time() + within_s
         for client in self.clients.values():
             client.was_served = False
@@ -161,7 +161,7 @@ class Load:
         return True
 
     def drain(self) -> None:
-        """Take in what has arrived."""
+        """Process all pending DHCP replies."""
         while True:
             try:
                 data, address = self._socket.recvfrom(2048)
@@ -198,7 +198,7 @@ class Load:
         self._idle.append(client)
 
     def _look(self, client: Client) -> None:
-        """Send what a client has to say, and note what became of its lease."""
+        """Send a client's queued frames, and count its ACKs and NAKs."""
         self._send(client)
         for change in client.changes:
             if change.reason in GRANTED:
@@ -217,7 +217,7 @@ class Load:
         client.outbox.clear()
 
     def _is_anothers(self, client: Client) -> bool:
-        """Whether another client holds the address of this one."""
+        """Return whether another client holds a lease on this client's address."""
         now = boot_time()
         return any(
             other is not client and other.address == client.address and other.lease_ends_at > now
@@ -227,7 +227,7 @@ class Load:
 
 @contextmanager
 def daemon(directory: Path, *arguments: str) -> Iterator[subprocess.Popen[bytes]]:
-    """The real daemon with its store, socket and log in ``directory``; killed at the end if it is still there."""
+    """Run ddhcp with its store, control socket and log in ``directory``, and kill it when the context exits."""
     command = [sys.executable, "-P", "-m", "ddhcp.daemon.main", "-D", "-t", "2", "-B", "60", "-b", "6"]
     command += ["-N", str(ADDRESS.network), "-i", SWARM_INTERFACE, "-c", INTERFACE, "-o", f"lease-time={LEASE_S}"]
     command += ["--store", str(directory / "leases.sqlite"), "-C", str(directory / "ctl"), *arguments]
@@ -241,7 +241,7 @@ def daemon(directory: Path, *arguments: str) -> Iterator[subprocess.Popen[bytes]
 
 
 def check(database: Path, clients: dict[bytes, Client], now: float, tally: Tally) -> None:
-    """Compare what the clients hold with what a copy of the database remembers."""
+    """Check the clients' unexpired leases against a copy of the lease store."""
     with tempfile.TemporaryDirectory(prefix="ddhcp-kills-") as place:
         for suffix in ("", "-wal"):
             if Path(f"{database}{suffix}").exists():
@@ -264,7 +264,7 @@ def check(database: Path, clients: dict[bytes, Client], now: float, tally: Tally
 
 
 def run(kills: int, seed: int, tell: bool = True) -> Tally:
-    """Kill so many times. Raises RuntimeError if the daemon does not answer after a start."""
+    """Kill and restart the daemon ``kills`` times. Raises RuntimeError if it does not reply after a start."""
     tally, rng = Tally(), random.Random(seed)
     with tempfile.TemporaryDirectory(prefix="ddhcp-kills-") as place, realms():
         directory = Path(place)
@@ -294,7 +294,7 @@ def run(kills: int, seed: int, tell: bool = True) -> Tally:
                 process.wait()
                 killed_at = boot_time()
             is_first = False
-            time.sleep(0.01)  # what the dead process sent is on its way through the kernel
+            time.sleep(0.01)  # let the daemon's last replies arrive
             load.drain()
             tally.kills += 1
             check(directory / "leases.sqlite", load.clients, killed_at, tally)
@@ -304,7 +304,7 @@ def run(kills: int, seed: int, tell: bool = True) -> Tally:
 
 
 def main() -> int:
-    """Run it and print what was seen; the exit status is 1 if anything was lost."""
+    """Run the kill test and print the results; return 1 if it failed."""
     parser = argparse.ArgumentParser(prog="python -m bench.kills", description=__doc__.splitlines()[0])
     parser.add_argument("--kills", type=int, default=1000)
     parser.add_argument("--seed", type=int, default=1)

@@ -16,7 +16,7 @@ from pathlib import Path
 from bench.failover import ha_hooks
 from bench.loadgen import process_cpu_s, resident_mb
 from bench.network import inside, lan
-from bench.peers import ADDRESS, INTERFACE, LEASE_TIME_S, Start, compiled_environment, daemon_command, kea_settings
+from bench.servers import ADDRESS, INTERFACE, LEASE_TIME_S, Start, compiled_environment, daemon_command, kea_settings
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
 
@@ -27,7 +27,7 @@ _KEA_DIRECTORIES = ("KEA_PIDFILE_DIR", "KEA_LOCKFILE_DIR", "KEA_DHCP_DATA_DIR", 
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """One row of the comparison."""
+    """A server configuration to benchmark: ddhcp or Kea, alone or as a pair."""
 
     title: str
     servers: int = 1
@@ -48,7 +48,7 @@ def kea_program(name: str) -> list[str]:
 
 
 class Servers:
-    """The processes of a setup."""
+    """Starts, monitors and kills the DHCP servers of one benchmark configuration."""
 
     def __init__(self, setup: Setup, directory: Path) -> None:
         self._setup = setup
@@ -123,7 +123,7 @@ class Servers:
 
 @contextmanager
 def running(setup: Setup) -> Iterator[Servers]:
-    """Build the LAN and start the servers of a setup."""
+    """Create the benchmark LAN and run the DHCP servers on it until the context exits."""
     with lan(setup.servers), tempfile.TemporaryDirectory(prefix="ddhcp-bench-", ignore_cleanup_errors=True) as path:
         servers = Servers(setup, Path(path))
         try:

@@ -1,11 +1,9 @@
-"""A DHCP load generator: many clients behind one interface.
+"""Generate load for any DHCPv4 server on a link, and print the results as JSON. Requires root.
 
-Run in the namespace of the clients' end of a link (as root); prints one JSON object. Every client is a MAC address of
-its own; frames go and come through a packet socket, in batches, so that the machine's IP stack takes no part. It works
-with any DHCPv4 server on the link.
+Each client has its own MAC address. Frames bypass the IP stack through a packet socket.
 
-Without --avalanche three phases follow each other: "unloaded" takes leases one client at a time, "acquire" takes leases
-with a fixed number of clients in flight, "renew" has those clients renew several times.
+Without --avalanche there are three phases: "unloaded" acquires leases one at a time, "acquire" keeps a fixed number of
+exchanges in flight, and "renew" renews those leases several times.
 """
 
 from __future__ import annotations
@@ -23,15 +21,18 @@ from bench.avalanche import OpenLoop
 from bench.clients import NS_PER_S, Clients
 from bench.closed_loop import ClosedLoop
 from bench.frames import FRAME_SIZE, SLOT_SIZE, ClientFrames
-from bench.link import BatchLink
+from bench.packet_socket import BatchLink
 
 CLIENT_PORT = 68
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """How much load: ``clients`` in all, ``window`` of them in flight, ``rounds`` of renewals, ``unloaded`` further
-    clients one by one before."""
+    """The size of a load test.
+
+    ``window``: exchanges in flight. ``rounds``: renewals per client. ``unloaded``: extra clients that run first, one at
+    a time.
+    """
 
     clients: int
     window: int
@@ -40,8 +41,7 @@ class Plan:
 
 
 def measure(clients: Clients, plan: Plan, server_cpu_s: Callable[[], float | None]) -> dict[str, object]:
-    """The three phases of a closed loop. ``clients`` must be at least as many as the plan's, the unloaded ones
-    included."""
+    """Measure unloaded latency, lease acquisition and renewal. Needs ``plan.clients + plan.unloaded`` clients."""
     alone = ClosedLoop(clients, 1, server_cpu_s).acquire(range(plan.clients, plan.clients + plan.unloaded))
     loop = ClosedLoop(clients, plan.window, server_cpu_s)
     acquired = loop.acquire(range(plan.clients))
@@ -56,7 +56,7 @@ def measure(clients: Clients, plan: Plan, server_cpu_s: Callable[[], float | Non
 
 
 def with_children(pid: int) -> list[int]:
-    """Process ``pid`` and those that it started, by number. Raises OSError if it is gone."""
+    """Return the PIDs of a process and its descendants. Raises OSError if it has exited."""
     found = [pid]
     for task in Path(f"/proc/{pid}/task").iterdir():
         for child in (task / "children").read_text().split():
@@ -65,8 +65,7 @@ def with_children(pid: int) -> list[int]:
 
 
 def process_cpu_s(pid: int) -> float | None:
-    """How long the threads of process ``pid`` and of the processes that it started have been on a processor, in
-    seconds; None if it is gone or the kernel does not count."""
+    """Return the CPU seconds used by a process and its descendants, or None if unavailable."""
     try:
         tasks = [task for each in with_children(pid) for task in Path(f"/proc/{each}/task").iterdir()]
         return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks) / NS_PER_S
@@ -75,7 +74,7 @@ def process_cpu_s(pid: int) -> float | None:
 
 
 def resident_mb(pid: int) -> float | None:
-    """The memory of a process and of those that it started, in MB. What several of them have counts once."""
+    """Return the proportional set size of a process and its descendants in MB, or None if it has exited."""
     kilobytes = 0
     with suppress(OSError):
         for each in with_children(pid):
@@ -86,7 +85,7 @@ def resident_mb(pid: int) -> float | None:
 
 
 def main() -> int:
-    """Run the command line."""
+    """Run the load generator and return the exit status."""
     parser = argparse.ArgumentParser(prog="loadgen", description=__doc__)
     parser.add_argument("--interface", required=True)
     parser.add_argument("--clients", type=int, default=2000, metavar="N")

@@ -1,5 +1,4 @@
-"""A mesh of many nodes into which clients come within seconds, at all of them: are they all bound, and what does that
-cost each node? Run in a network namespace of its own; prints one JSON object."""
+"""Measure latency, CPU time and peer traffic for a burst of clients across a mesh, and print them as JSON."""
 
 from __future__ import annotations
 
@@ -16,8 +15,8 @@ from pathlib import Path
 from bench.avalanche import OpenLoop
 from bench.clients import Clients
 from bench.frames import ClientFrames
-from bench.link import BatchLink
-from bench.peers import TENTATIVE_S
+from bench.packet_socket import BatchLink
+from bench.servers import TENTATIVE_S
 from bench.swarm import Swarm
 from ddhcp.testbed import kernel
 
@@ -26,7 +25,7 @@ BLOCK_BITS, SPARES = 5, 20
 
 
 class Realms:
-    """A link to each realm as one: client n is in realm n modulo their number."""
+    """Combines the client links of all nodes into one transport. Client n uses link n modulo the number of links."""
 
     def __init__(self, links: Sequence[BatchLink]) -> None:
         self._links = links
@@ -38,16 +37,16 @@ class Realms:
 
     @property
     def incoming(self) -> bytearray:
-        """What was received."""
+        """The receive buffer."""
         return self._current.incoming
 
     @property
     def starts(self) -> Sequence[int]:
-        """Where in it each message begins."""
+        """The offset of each frame in the receive buffer."""
         return self._current.starts
 
     def send(self, numbers: Sequence[int]) -> None:
-        """Send these clients' frames, each in its realm."""
+        """Send each client's frame on the link to its node."""
         of_realm: dict[int, list[int]] = {}
         for number in numbers:
             of_realm.setdefault(number % len(self._links), []).append(number)
@@ -55,19 +54,19 @@ class Realms:
             self._links[realm].send(some)
 
     def receive(self, wait_s: float) -> int:
-        """How many messages came from one realm that has some; waits up to ``wait_s`` for the first."""
+        """Receive from the first readable link, waiting up to ``wait_s``; return the number of frames."""
         for descriptor, _ in self._poll.poll(wait_s * 1000):
             self._current = self._by_descriptor[descriptor]
             return self._current.receive(0)
         return 0
 
     def length(self, index: int) -> int:
-        """The bytes of one of them."""
+        """Return the length of a received frame in bytes."""
         return self._current.length(index)
 
 
 def measure(nodes: int, clients: int, within_s: float) -> dict[str, object]:
-    """So many clients come within ``within_s`` seconds, evenly over all nodes. Raises TimeoutError."""
+    """Start ``clients`` across all nodes within ``within_s``, and return the costs. Raises TimeoutError."""
     with (
         tempfile.TemporaryDirectory(prefix="ddhcp-mesh-") as name,
         Swarm(nodes, Path(name), block_bits=BLOCK_BITS, spares=SPARES) as swarm,
@@ -77,7 +76,7 @@ def measure(nodes: int, clients: int, within_s: float) -> dict[str, object]:
         arriving = Clients(Realms(swarm.links(frames)), frames)
         cpu_s, (packets, sent) = swarm.cpu_s(), swarm.sent()
         outcome = OpenLoop(arriving, random.Random(1)).run(range(clients), within_s, PATIENCE_S)
-        time.sleep(max(0.0, within_s + TENTATIVE_S + 2 - outcome.seconds))  # what the last ones lead to
+        time.sleep(max(0.0, within_s + TENTATIVE_S + 2 - outcome.seconds))  # include late block claims
         after_cpu_s, (after_packets, after_sent) = swarm.cpu_s(), swarm.sent()
         summary = outcome.summary()
         return {
@@ -93,7 +92,7 @@ def measure(nodes: int, clients: int, within_s: float) -> dict[str, object]:
 
 
 def main() -> int:
-    """Run the command line."""
+    """Run the benchmark and return the exit status."""
     parser = argparse.ArgumentParser(prog="mesh", description=__doc__)
     parser.add_argument("--nodes", type=int, default=50, metavar="N")
     parser.add_argument("--clients", type=int, default=2000, metavar="N")

@@ -1,7 +1,4 @@
-"""Realms of the test network for a measurement, each with the clients' end of its link in the process's own namespace.
-
-To be used after ``kernel.isolate()``.
-"""
+"""Create the namespaces and links for benchmarks. Call ``kernel.isolate()`` first."""
 
 from __future__ import annotations
 
@@ -10,25 +7,25 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from ipaddress import IPv4Address
 
-from bench.peers import ADDRESS, INTERFACE
+from bench.servers import ADDRESS, INTERFACE
 from ddhcp.testbed import layout
 from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.network import Network
 
-CLIENTS_END = layout.realm_uplink(0)  # of the first realm's link
+CLIENTS_END = layout.realm_uplink(0)  # the clients' end of the link to the first server
 LAN_END = "clients"  # the clients' interface on a LAN
-BEHIND = IPv4Address("10.77.255.253")  # outside every pool
+BEHIND = IPv4Address("10.77.255.253")  # next hop to all clients; outside every pool
 _BEHIND_MAC = "02:de:00:00:00:02"
 
 
 def inside(realm: int, command: Sequence[str]) -> list[str]:
-    """The command line that runs ``command`` where the realm's server is."""
+    """Wrap ``command`` so that it runs in the network namespace of server number ``realm``."""
     return ["ip", "netns", "exec", layout.node_namespace(realm), *command]
 
 
 @contextmanager
 def realms(count: int = 1) -> Iterator[Network]:
-    """So many realms, gone again at the end. No bridge is on the clients' way."""
+    """Create ``count`` temporary server namespaces, each with a direct veth link to its clients."""
     network = Network()
     try:
         network.ensure(count)
@@ -43,7 +40,7 @@ def realms(count: int = 1) -> Iterator[Network]:
 
 @contextmanager
 def lan(count: int) -> Iterator[None]:
-    """Put so many servers, with consecutive addresses, and ``LAN_END`` on one bridge."""
+    """Connect ``count`` servers with consecutive addresses and the clients' interface to one bridge."""
     bridge, port = layout.realm_bridge(0), f"{LAN_END}-port"
     with realms(count):
         for realm in range(count):
@@ -61,10 +58,9 @@ def lan(count: int) -> Iterator[None]:
 
 
 def _give_address(realm: int, address: IPv4Address = ADDRESS.ip) -> None:
-    """Let the realm's server have its address, and very many clients.
+    """Assign a server's address, and route all client addresses through one next hop.
 
-    Answers to renewing clients go to their addresses. Thousands of neighbours would exceed the kernel's table (and its
-    limit is one for all namespaces), so to the server they all stand behind one.
+    Unicast replies to thousands of clients would otherwise overflow the neighbour table, which all namespaces share.
     """
     changes = [
         f"address flush dev {INTERFACE} scope global",

@@ -27,7 +27,7 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.failover import ha_hooks
-from bench.peers import program
+from bench.servers import program
 from ddhcp.core.pool import dotted
 from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.dhcpclient import DhcpClient
@@ -43,7 +43,7 @@ _SYNC_NET = "10.99.0"
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """``served`` of ``clients`` were served correctly, the last one after ``wait_s``."""
+    """The result of an outage: ``served`` of ``clients`` were served correctly, the last after ``wait_s``."""
 
     served: int
     clients: int
@@ -171,7 +171,7 @@ def empty_disk(pair: Pair) -> Result:
 
 
 def old_snapshot(pair: Pair) -> Result:
-    """One server is rolled back and new clients arrive; sleeping clients that it forgot then rebind."""
+    """Roll one server back to a disk snapshot, add clients, then rebind the clients missing from the snapshot."""
     populate(pair, 10)
     snapshot = pair.snapshot(0)
     sleepers = _add_clients(pair, 20)
@@ -263,7 +263,7 @@ def measure(name: str, outage: str) -> str:
 
 
 def main() -> int:
-    """Measure, print the table and return the exit status."""
+    """Run the outage benchmarks, print their table and return the exit status."""
     parser = argparse.ArgumentParser(prog="python -m bench.outages", description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--only", choices=PAIRS, action="append", help="measure this pair; repeatable")
     parser.add_argument("--outage", choices=OUTAGES, action="append", help="measure this outage; repeatable")

@@ -1,4 +1,4 @@
-"""The results as a table of at most 80 columns, and what the machine is."""
+"""Format benchmark results and the hardware description for an 80-column terminal."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from ddhcp import __version__
 WIDTH = 80
 _NAME_WIDTH = 10
 _SYNC_SAMPLES = 200
-_BUSY = 0.25  # load per core before the run that disturbs it
+_BUSY = 0.25  # load average per core above which results are flagged
 _TROUBLE = ("failed", "retries", "naks")
 
 Results = Mapping[str, Mapping[str, Any]]
@@ -25,8 +25,7 @@ Results = Mapping[str, Mapping[str, Any]]
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """Two lines of heading, a width, a format, and which figure of which phase; figure "ratio": how many times theirs
-    our rate of that phase is."""
+    """A column of the results table. The ``figure`` "ratio" is ddhcp's rate divided by that of the row's server."""
 
     head: tuple[str, str]
     width: int
@@ -73,8 +72,7 @@ LEGEND = (
 
 
 def table(results: Results, ours: str) -> str:
-    """``results`` maps each server's name to its phases, or to ``missing``: why there are none. Rates of ``ours`` are
-    set in relation to each."""
+    """Format the server comparison. ``results`` is keyed by server name; ratios refer to the server ``ours``."""
     sections = [_section(title, columns, results, ours) for title, columns in SECTIONS.items()]
     return "\n\n".join([*filter(None, sections), textwrap.fill(LEGEND, WIDTH), _notes(results)])
 
@@ -120,7 +118,7 @@ def _wrap(line: str) -> str:
 
 
 def machine(directory: Path) -> dict[str, object]:
-    """What the figures were measured on. ``directory``: where the lease stores are."""
+    """Return the hardware and software details of this machine, and the sync latency of ``directory``."""
     with open("/proc/cpuinfo") as information:
         models = [line.split(":", 1)[1].strip() for line in information if line.startswith("model name")]
     with open("/proc/meminfo") as information:
@@ -138,7 +136,7 @@ def machine(directory: Path) -> dict[str, object]:
 
 
 def describe(found: Mapping[str, Any]) -> str:
-    """The machine in a few lines, with a warning if it had other things to do."""
+    """Format the benchmark machine's details, with a warning if it was under load."""
     text = (
         f"Machine: {found['cores']} x {found['processor']}, {found['memory_mb']} MB, Linux {found['kernel']}, "
         f"Python {found['python']}, fdatasync {found['sync_p50_ms']} ms, load before the run {found['load_before']}"
@@ -149,7 +147,7 @@ def describe(found: Mapping[str, Any]) -> str:
 
 
 def _sync_ms(directory: Path) -> float | None:
-    """How long the lease stores' file system takes to make a small append durable, the median."""
+    """Return the median time of a small append and fdatasync in ``directory``, in milliseconds."""
     path, taken_ns = directory / "sync", []
     with path.open("wb", buffering=0) as file:
         for _ in range(_SYNC_SAMPLES):

@@ -1,5 +1,4 @@
-"""Roamed renewals: clients that took their leases at one node renew at another, which asks the owner. Prints
-one JSON object."""
+"""Measure lease renewals of clients that have roamed to another node, and print the results as JSON."""
 
 from __future__ import annotations
 
@@ -12,8 +11,8 @@ from pathlib import Path
 from bench.clients import Clients
 from bench.closed_loop import ClosedLoop, Outcome
 from bench.frames import ClientFrames
-from bench.link import BatchLink
-from bench.peers import BLOCK_BITS
+from bench.packet_socket import BatchLink
+from bench.servers import BLOCK_BITS
 from bench.swarm import Swarm
 from ddhcp.testbed import kernel
 
@@ -21,7 +20,7 @@ SPARES = 300
 
 
 def measure(clients: int, window: int, rounds: int) -> dict[str, object]:
-    """Renewals at the owner, then at the other node. Raises TimeoutError."""
+    """Measure renewals at the node that granted the leases, then at its peer. Raises TimeoutError."""
     with (
         tempfile.TemporaryDirectory(prefix="ddhcp-roam-") as name,
         Swarm(2, Path(name), block_bits=BLOCK_BITS, spares=SPARES) as swarm,
@@ -40,7 +39,7 @@ def measure(clients: int, window: int, rounds: int) -> dict[str, object]:
 
 
 def _alone(held: Clients, home: BatchLink, away: BatchLink, order: range) -> dict[str, object]:
-    """Latencies with one client at a time, at the owner and at the other node."""
+    """Measure renewal latency with one exchange in flight, at the granting node and at its peer."""
     found: dict[str, object] = {}
     for name, link in (("home_alone", home), ("roamed_alone", away)):
         held.link = link
@@ -50,7 +49,7 @@ def _alone(held: Clients, home: BatchLink, away: BatchLink, order: range) -> dic
 
 
 def main() -> int:
-    """Run the command line."""
+    """Run the benchmark and return the exit status."""
     parser = argparse.ArgumentParser(prog="roam", description=__doc__)
     parser.add_argument("--clients", type=int, default=250, metavar="N")
     parser.add_argument("--window", type=int, default=64, metavar="W")

@@ -14,12 +14,12 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from bench import headline, node_cases
+from bench import ddhcp_cases, headline
 from bench.document import headline_table
 from bench.loadgen import resident_mb
 from bench.network import CLIENTS_END, inside, realms
-from bench.peers import AVALANCHE_SPARES, BLOCK_BITS, Peer, all_peers, version
 from bench.report import describe, machine, table
+from bench.servers import AVALANCHE_SPARES, BLOCK_BITS, Peer, all_peers, version
 from bench.statistics import summarise
 from ddhcp.control_protocol.classic_responses import parse_blocks
 from ddhcp.control_protocol.protocol import Command, Request
@@ -31,31 +31,31 @@ STOP_S = 10.0
 POLL_S = 0.1
 MEASURE_S = 180.0
 UNLOADED = 100
-IDLE_START_S = 15.0  # while the nodes of the idle meshes start, nothing is measured
-AVALANCHE_PATIENCE_S = 30.0  # three repetitions of a client; who has no address by then counts as not served
+IDLE_START_S = 15.0  # pause while the idle meshes start
+AVALANCHE_PATIENCE_S = 30.0  # allows three retransmissions per client
 ROOT = Path(__file__).parent.parent
 PHASES = ("unloaded", "acquire", "renew", "check", "memory")
 
 
 class BenchError(Exception):
-    """Why a server could not be measured, in one line."""
+    """A server could not be benchmarked."""
 
 
 _began = time.monotonic()
 
 
 def say(line: str) -> None:
-    """Progress, for whoever waits, with the seconds since the start."""
+    """Print a progress line with the elapsed time to standard error."""
     print(f"{time.monotonic() - _began:5.0f} s  {line}", file=sys.stderr, flush=True)
 
 
 def measure(peer: Peer, options: argparse.Namespace) -> dict[str, Any]:
-    """One run of the closed loop. Raises :class:`BenchError`."""
+    """Measure a server's lease and renewal throughput once. Raises :class:`BenchError`."""
     clients = min(options.clients, peer.most_clients)
     unloaded = min(UNLOADED, clients // 2)
     spares = clients + unloaded + 1
     with _running(peer, spares, spares) as process:
-        # As many renewals of few clients as of many: a short measurement says little.
+        # Keep the total number of renewals when a server gets fewer clients, since short runs are noisy.
         rounds = min(max(1, options.rounds * options.clients // clients), peer.most_rounds)
         sizes = ["--clients", clients, "--window", options.window, "--rounds", rounds, "--unloaded", unloaded]
         result = _generate(peer, *sizes, "--server-pid", process.pid)
@@ -63,14 +63,14 @@ def measure(peer: Peer, options: argparse.Namespace) -> dict[str, Any]:
 
 
 def avalanche(peer: Peer, options: argparse.Namespace) -> dict[str, Any]:
-    """One avalanche onto an empty server. Raises :class:`BenchError`."""
+    """Measure a burst of new clients at a server with an empty lease store. Raises :class:`BenchError`."""
     with _running(peer, AVALANCHE_SPARES, AVALANCHE_SPARES):
         arriving = ["--clients", options.avalanche, "--avalanche", options.within, "--patience", AVALANCHE_PATIENCE_S]
         return _generate(peer, *arriving)
 
 
 class _running:
-    """A server in a realm and with a lease store of its own, ready to lease ``ready`` addresses."""
+    """Runs a server in its own namespace with an empty store. Entering waits until it can lease ``ready`` addresses."""
 
     def __init__(self, peer: Peer, spares: int, ready: int) -> None:
         self._peer, self._spares, self._ready = peer, spares, ready
@@ -177,22 +177,22 @@ def _measure_tuned(chosen: Sequence[Peer], options: argparse.Namespace) -> tuple
     idle = None
     if with_node and options.idle:
         say("our node: idle meshes begin to settle; they are listened to at the end")
-        idle = node_cases.IdleMeshes(options.idle, _environment())
+        idle = ddhcp_cases.IdleMeshes(options.idle, _environment())
         time.sleep(IDLE_START_S)
     try:
         results = _measure_all(chosen, options)
         print(f"{table(results, all_peers()[0].name)}\n", flush=True)
-        alone = node_cases.measure(say, _environment(), idle) if with_node else None
+        alone = ddhcp_cases.measure(say, _environment(), idle) if with_node else None
     finally:
         if idle is not None:
             idle.stop()
     if alone is not None:
-        print(f"{node_cases.describe(alone)}\n")
+        print(f"{ddhcp_cases.describe(alone)}\n")
     return results, alone
 
 
 def _measure_all(peers: Sequence[Peer], options: argparse.Namespace) -> dict[str, dict[str, Any]]:
-    """All servers in turn, several times, so that a machine that slows down or is disturbed does not hit one alone."""
+    """Benchmark all servers with interleaved runs, so that changing machine load affects all alike."""
     results: dict[str, dict[str, Any]] = {}
     for peer in peers:
         reason = peer.missing()
@@ -221,7 +221,7 @@ def _attempt(
     results: dict[str, dict[str, Any]],
     what: str,
 ) -> dict[str, Any]:
-    """What ``work`` found; empty, and noted in ``results``, if the server could not be measured."""
+    """Run one benchmark on a server. On failure, record the error in ``results`` and return an empty result."""
     if "missing" in results[peer.name]:
         return {}
     say(f"{peer.name}: {what}")
@@ -240,7 +240,7 @@ def _environment() -> dict[str, str]:
 
 
 def _own_addresses(path: Path) -> int:
-    """How many addresses a node's own blocks hold; 0 as long as it does not answer."""
+    """Return the number of addresses in the blocks that a node owns, or 0 if it does not respond."""
     try:
         rows = parse_blocks(b"".join(ask(path, Request(Command.SHOW_BLOCKS))).decode())["blocks"]
     except (CtlError, ValueError):

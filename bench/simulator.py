@@ -19,14 +19,14 @@ from ddhcp.sim.memory import LARGE_NODES, uncollected, use_large_pages
 from ddhcp.sim.setup import Setup
 from ddhcp.sim.simulation import Simulation
 
-STEP_S = 60.0  # of virtual time between two lines of progress
+STEP_S = 60.0  # virtual time between progress lines
 BLOCK_SIZE = 32
-ROOM = 4  # how often all blocks that are needed fit into the pool
+ROOM = 4  # pool size as a multiple of the blocks needed
 PAGE_BYTES = 4096
 
 
 def setup_for(nodes: int, clients: int) -> Setup:
-    """A swarm with the default timers (lease 300 s, T 60 s, t 12 s), no faults, and clients that only renew."""
+    """Return a simulation setup with default timers, no faults, and clients that only renew."""
     blocks = nodes + clients / BLOCK_SIZE
     prefix_len = max(9, 32 - math.ceil(math.log2(ROOM * blocks * BLOCK_SIZE)))
     return Setup(
@@ -35,12 +35,12 @@ def setup_for(nodes: int, clients: int) -> Setup:
 
 
 def resident_bytes() -> int:
-    """The memory of this process."""
+    """Return the resident set size of this process."""
     return int(Path("/proc/self/statm").read_text().split()[1]) * PAGE_BYTES
 
 
 def _say(line: str) -> None:
-    """Progress, for whoever waits."""
+    """Print a progress line to standard error."""
     if sys.stderr.isatty():
         print(f"\r{line} ", end="", file=sys.stderr, flush=True)
     else:
@@ -48,7 +48,7 @@ def _say(line: str) -> None:
 
 
 class Run:
-    """One swarm, its time and deliveries counted since the last line that was printed."""
+    """A simulation whose CPU time and memory are measured in phases."""
 
     def __init__(self, setup: Setup, seed: int) -> None:
         self._empty_bytes = resident_bytes()
@@ -64,7 +64,7 @@ class Run:
             simulation.engine.at(rng.random() * simulation.setup.join_s, client.join, host)
 
     def measure(self, title: str, seconds: float) -> None:
-        """Let virtual time pass and print what it cost."""
+        """Simulate ``seconds`` of virtual time, and print the CPU time and memory used."""
         simulation, network = self.simulation, self.simulation.network
         before, began_at, took_s = network.deliveries, simulation.now, time.process_time()
         while simulation.now < began_at + seconds:
@@ -83,7 +83,7 @@ class Run:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command."""
+    """Run the benchmark and return the exit status."""
     parser = argparse.ArgumentParser(prog="bench.simulator", description="Measure the simulator.")
     parser.add_argument("--nodes", type=int, default=100, metavar="N")
     parser.add_argument("--clients", type=int, default=0, metavar="N")

@@ -1,5 +1,4 @@
-"""Nodes that share no link: what they ask of an etcd with one member, and what that costs them and it, while nothing
-else happens. Run in a network namespace of its own; prints one JSON object."""
+"""Measure the etcd requests and CPU usage of idle nodes at routed sites, and print them as JSON."""
 
 from __future__ import annotations
 
@@ -25,7 +24,7 @@ _NET = "10.9"
 
 
 def metrics(address: str) -> Counter[str]:
-    """What the member there counts, by name."""
+    """Fetch an etcd member's Prometheus metrics, summed by name."""
     connection = HTTPConnection(address, 2379, timeout=10)
     connection.request("GET", "/metrics")
     found: Counter[str] = Counter()
@@ -37,7 +36,7 @@ def metrics(address: str) -> Counter[str]:
 
 
 def measure(nodes: int, seconds: float) -> dict[str, object]:
-    """What happens within ``seconds``, once every node owns a block. Raises TimeoutError."""
+    """Measure the load on etcd for ``seconds``, once every node owns a block. Raises TimeoutError."""
     with tempfile.TemporaryDirectory(prefix="ddhcp-sites-") as name, Mesh(nodes) as mesh:
         sites = Sites(mesh, Path(name), _NET, [0])
         sites.start_member(0)
@@ -65,7 +64,7 @@ def measure(nodes: int, seconds: float) -> dict[str, object]:
 
 
 def main() -> int:
-    """Run the command line."""
+    """Run the benchmark and return the exit status."""
     parser = argparse.ArgumentParser(prog="python -m bench.sites", description=__doc__)
     parser.add_argument("--nodes", type=int, default=50, metavar="N")
     parser.add_argument("--seconds", type=float, default=240.0, metavar="S")

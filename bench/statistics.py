@@ -1,4 +1,4 @@
-"""Figures out of measurements."""
+"""Quantiles and summaries of benchmark measurements."""
 
 from __future__ import annotations
 
@@ -6,13 +6,12 @@ import math
 import statistics
 from collections.abc import Mapping, Sequence
 
-WORST_OF = frozenset({"failed", "retries", "most_retries", "naks", "duplicates"})  # the others: the median
+WORST_OF = frozenset({"failed", "retries", "most_retries", "naks", "duplicates"})  # summarised by the maximum
 LEAST_OF = frozenset({"bound"})
 
 
 def quantile_ms(values_ns: Sequence[int], share: float) -> float | None:
-    """The smallest of the values that at least ``share`` of them do not exceed, nanoseconds to milliseconds; None of
-    none."""
+    """Return the nearest-rank quantile ``share`` of nanosecond values in milliseconds, or None without values."""
     if not values_ns:
         return None
     rank = max(0, math.ceil(share * len(values_ns)) - 1)
@@ -20,7 +19,7 @@ def quantile_ms(values_ns: Sequence[int], share: float) -> float | None:
 
 
 def summarise(runs: Sequence[Mapping[str, float | int | None]]) -> dict[str, float | int | None]:
-    """One figure out of each figure of several runs: the median, of trouble the worst. None counts as not measured."""
+    """Combine benchmark runs: the worst value of each error count, and the median of the rest. None is ignored."""
     result: dict[str, float | int | None] = {}
     for name in dict.fromkeys(name for run in runs for name in run):
         values = [value for run in runs if (value := run.get(name)) is not None]
@@ -30,5 +29,5 @@ def summarise(runs: Sequence[Mapping[str, float | int | None]]) -> dict[str, flo
 
 
 def ratio(ours: float | None, theirs: float | None) -> float | None:
-    """How many times theirs ours is; None where there is nothing to compare."""
+    """Return ``ours / theirs``, or None if a value is missing or ``theirs`` is zero."""
     return ours / theirs if ours is not None and theirs else None

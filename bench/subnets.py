@@ -100,7 +100,7 @@ def relayed(kind: int, chaddr: bytes, giaddr: int, options: dict[int, bytes]) ->
 
 
 def measure(count: int, clients: int = CLIENTS) -> dict[str, float]:
-    """Return the figures for ``count`` subnets. All but the start are taken with leases in every subnet."""
+    """Measure startup, memory, exchange and reload costs and idle traffic with ``count`` subnets."""
     gc.collect()
     started = time.process_time()
     Pair(count)
@@ -126,7 +126,7 @@ def measure(count: int, clients: int = CLIENTS) -> dict[str, float]:
 
 
 def main() -> None:
-    """Print a table, or JSON."""
+    """Run the benchmark and print a table or JSON."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("counts", metavar="COUNT", type=int, nargs="*", default=[20, 200, 2000])
     parser.add_argument("--json", action="store_true", help="print JSON instead of a table")

@@ -1,4 +1,4 @@
-"""Several nodes on one segment, for one measurement. To be used after ``kernel.isolate()``."""
+"""Run several ddhcp daemons on one server link for a benchmark. Call ``kernel.isolate()`` first."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from types import TracebackType
 from typing import Self
 
 from bench.frames import FRAME_SIZE, SLOT_SIZE, ClientFrames
-from bench.link import BatchLink
 from bench.loadgen import CLIENT_PORT, process_cpu_s
 from bench.network import inside, realms
-from bench.peers import ADDRESS, INTERFACE, SWARM_INTERFACE, TENTATIVE_S, daemon_command
+from bench.packet_socket import BatchLink
+from bench.servers import ADDRESS, INTERFACE, SWARM_INTERFACE, TENTATIVE_S, daemon_command
 from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
@@ -27,8 +27,7 @@ _SENT_BYTES = ("mcast.send_byte", "direct.send_byte")
 
 
 class Swarm:
-    """``count`` nodes in realms of the test network, each with a link to its clients that ends here. ``directory``: for
-    what the nodes write. ``spares``: of each node."""
+    """Runs ``count`` daemons, each with its own client link and ``spares`` spare leases. Files go to ``directory``."""
 
     def __init__(self, count: int, directory: Path, *, block_bits: int, spares: int) -> None:
         self._directory = directory
@@ -69,14 +68,14 @@ class Swarm:
         return self._directory / f"{realm}.log"
 
     def links(self, frames: ClientFrames) -> list[BatchLink]:
-        """The clients' links, one to each node."""
+        """Open a packet socket on each node's client link."""
         return [
             BatchLink(layout.realm_uplink(realm), CLIENT_PORT, FRAME_SIZE, frames.buffer, SLOT_SIZE)
             for realm in self._realms
         ]
 
     def wait_until_ready(self) -> None:
-        """Wait until every node has heard of all others and has spares. Raises RuntimeError, TimeoutError."""
+        """Wait until every node knows all its peers and has its spare leases. Raises RuntimeError or TimeoutError."""
         wait_until(lambda: all(map(self._is_ready, self._realms)), READY_S, "nodes with spare addresses", poll_s=0.2)
         time.sleep(SETTLE_S)
 
@@ -96,11 +95,11 @@ class Swarm:
             return {}
 
     def cpu_s(self) -> float:
-        """Seconds that all nodes spent on a processor so far."""
+        """Return the total CPU seconds of all nodes."""
         return sum(process_cpu_s(node.pid) or 0.0 for node in self._nodes)
 
     def sent(self) -> tuple[int, int]:
-        """Packets and bytes that all nodes sent to other nodes so far."""
+        """Return the total packets and bytes that the nodes have sent to their peers."""
         found = [self._statistics(realm) for realm in self._realms]
         packets, size = (sum(each.get(key, 0) for each in found for key in keys) for keys in (_SENT, _SENT_BYTES))
         return packets, size

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from bench.avalanche import Avalanche
 from bench.closed_loop import Outcome
-from bench.peers import CLASSIC_VARIABLE, all_peers
 from bench.report import WIDTH, describe, machine, table
+from bench.servers import CLASSIC_VARIABLE, all_peers
 from bench.statistics import quantile_ms, ratio, summarise
 
 MS = 10**6
@@ -84,7 +84,7 @@ def test_a_busy_machine_is_told(tmp_path: Path) -> None:
 
 
 def test_a_missing_server_says_what_to_install(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr("bench.peers.program", lambda name: None)
+    monkeypatch.setattr("bench.servers.program", lambda name: None)
     monkeypatch.delenv(CLASSIC_VARIABLE, raising=False)
     missing = {peer.name: peer.missing() for peer in all_peers()}
     assert missing["kea-2"] == "kea-dhcp4 is not installed (Debian: kea-dhcp4-server)"

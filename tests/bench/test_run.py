@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from bench.peers import CEILING
+from bench.servers import CEILING
 
 pytestmark = pytest.mark.netns
 ROOT = Path(__file__).parents[2]

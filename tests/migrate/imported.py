@@ -11,10 +11,10 @@ from pathlib import Path
 from ddhcp.core import Node, effects, events
 from ddhcp.dhcp import Message, format_option, option_name
 from ddhcp.dhcp import constants as c
-from ddhcp.migrate.machine import Machine
+from ddhcp.migrate.host_network import Machine
 from ddhcp.migrate.main import _config
 from ddhcp.migrate.model import Findings
-from ddhcp.migrate.reading import read_all
+from ddhcp.migrate.reader_dispatch import read_all
 from ddhcp.migrate.writer import Overrides, write
 from ddhcp.settings import parse
 

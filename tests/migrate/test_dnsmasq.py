@@ -10,9 +10,9 @@ import pytest
 from imported import NOW, findings_of, imported
 
 from ddhcp.migrate.dnsmasq.syntax import fields_of
-from ddhcp.migrate.machine import Machine
+from ddhcp.migrate.host_network import Machine
 from ddhcp.migrate.model import Findings
-from ddhcp.migrate.reading import read_all
+from ddhcp.migrate.reader_dispatch import read_all
 from ddhcp.migrate.writer import Overrides, write
 
 LAN = "eth0 192.168.1.1/24"

@@ -18,9 +18,9 @@ from ddhcp.dhcp import hardware_identity
 from ddhcp.migrate import main as command
 from ddhcp.migrate.dnsmasq.config import Dnsmasq
 from ddhcp.migrate.files import Files
+from ddhcp.migrate.host_network import Machine
 from ddhcp.migrate.isc.config import Isc
 from ddhcp.migrate.kea.config import Kea
-from ddhcp.migrate.machine import Machine
 from ddhcp.migrate.model import Findings, ImportFailed
 from ddhcp.migrate.writer import Overrides, write
 from ddhcp.settings import parse

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 from bench.kills import daemon
 from bench.network import CLIENTS_END, realms
-from bench.peers import INTERFACE
+from bench.servers import INTERFACE
 
-from ddhcp.control_protocol.answers import parse_statistics
+from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.testbed.layout import node_namespace

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from ddhcp.testbed.audit import Noted
+from ddhcp.testbed.soak.failures import Holders, Verdict
 from ddhcp.testbed.soak.nodes import GROWTH_BYTES, GROWTH_FILES, TROUBLE, Samples
 from ddhcp.testbed.soak.outages import lease_losses
-from ddhcp.testbed.soak.verdict import Holders, Verdict
 
 ROOT = Path(__file__).resolve().parents[2]
 MINE, YOURS = "10.0.0.8", "10.0.0.9"

@@ -9,17 +9,17 @@ from ..pickling import register_frozen
 from . import constants
 from ._bootp import build_bootp_reply, parse_bootp
 from ._delivery import Delivery, delivery
+from ._domain_names import Fqdn, encode_fqdn_reply
+from ._formatting import format_message, format_option, message_type_name, option_text, printable
 from ._fqdn_policy import FqdnPolicy, host_label
 from ._frame import UdpFrame, checksum, parse_udp_frame, udp_frame
 from ._message import DecodeError, Message, is_unicast, pack_option
-from ._names import Fqdn, encode_fqdn_reply
-from ._nested import suboptions, vendor_identifying
+from ._option_definitions import OPTIONS, Kind, OptionInfo, option_aliases, option_code, option_name
+from ._option_encoding import encode_option
 from ._reply import MIN_REPLY, OptionSet, ReplyTemplate, build_reply
 from ._request import MAX_CLIENT_ID, REASONS, hardware_identity, identity, parse_request
 from ._routes import default_gateway, route_gateways, routes_through
-from ._table import OPTIONS, Kind, OptionInfo, option_aliases, option_code, option_name
-from ._text import format_message, format_option, message_type_name, option_text, printable
-from ._values import encode_option
+from ._suboptions import suboptions, vendor_identifying
 
 __all__ = [
     "MAX_CLIENT_ID",

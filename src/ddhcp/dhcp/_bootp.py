@@ -58,5 +58,5 @@ def build_bootp_reply(
 
 
 def _field(name: bytes, size: int) -> bytes:
-    """Return the name if it fits a NUL-terminated field of ``size`` bytes, else an empty value."""
+    """Pad a name to the size of the sname or file field. A name that leaves no room for the NUL is omitted."""
     return (name if len(name) < size else b"").ljust(size, b"\0")

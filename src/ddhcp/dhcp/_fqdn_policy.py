@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ._names import FQDN_NO_UPDATES, FQDN_SERVER_UPDATES, Fqdn, encode_fqdn_reply
+from ._domain_names import FQDN_NO_UPDATES, FQDN_SERVER_UPDATES, Fqdn, encode_fqdn_reply
 
 _MAX_LABEL = 63  # RFC 1035 2.3.4
 

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from . import constants as c
-from ._names import Fqdn, decode_fqdn, has_controls
-from ._nested import suboptions
+from ._domain_names import Fqdn, decode_fqdn, has_controls
+from ._suboptions import suboptions
 
 _SIZES: Final = c.FIXED_SIZES
 _FIXED: Final = struct.Struct("!4BIHH4I16s64s128s4s")
@@ -33,7 +33,7 @@ _DUID_OFFSET: Final = 5
 
 
 class DecodeError(ValueError):
-    """A packet that must be dropped. ``reason`` is the stable name of its drop counter."""
+    """An invalid DHCP packet. ``reason`` is the stable name of its drop counter."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)
@@ -141,10 +141,7 @@ class Message:
         self.options.pop(c.OPT_OVERLOAD, None)
 
     def repeated(self, xid: int, secs: int) -> Message:
-        """Return a copy of the message for another transaction.
-
-        Both share their options, which must no longer be modified.
-        """
+        """Return a copy of the message with a new xid and secs. The options are shared and must not be modified."""
         return Message(
             self.op, self.htype, self.hlen, self.hops, xid, secs, self.flags, self.ciaddr, self.yiaddr, self.siaddr,
             self.giaddr, self.chaddr, self.sname, self.file, self.options,
@@ -191,7 +188,7 @@ class Message:
         return int.from_bytes(value, "big")
 
     def has(self, code: int) -> bool:
-        """Whether the DHCP option is present, and of the right size if its kind has one."""
+        """Return whether the option is present. A fixed-size option of the wrong length counts as absent."""
         value = self.options.get(code)
         return value is not None and len(value) == c.FIXED_SIZES.get(code, len(value))
 
@@ -337,7 +334,7 @@ class Message:
 
 
 def _read_area(data: bytes, position: int, options: dict[int, bytes]) -> None:
-    """Parse the options of one field into ``options``, stopping at a truncated option."""
+    """Parse the options, file or sname field into ``options``, stopping at a truncated option."""
     size = len(data)
     repeated: dict[int, list[bytes]] | None = None
     try:

@@ -1,4 +1,4 @@
-"""Numbers of DHCPv4 (RFC 2131, RFC 2132 and their successors). Option names and value types are in ``_table``."""
+"""DHCPv4 ports, message types, option codes and field sizes (RFC 2131, RFC 2132 and later RFCs)."""
 
 from typing import Final
 

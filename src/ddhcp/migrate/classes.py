@@ -20,8 +20,8 @@ from .conditions import (
     operands,
     substitute,
 )  # fmt: skip
-from .notes import printable
 from .options import VENDOR_CLASS
+from .report import printable
 from .toml_values import Table, match_value, option_key
 
 _MAX_NAME = 48  # characters of a generated name
@@ -47,7 +47,7 @@ class Classes:
         self.tests_known = False
 
     def simplify(self, condition: Condition) -> Condition:
-        """Simplify a match condition: replace the tests that ddhcp lacks, and the tags that no host has."""
+        """Simplify a match condition by resolving ``DECLARED`` tests and the tags that no reservation has."""
 
         def replace(atom: Atom) -> Condition:
             if atom.test is Test.TAG and atom.field not in self._host_tags:

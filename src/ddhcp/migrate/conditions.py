@@ -1,4 +1,4 @@
-"""Boolean conditions on a client, simplified as they are built."""
+"""Boolean expressions for client classification, simplified as they are built."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ MAC, CIRCUIT_ID, REMOTE_ID = "mac-prefix", "circuit-id", "remote-id"
 
 @dataclass(frozen=True)
 class Atom:
-    """A single test on a client.
+    """A single test in a client match condition, such as "option 60 starts with PXEClient".
 
     In comparisons, ``field`` is an option code, ``MAC``, ``CIRCUIT_ID`` or ``REMOTE_ID``.
     """
@@ -117,7 +117,7 @@ def all_of(*conditions: Condition) -> Condition:
 
 
 def implies(one: Condition, other: Condition) -> bool:
-    """Return True if match condition ``other`` evidently holds whenever ``one`` does. False means "not proven"."""
+    """Return True if every client that matches ``one`` provably matches ``other``."""
     if one == other:
         return True
     if isinstance(other, Compound) and other.operator == "and":
@@ -132,7 +132,7 @@ def implies(one: Condition, other: Condition) -> bool:
 
 
 def excludes(one: Condition, other: Condition) -> bool:
-    """Return True if evidently no client meets both conditions. False means "not proven"."""
+    """Return True if two client match conditions are provably mutually exclusive."""
     if isinstance(one, Atom) and isinstance(other, Atom):
         return _comparable(one, other) and one != other and not _extends(one, other) and not _extends(other, one)
     for first, second in ((one, other), (other, one)):

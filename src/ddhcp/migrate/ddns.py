@@ -7,7 +7,7 @@ import shlex
 
 from ..settings.names import MAX_SERVERS
 from .model import NO_EQUIVALENT, Findings, Zone
-from .notes import Severity
+from .report import Severity
 from .toml_values import Table, duration
 
 _MAX_TTL_S = 7 * 86400  # the limit of ddns.ttl

@@ -38,9 +38,9 @@ _UNSUPPORTED = "ddhcp cannot evaluate this expression"
 
 @dataclass(frozen=True)
 class Field:
-    """Bytes of the DHCP request that an expression reads.
+    """The option or header field that an ISC dhcpd or Kea expression reads from the request.
 
-    With a ``separator``, they are formatted as hexadecimal text.
+    With a ``separator``, the bytes are formatted as hexadecimal text.
     """
 
     name: int | str
@@ -52,7 +52,7 @@ class Field:
 
 @dataclass(frozen=True)
 class Truth:
-    """When a Boolean expression is true and when it is false. In dhcpd it may be neither, which "not" preserves."""
+    """The conditions under which an expression is true and false. In ISC dhcpd's three-valued logic it may be null."""
 
     true: Condition
     false: Condition
@@ -64,7 +64,10 @@ Value = Condition | Truth | Field | bytes | str | tuple[Field, ...]
 
 @dataclass(frozen=True)
 class Dialect:
-    """Name lookup in ISC dhcpd's or Kea's expressions. Both functions raise ValueError for an unknown name."""
+    """Evaluates ISC dhcpd's or Kea's classification expressions.
+
+    ``option_code`` and ``member`` look up option and class names, and raise ValueError for unknown ones.
+    """
 
     option_code: Callable[[str], int]
     member: Callable[[str], Condition]
@@ -98,7 +101,7 @@ class Dialect:
         return data
 
     def equals(self, left: Value, right: Value) -> Condition:
-        """Build the condition that two values are equal; one must be constant. Raises ValueError."""
+        """Translate the comparison of a request field with a constant into a match condition. Raises ValueError."""
         if isinstance(right, Field | tuple):
             left, right = right, left
         if isinstance(left, Field):

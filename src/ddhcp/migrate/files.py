@@ -39,7 +39,7 @@ def decode(data: bytes, name: str) -> str:
 
 
 class Files:
-    """Reads files and tracks which ones have been read."""
+    """Reads the import's input files, tracking duplicates and limiting includes."""
 
     def __init__(self) -> None:
         self._seen: set[Path] = set()

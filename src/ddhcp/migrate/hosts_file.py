@@ -9,7 +9,7 @@ HOSTS = Path("/etc/hosts")
 
 
 class HostNames:
-    """IPv4 addresses by case-insensitive name; the first entry wins."""
+    """A hosts file lookup table. Names are case-insensitive, and the first entry wins."""
 
     def __init__(self) -> None:
         self._addresses: dict[str, IPv4Address] = {}

@@ -20,11 +20,11 @@ from ..daemon.assemble import node_config
 from ..daemon.cli import default_store_path
 from ..errors import StartError
 from ..settings import Settings, dhcp, load, parse, schema
-from .handover import Result, hand_over
-from .machine import this_machine
+from .host_network import this_machine
+from .lease_import import Result, hand_over
 from .model import Findings, ImportFailed
-from .notes import by_severity
-from .reading import read_all
+from .reader_dispatch import read_all
+from .report import by_severity
 from .writer import Output, Overrides, summary, write
 
 SERVICE_DIRECTORY, SERVICE_STORES = Path("/etc/ddhcp"), Path("/var/lib/ddhcp")  # of the unit ddhcp@NAME
@@ -174,7 +174,7 @@ def _save(given: argparse.Namespace, generated: Output) -> None:
 
 
 def _config(settings: Settings) -> NodeConfig:
-    """Build the node's configuration, with the first subnet as home prefix (``-N``) unless the file names one."""
+    """Build the core's configuration for the lease import. ``network`` defaults to the first subnet."""
     subnets = (entry.get(dhcp.SUBNET_NETWORK) for entry in settings.all_of(dhcp.SUBNET))
     network = settings[schema.NETWORK_SETTING] or next(subnets, None)
     if network is None:

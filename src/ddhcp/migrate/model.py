@@ -7,23 +7,23 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network
 
 from .conditions import ALWAYS, CIRCUIT_ID, MAC, REMOTE_ID, Atom, Condition, Test, any_of
-from .notes import MAX_STATEMENT, Note, Place, Severity
 from .options import CLIENT_ID, HOST_NAME
+from .report import MAX_STATEMENT, Note, Place, Severity
 from .rules import Parameters, Rule
 
-PROGRESS_LINES = 1000  # between two progress reports
+PROGRESS_LINES = 1000  # lines between two progress reports
 MAX_NOTES = 100_000  # further ones are only counted
 NO_EQUIVALENT = "ddhcp has no equivalent"
 Range = tuple[IPv4Address, IPv4Address]  # first and last address
 
 
 class ImportFailed(Exception):
-    """The import is impossible; the message gives cause and cure."""
+    """A fatal import error. The message gives the cause and the remedy."""
 
 
 @dataclass(eq=False)
 class Pool:
-    """Dynamic addresses for the clients that meet a condition."""
+    """An imported address pool: its ranges, and the match condition that clients must meet."""
 
     place: Place
     ranges: list[Range]
@@ -32,12 +32,12 @@ class Pool:
 
 @dataclass(eq=False)
 class Subnet:
-    """A network configured in the DHCP server being imported."""
+    """A subnet of the imported DHCP server."""
 
     place: Place
     network: IPv4Network
     pools: list[Pool] = field(default_factory=list)
-    scopes: list[list[Rule]] = field(default_factory=list)  # all rules that apply here, weakest first
+    scopes: list[list[Rule]] = field(default_factory=list)  # all rules that apply here, lowest precedence first
     relays: list[IPv4Address] = field(default_factory=list)  # in addition to those with an address in the network
     guard: Condition = ALWAYS  # which clients may use the subnet
     interface: str = ""
@@ -71,7 +71,7 @@ class SubnetIndex:
 
 @dataclass(eq=False)
 class Host:
-    """A reservation, matched by any of its identifiers."""
+    """An imported host reservation, matched by any of its identifiers."""
 
     place: Place
     macs: list[bytes] = field(default_factory=list)
@@ -88,7 +88,7 @@ class Host:
 
     @property
     def identity(self) -> Condition:
-        """The condition that a request is from this host."""
+        """The match condition that identifies the reservation's client."""
         return any_of((
             *(Atom(Test.STARTS, MAC, mac) for mac in self.macs),
             *(Atom(Test.EQUALS, CLIENT_ID, each) for each in self.client_ids),
@@ -101,7 +101,7 @@ class Host:
 
 @dataclass(frozen=True)
 class Lease:
-    """An address and its latest client. ``ends_at`` is wall-clock time, None for an infinite lease."""
+    """An imported lease. ``ends_at``: the expiry as Unix time, or None for an infinite lease."""
 
     address: IPv4Address
     hardware_type: int
@@ -137,12 +137,12 @@ class Ddns:
 
 @dataclass
 class Findings:
-    """Everything that was read from the imported DHCP server's files."""
+    """The configuration and leases read from another DHCP server's files, and the notes for the import report."""
 
     servers: list[str] = field(default_factory=list)
     subnets: list[Subnet] = field(default_factory=list)
     hosts: list[Host] = field(default_factory=list)
-    last_host_wins: bool = False  # of two with the same identifier
+    last_host_wins: bool = False  # precedence between reservations with the same identifier
     class_names: dict[Condition, str] = field(default_factory=dict)
     # Computes the parameters that the old server derives from others, such as lease times and option 43.
     derive: Callable[[Parameters], None] = lambda parameters: None

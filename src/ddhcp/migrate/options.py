@@ -37,7 +37,7 @@ SUBNET_MASK, ROUTERS, DNS_SERVERS, HOST_NAME, DOMAIN_NAME, BROADCAST_ADDRESS = 1
 LEASE_TIME, SERVER_ID, PARAMETER_LIST, RENEWAL_TIME, REBINDING_TIME = 51, 54, 55, 58, 59
 VENDOR_CLASS, CLIENT_ID, TFTP_SERVER_NAME, BOOT_FILE_NAME, USER_CLASS, RELAY_AGENT = 60, 61, 66, 67, 77, 82
 DOMAIN_SEARCH, SIP_SERVERS, ROUTES, MICROSOFT_ROUTES = 119, 120, 121, 249
-MAX_BYTES = 1024  # of one option, as in ddhcp's configuration
+MAX_BYTES = 1024  # maximum option length, as in ddhcp's configuration
 _SWITCHES = {"1": "true", "0": "false", "on": "true", "off": "false", "yes": "true", "no": "false"}
 NUMBERS = frozenset((Kind.U8, Kind.U16, Kind.U32, Kind.I32))
 LISTS = frozenset(
@@ -83,7 +83,7 @@ def encode(code: int, values: list[str]) -> bytes:
 
 
 def _routes(values: list[str]) -> list[str]:
-    """Convert pairs of network and gateway, or wire bytes, to "10.0.0.0/8 via 10.0.0.1"."""
+    """Convert option 121 routes, given as network and gateway pairs or as bytes, to "10.0.0.0/8 via 10.0.0.1"."""
     numbers = [value for value in values if value.isascii() and value.isdecimal()]
     if len(numbers) == len(values) and numbers:
         return _routes_of_bytes(list(map(int, numbers)))
@@ -165,7 +165,7 @@ def hardware(text: str) -> bytes | None:
 
 
 def option_rule(code: int, data: bytes | None, space: str = "") -> Rule:
-    """Build the rule that sets an option, or with None suppresses it. Times become seconds. Raises ValueError."""
+    """Build an import rule that sets a DHCP option, or suppresses it if ``data`` is None. Raises ValueError."""
     if not 0 <= code <= 255:
         raise ValueError("option codes range from 0 to 255")
     if len(data or b"") > (255 if space else MAX_BYTES):

@@ -1,6 +1,6 @@
-"""Imported rules, and each parameter's list of conditional values ("decision list").
+"""Represent imported DHCP parameters whose value depends on the client.
 
-As with ddhcp's classes, the last match wins.
+Each parameter has a decision list of (match condition, value) pairs. As with ddhcp's classes, the last match wins.
 """
 
 from __future__ import annotations
@@ -20,20 +20,20 @@ NEXT_SERVER, BOOT_FILE, SERVER_NAME = "next-server", "boot-file", "server-name"
 
 
 class Suboption(NamedTuple):
-    """The import rule key of an option in an encapsulated option space."""
+    """Identifies a sub-option by its option space and code."""
 
     space: str
     code: int
 
 
 class Forced(NamedTuple):
-    """The import rule key of the flag that sends an option to clients that do not request it."""
+    """Identifies the flag that sends option ``code`` even if unrequested (Kea's always-send)."""
 
     code: int
 
 
 class Incomplete(bytes):
-    """An address list that lacks the imported DHCP server's own address, because that is unknown."""
+    """An option's address list from which dnsmasq's own address is missing, because the import cannot determine it."""
 
 
 class Times(NamedTuple):
@@ -54,7 +54,7 @@ UNSET: Decisions = ((ALWAYS, None),)
 
 @dataclass(frozen=True)
 class Rule:
-    """Set a DHCP parameter for the clients that meet a condition."""
+    """An imported statement that sets an option or other parameter for the clients that match ``condition``."""
 
     key: Key
     value: Any
@@ -67,9 +67,9 @@ def restrict(rules: Iterable[Rule], condition: Condition) -> list[Rule]:
 
 
 def collect(rules: Iterable[Rule], resolve: Callable[[Condition], Condition]) -> Parameters:
-    """Build each parameter's list of conditional values.
+    """Group imported rules into a list of (match condition, value) pairs per parameter.
 
-    ``resolve`` simplifies a condition with what is known of the client.
+    ``resolve`` simplifies each condition for the client in question.
     """
     found: dict[Key, list[tuple[Condition, Any]]] = {}
     for rule in rules:
@@ -78,7 +78,7 @@ def collect(rules: Iterable[Rule], resolve: Callable[[Condition], Condition]) ->
 
 
 def prune(entries: list[tuple[Condition, Any]]) -> Decisions:
-    """Drop a parameter's conditional values that never win, and those that change nothing."""
+    """Remove unreachable and redundant entries from a list of (match condition, value) pairs. The last match wins."""
     reachable: list[tuple[Condition, Any]] = []
     for condition, value in reversed(entries):
         if condition != NEVER and not any(implies(condition, later) for later, _ in reachable):
@@ -91,7 +91,7 @@ def prune(entries: list[tuple[Condition, Any]]) -> Decisions:
 
 
 def _widen(condition: Condition, later: list[Condition]) -> Condition:
-    """Drop each "and not X" from a match condition if a later entry catches the clients anyway."""
+    """Drop "and not X" from a match condition if a later rule overrides it for all clients that match X."""
     for part in filter(is_negation, operands(condition, "and")):
         rest = all_of(*(each for each in operands(condition, "and") if each != part))
         added = all_of(rest, negate(part))
@@ -110,7 +110,10 @@ def _is_redundant(condition: Condition, value: object, earlier: list[tuple[Condi
 
 
 def combine(function: Callable[..., Any], *inputs: Decisions) -> Decisions:
-    """Apply a function to every combination of values that a client can get. Raises ValueError."""
+    """Derive a client-dependent parameter from others, calling ``function`` on each combination of their values.
+
+    Raises ValueError if there are too many combinations.
+    """
     found: Decisions = ((ALWAYS, ()),)
     for decisions in inputs:
         pairs = [(all_of(one, other), (*values, value)) for one, values in found for other, value in decisions]
@@ -121,7 +124,7 @@ def combine(function: Callable[..., Any], *inputs: Decisions) -> Decisions:
 
 
 def fall_back(*inputs: Decisions) -> Decisions:
-    """Combine lists of conditional values so that a client gets the first value that is set."""
+    """Merge client-dependent parameters so that each client gets the first of their values that is not None."""
     return combine(lambda *values: next((each for each in values if each is not None), None), *inputs)
 
 
@@ -161,7 +164,7 @@ def add_vendor(existing: Decisions, enterprise: int, options: Decisions) -> Deci
 
 
 def with_timers(times: Times, renew_s: int | None, rebind_s: int | None) -> Times:
-    """Add T1 and T2 as far as T1 < T2 < lease time; the imported servers do not send them otherwise."""
+    """Add T1 and T2 to a lease time, omitting any that violates T1 < T2 < lease time, as the imported servers do."""
     rebind_s = rebind_s if rebind_s and 0 < rebind_s < times.lease_s else None
     renew_s = renew_s if renew_s and 0 < renew_s < (rebind_s or times.lease_s) else None
     return times._replace(renew_s=renew_s, rebind_s=rebind_s)

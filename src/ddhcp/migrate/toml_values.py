@@ -41,7 +41,7 @@ def duration(seconds: int) -> str:
 
 
 def profile_table(profile: Mapping[Key, Any], inherited: Collection[Times], note: Callable[[str, str], None]) -> Table:
-    """Convert options and lease times to a TOML table. ``inherited``: the times of all layers that may lie below it."""
+    """Convert options and lease times to a TOML table. ``inherited``: the lease times that the table may inherit."""
     given = {key: value for key, value in profile.items() if value or not isinstance(value, Incomplete)}
     table = _times(given[TIMES], inherited) if TIMES in given else {}
     if NEXT_SERVER in given:
@@ -65,7 +65,7 @@ def profile_table(profile: Mapping[Key, Any], inherited: Collection[Times], note
 
 
 def _times(times: Times, inherited: Collection[Times]) -> Table:
-    """Write the lease time, and those bounds and timers that would otherwise be inherited wrongly."""
+    """Convert lease time, minimum, maximum, T1 and T2 to TOML, omitting those that are inherited correctly."""
     lease_s, min_s, max_s, renew_s, rebind_s = times
     table = {"lease-time": lease_s}
     if {each.min_s for each in inherited} != {min_s}:
@@ -87,7 +87,7 @@ def option_key(code: int) -> str:
 
 
 def option_value(code: int, data: bytes) -> object:
-    """Return a typed option value if it encodes to exactly these bytes, else text or hexadecimal."""
+    """Convert option bytes to a TOML value: typed if that is lossless, otherwise ``text:`` or ``hex:``."""
     if not data:
         return ""
     for convert in (_typed, lambda _, data: f"text:{data.decode('ascii')}" if _is_text(data) else ""):
@@ -115,7 +115,7 @@ def _is_text(data: bytes) -> bool:
 
 
 def match_value(code: int, data: bytes, test: Test) -> object:
-    """Return the value for the class criterion ``sends`` that matches these bytes."""
+    """Format option bytes as a pattern for the ``sends`` setting of a client class."""
     raw = f"hex:{data.hex(':')}"
     if test is not Test.EQUALS:
         return f"{'*' if test is Test.CONTAINS else ''}{data.decode() if _is_text(data) else raw}*"

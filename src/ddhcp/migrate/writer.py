@@ -11,20 +11,20 @@ from ..settings.dhcp import MAX_CLASSES
 from ..settings.value_types import toml, toml_key
 from . import ddns
 from .classes import Classes
+from .client_interfaces import Links
 from .conditions import ALWAYS, KNOWN, NEVER, Condition, any_of
-from .layering import Layers, Profile
-from .links import Links
-from .machine import Machine
+from .host_network import Machine
 from .model import Findings, Host, ImportFailed, Subnet
-from .notes import Place, printable, report, wrap
+from .option_inheritance import Layers, Profile
+from .report import Place, printable, report, wrap
 from .rules import TIMES, Times
-from .selection import is_name, select_hosts, select_subnets, select_switches
 from .toml_values import Table, profile_table
+from .validation import is_name, select_hosts, select_subnets, select_switches
 
 
 @dataclass(frozen=True)
 class Overrides:
-    """Choices for the import from the command line; "" and None leave the choice to the files."""
+    """Command-line arguments of ``ddhcp-import`` that override the imported configuration. Empty values do not."""
 
     client_interface: str = ""
     server_interface: str = ""
@@ -35,7 +35,7 @@ class Overrides:
 
 @dataclass(frozen=True)
 class Output:
-    """The text of the configuration, and that of the TSIG key file if it needs one."""
+    """The contents of the generated ``ddhcp.toml`` and of its TSIG key file ("" if none is needed)."""
 
     configuration: str
     key: str
@@ -105,7 +105,7 @@ class _Policy:
         return self._table(self._layers.everyone, set(), self._subnets[0].place)
 
     def entries(self, links: Links) -> list[tuple[str, Table]]:
-        """Return the arrays of TOML tables, each element with the array's name. Raises ValueError."""
+        """Return the generated subnets, classes and reservations as (TOML array name, table). Raises ValueError."""
         for layer in self._layers.classes:
             settings = self._table(layer.profile, self._all_times, layer.subnets[0].place)
             if settings and (condition := self._classes.simplify(layer.condition)) != NEVER:
@@ -127,7 +127,8 @@ class _Policy:
     def _subnet(self, subnet: Subnet, links: Links, shared: dict[tuple[Condition, ...], Table]) -> Table:
         """Build the TOML table of a subnet.
 
-        ``shared`` holds the classes with ranges; subnets with the same sequence of pool conditions share them.
+        ``shared`` caches the classes generated for restricted pools, so that subnets with the same restrictions reuse
+        them.
         """
         ranges: dict[Condition, list[str]] = {}
         for pool in subnet.pools:

@@ -25,10 +25,10 @@ def write_address(address: int, order: AddressOrder) -> bytes:
 def read_address(
     field: bytes, prefix: int, prefix_len: int, known: AddressOrder | None
 ) -> tuple[int, AddressOrder, bool] | None:
-    """Decode an address field in the byte order that yields an address in the prefix.
+    """Decode the address in a ddhcpd lease message, choosing the byte order that puts it inside the prefix.
 
-    Returns ``(address, order, unambiguous)``, or None if neither order does. If both do, the peer's ``known`` order
-    decides, else little-endian.
+    Returns ``(address, order, unambiguous)``, or None if neither order fits. If both fit, the peer's ``known`` order is
+    used, or else little-endian.
     """
     shift = 32 - prefix_len
     little, big = int.from_bytes(field, "little"), int.from_bytes(field, "big")

@@ -46,8 +46,8 @@ from ._fields import (
     one_field,
     read_fields,
 )
+from ._legacy_replication import RETIRED_READERS, RETIRED_WRITERS
 from ._messages import Extension
-from ._older_versions import RETIRED_READERS, RETIRED_WRITERS
 from ._subnets import SUBNETS_FIXED, Subnets, read_subnets, write_subnets
 from .sync import SYNC_HEAD, Sync, read_block_section, write_block_section
 
@@ -107,10 +107,7 @@ def read_extension(extension: Extension) -> ExtensionMessage:
 
 @lru_cache(maxsize=REMEMBERED)
 def _read_again(command: int, count: int, payload: bytes) -> ExtensionMessage:
-    """Decode a multicast ddhcp-only peer message through a cache, which simulated nodes share.
-
-    The results are immutable.
-    """
+    """Decode a multicast extension message through a cache that simulated nodes share. The results are immutable."""
     return _read(command, count, payload)
 
 
@@ -139,7 +136,7 @@ def client_size(client: WantedClient) -> int:
     return FIELD_HEAD.size + _ASKED_CLIENT.size + len(client.identity)
 
 
-HEARD_CLAIM_SIZE = FIELD_HEAD.size + _HEARD_CLAIM.size  # of one block in a HEARSAY
+HEARD_CLAIM_SIZE = FIELD_HEAD.size + _HEARD_CLAIM.size  # bytes per claim in a HEARSAY message
 
 
 # --- fields -------------------------------------------------------------------------------------

@@ -25,11 +25,11 @@ _IS_CONFIGURED: Final = 4
 
 @dataclass(slots=True, unsafe_hash=True)
 class SubnetEntry:
-    """A summary of one of the sender's subnets.
+    """A summary of one subnet, which peers exchange to detect configuration differences.
 
-    ``is_served``: the sender has clients there. ``is_prefix``: this is its ``network``, which other entries may lie in.
-    ``is_configured``: it is a ``[[subnet]]``. ``first``, ``last``, ``size``: bounds and number of the addresses in its
-    ranges. ``ranges``, ``reservations``: CRC-32 of each.
+    ``is_served``: the sender has clients there. ``is_prefix``: this is the sender's ``network``, which may contain
+    other entries. ``is_configured``: it is a ``[[subnet]]``. ``first``, ``last``, ``size``: bounds and size of its
+    address ranges. ``ranges``, ``reservations``: CRC-32 of each.
     """
 
     prefix: int
@@ -47,11 +47,11 @@ class SubnetEntry:
 
 @dataclass(slots=True, unsafe_hash=True)
 class Subnets:
-    """SUBNETS: a request for a page of the receiver's subnet list, such a page, or a usage report.
+    """SUBNETS: requests or carries a page of a peer's subnet list, or reports pool utilization.
 
-    ``digest``: of the sender's list (8 bytes). ``seen``: the receiver's digest as the sender knows it. ``offset``: of
-    the page in a list of ``total`` entries. ``usage``: pairs of an address that identifies a range and the number of
-    addresses that are in use there, in the blocks that the sender announces.
+    ``digest``: 8-byte digest of the sender's list. ``seen``: the last digest received from the peer. ``offset``: the
+    page's position among ``total`` entries. ``usage``: for each range, an address that identifies it and the number of
+    addresses in use in the blocks that the sender announces.
     """
 
     digest: bytes

@@ -11,8 +11,8 @@ from typing import Final
 
 from ._errors import DecodeError
 
-MAX_MEMBERS: Final = 18  # of one replica set; with the largest record they fit into one datagram
-NOT_LOST: Final = 0xFFFFFFFF  # as the age of a member's loss
+MAX_MEMBERS: Final = 18  # per replica set; this many and the largest record fit into one datagram
+NOT_LOST: Final = 0xFFFFFFFF  # in place of the seconds since a data loss, for a member that had none
 MAX_IDENTITY: Final = 256
 
 # States of a record.
@@ -33,7 +33,7 @@ IS_USED: Final = 1  # the block has bindings, or free addresses at several nodes
 IS_GONE: Final = 2  # the sender does not store the block
 IS_INTACT: Final = 8  # the sender rejoins with all the records that it had as an active member
 MAY_LEAVE: Final = 4  # the replica set no longer needs the receiver
-COVERS_LOSSES: Final = 16  # the sender has every lease that the members that are down replicated
+COVERS_LOSSES: Final = 16  # the sender has every lease replicated by members that are now down
 
 SYNC_HEAD: Final = struct.Struct("!8s8sQQQII")
 _SECTION: Final = struct.Struct("!II16sBHHHIBB")
@@ -46,7 +46,7 @@ _FIELD_HEAD_SIZE: Final = 3
 _LAST_MEMBER_STATE: Final = 2
 _NO_CHADDR: Final = bytes(16)
 
-Member = tuple[bytes, int, int, int]  # address, rank, state, seconds since its loss or NOT_LOST
+Member = tuple[bytes, int, int, int]  # address, rank, state, seconds since its data loss or NOT_LOST
 
 
 @dataclass(slots=True, init=False)
@@ -90,10 +90,11 @@ class AddressRecord:
 
 @dataclass(slots=True, init=False)
 class BlockSection:
-    """The replica set and some lease records of the block that begins at address ``first``.
+    """The part of a replication message about one address block: its replica set and lease records.
 
-    ``claim_s``: for how much longer the sender has announced the block, 0 if it does not. ``asks``: the number of a
-    comparison with the sender's ``digest``; ``answers``: the number of the one that this section completes; 0 for none.
+    ``first``: the block's first address. ``claim_s``: the sender's remaining claim lifetime, or 0. ``asks``: the ID of
+    a request to compare records with ``digest``. ``answers``: the ID of the comparison that this section completes. An
+    ID of 0 means none.
     """
 
     first: int

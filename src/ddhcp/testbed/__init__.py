@@ -1,5 +1,5 @@
-"""The test network: a mesh of realms in network namespaces on one machine, real DHCP clients included.
+"""A test network of ddhcp nodes and real DHCP clients in network namespaces.
 
-``./network-test`` (:mod:`ddhcp.testbed.main`) is its command line. From Python, :class:`~ddhcp.testbed.network.Network`
-builds realms and :class:`~ddhcp.testbed.clients.Clients` puts clients into them.
+Each node serves its own client network, called a realm. ``./network-test`` (:mod:`ddhcp.testbed.main`) is the command
+line. From Python, use :class:`~ddhcp.testbed.network.Network` and :class:`~ddhcp.testbed.clients.Clients`.
 """

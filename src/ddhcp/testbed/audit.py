@@ -42,7 +42,7 @@ class Record(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Noted:
-    """A lease event of a built-in client (see :class:`~ddhcp.testbed.dhcpclient.Change`)."""
+    """A lease event from a built-in client or a client's lease file. ``at``: seconds since boot."""
 
     at: float
     reason: str
@@ -98,7 +98,7 @@ def held_twice(held: Iterable[Holding], tolerance_s: float = TOLERANCE_S) -> lis
     return found
 
 
-# --- where clients write it down --------------------------------------------------------------------
+# --- sources of lease events ---
 
 
 def crowd_records(changes: Iterable[Change]) -> list[Noted]:

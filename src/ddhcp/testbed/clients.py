@@ -54,7 +54,7 @@ class Client:
 
 
 class Clients:
-    """The clients of a test network."""
+    """Creates, controls and moves the client hosts of the test network."""
 
     def __init__(self, network: Network) -> None:
         self._network = network
@@ -73,7 +73,7 @@ class Clients:
         return [number for number, port in ports if bridge and port and port.master == bridge.index]
 
     def directory(self, client: int) -> Path:
-        """Where the client's programs keep their files: events.jsonl, log, leases."""
+        """Return the directory of a test client's hook events, log and lease files."""
         return self._network.state / "clients" / str(client)
 
     def namespace(self, client: int) -> Path:
@@ -114,12 +114,12 @@ class Clients:
         return [LeaseEvent(**json.loads(line)) for line in lines]
 
     def leased(self, client: int, since: int = 0) -> str | None:
-        """Return the latest address granted after the first ``since`` events, once configured and persisted."""
+        """Return a test client's latest address once it is configured and persisted, skipping ``since`` hook events."""
         granted = [event for event in self.events(client)[since:] if event.address]
         return granted[-1].address if granted and self.is_settled(client, granted[-1]) else None
 
     def is_settled(self, client: int, granted: LeaseEvent) -> bool:
-        """Return whether the address is configured and the program has persisted the lease, which follows its hook."""
+        """Return whether the DHCP client has configured the granted address and written its lease file."""
         if granted.address != self.address(client):
             return False
         line = programs.PROGRAMS[granted.program].bound_line
@@ -159,11 +159,10 @@ class Clients:
     def start(
         self, client: int, program: Program, *, tied: bool = False, previous_address: str | None = None
     ) -> subprocess.Popen[bytes]:
-        """Start the DHCP client program in the client. ``tied``: it dies with the calling process.
+        """Start a DHCP client program on a client host. Raises :class:`TestbedError` if it is not installed.
 
-        ``previous_address``: what the client had before, for programs that do not remember it by themselves.
-
-        Raises :class:`TestbedError` if the program is not on this machine.
+        ``tied``: kill the program when the calling process exits. ``previous_address``: the address to request, for
+        programs without a lease file.
         """
         path = program.path()
         if path is None:
@@ -187,7 +186,7 @@ class Clients:
             )
 
     def renew(self, client: int) -> None:
-        """Trigger a renewal. Raises :class:`TestbedError` if the program does not support that."""
+        """Make a test client renew its lease. Raises :class:`TestbedError` if its DHCP program cannot be triggered."""
         for program, process in self._running(client):
             if program.renew_signal is None:
                 raise TestbedError(f"{program.name} renews by its own clock only")
@@ -208,7 +207,7 @@ class Clients:
                 self.start(client, program)
 
     def release(self, client: int) -> None:
-        """Release the lease. udhcpc keeps running; the other programs exit."""
+        """Make a test client send DHCPRELEASE. udhcpc keeps running; the other programs exit."""
         for program, process in self._running(client):
             if isinstance(program.release, signal.Signals):
                 os.kill(process.pid, program.release)
@@ -236,7 +235,7 @@ class Clients:
         return sum(event.reason == "NOCARRIER" for event in self.events(client))
 
     def _followers(self, client: int) -> int:
-        """Count the running programs that react to carrier changes, which exiting ones no longer do."""
+        """Count the running DHCP programs of a test client that react to carrier changes."""
         return sum(program.follows_carrier for program, _ in self._running(client))
 
     def roam(self, client: int, realm: int) -> None:

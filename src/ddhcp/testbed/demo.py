@@ -176,7 +176,7 @@ class Story:
         return address
 
     def _lease(self, since: int = 0) -> LeaseEvent | None:
-        """Return the latest lease after the first ``since`` events, if the interface has its address."""
+        """Return the demo client's latest lease if its interface has that address, skipping ``since`` hook events."""
         assert self._client is not None
         granted = [event for event in self._clients.events(self._client)[since:] if event.address]
         if not granted or self._clients.address(self._client) != granted[-1].address:
@@ -192,7 +192,7 @@ class Story:
         self._clients.roam(client, realm)
         self._note("Its cable is in the other realm now; the interface and the program on it are the same.")
         if self._program.renew_signal is not None and self._program is not programs.DHCPCD:
-            self._clients.renew(client)  # its minimum lease time is too long to wait for
+            self._clients.renew(client)  # the program's minimum lease time is too long to wait for
         took_s = self._wait(
             f"renewal in realm {realm}",
             lambda: (

@@ -1,9 +1,7 @@
 """The testbed's built-in DHCP client, for hosts without a real one and for load tests.
 
-:class:`Crowd` runs any number of :class:`DhcpClient` on one interface, each with its own hardware address. As a program
-it is one client that serves its interface as dhclient would:
-
-python -m ddhcp.testbed.dhcpclient INTERFACE HOOK (SIGUSR1: renew at once, SIGUSR2: release and end)
+:class:`Crowd` runs many clients on one interface. As a program, this module runs one client, like dhclient: ``python -m
+ddhcp.testbed.dhcpclient INTERFACE HOOK``. SIGUSR1 renews the lease; SIGUSR2 releases it and exits.
 """
 
 from __future__ import annotations
@@ -32,7 +30,7 @@ from .links import Netlink
 
 _FIRST_RETRY_S = 1.0
 _MAX_RETRY_S = 8.0
-_LEAST_MESSAGE = 300  # bytes; some relays and servers drop what is shorter (RFC 1542 2.1)
+_LEAST_MESSAGE = 300  # bytes; some relays and servers drop shorter messages (RFC 1542 2.1)
 _FRAME_SIZE = 65536
 _MAX_IDLE_S = 3600.0
 _ETH_P_ALL = 3
@@ -51,7 +49,7 @@ _PARAMETERS = bytes((c.OPT_SUBNET_MASK, c.OPT_ROUTER, c.OPT_DNS, c.OPT_BROADCAST
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A lease event; ``reason`` uses dhclient's names."""
+    """A lease event of the built-in DHCP client. ``reason`` uses dhclient's names, such as BOUND or EXPIRE."""
 
     at: float
     reason: str
@@ -95,12 +93,12 @@ class DhcpClient(LeaseClient[Answer]):
             self.discover(now)
 
     def renew(self, now: float) -> None:
-        """Renew now rather than at T1. Nothing happens without a lease."""
+        """Renew the lease now instead of at T1. Does nothing without a lease."""
         if self.address:
             self.begin(ClientState.RENEWING, now)
 
     def rebind(self, now: float) -> None:
-        """Ask all servers to renew the lease now rather than at T2. Nothing happens without a lease."""
+        """Rebind the lease now instead of at T2. Does nothing without a lease."""
         if self.address:
             self.begin(ClientState.REBINDING, now)
 
@@ -166,9 +164,9 @@ class DhcpClient(LeaseClient[Answer]):
 
 
 class Crowd:
-    """Clients that share an interface of the calling thread's network namespace, through one raw socket.
+    """Runs many built-in DHCP clients on one interface, through one raw socket.
 
-    ``answer_arp``: answer for the clients' addresses, since the kernel does not know them.
+    ``answer_arp``: reply to ARP requests for the clients' addresses, which the kernel does not know.
     """
 
     def __init__(self, interface: str, clients: Iterable[DhcpClient], *, answer_arp: bool = True) -> None:
@@ -201,7 +199,7 @@ class Crowd:
             self.wait(give_up_at)
 
     def wait(self, until: float, *others: int) -> None:
-        """Wait for a frame, a client's deadline, or one of the file descriptors ``others``; at most to ``until``."""
+        """Block until a frame arrives, a client timer is due, one of ``others`` is readable or ``until`` is reached."""
         deadlines = [d for client in self.clients.values() if (d := client.deadline()) is not None]
         select.select([self.fileno(), *others], [], [], max(0.0, min([until, *deadlines]) - time.monotonic()))
 
@@ -212,7 +210,7 @@ class Crowd:
                 frame, address = self._socket.recvfrom(_FRAME_SIZE)
             except BlockingIOError:
                 break
-            except OSError:  # the interface went down; the clients retry by their own clocks
+            except OSError:  # the interface went down; the clients will retransmit
                 break
             if address[2] != _PACKET_OUTGOING:
                 self._receive(frame)
@@ -282,7 +280,7 @@ def main() -> int:
     for number in (signal.SIGUSR1, signal.SIGUSR2, signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: None)  # each wakes the loop below through its byte in the pipe
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as port:
-        # Owns the port, so that the kernel does not refuse a server's unicast; the frames are read raw.
+        # Bind the port so that unicast replies cause no ICMP port unreachable. They are read from the raw socket.
         port.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
         port.bind(("", c.CLIENT_PORT))
         client.start(time.monotonic())

@@ -1,4 +1,4 @@
-"""Inject faults into unmodified daemons: at the bridge, into processes and into clocks.
+"""Inject partitions, packet loss, process pauses and clock steps into the test network.
 
 Network and process faults are context managers.
 """

@@ -19,7 +19,7 @@ import sys
 import time
 
 EVENTS_FILE = "events.jsonl"
-LOG_FILE = "log"  # what the programs print
+LOG_FILE = "log"  # output of the DHCP client programs
 
 _SIOCSIFADDR = 0x8916
 _SIOCSIFNETMASK = 0x891C

@@ -152,7 +152,7 @@ def isolate() -> None:
     mount("tmpfs", "/run", "tmpfs", 0, "mode=0755")
     Path("/run/netns").mkdir()
     for switch in Path("/proc/sys/net/bridge").glob("bridge-nf-call-*"):
-        switch.write_text("0")  # the machine's firewall rules are not meant for these bridges
+        switch.write_text("0")  # the host's firewall rules must not filter these bridges
 
 
 def keep_mounts_private() -> None:

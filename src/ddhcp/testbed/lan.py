@@ -34,7 +34,7 @@ class Lan:
             port, bridge = main.links()[layout.realm_uplink(realm)], main.links()[layout.realm_bridge(0)]
             interface = inside.links()[layout.CLIENT_INTERFACE].index
             main.set_master(port.index, bridge.index)
-            inside.remove_addresses(interface)  # the link-local one follows from the hardware address
+            inside.remove_addresses(interface)  # the link-local address derives from the old MAC address
             inside.set_down(interface)
             inside.set_mac(interface, f"02:dd:c0:06:00:{realm:02x}")
             inside.set_up(interface)
@@ -55,7 +55,7 @@ class Lan:
         return Popen(command, env=environment, preexec_fn=enter)
 
     def unplug(self, realm: int, *, is_out: bool = True) -> None:
-        """Pull a server's cable, or plug it in again."""
+        """Take a server's LAN link down, or bring it up again if ``is_out`` is false."""
         with Netlink() as main:
             port = main.links()[layout.realm_uplink(realm)].index
             (main.set_down if is_out else main.set_up)(port)
@@ -67,7 +67,7 @@ class Lan:
             client.start(time.monotonic())
 
     def lease(self, clients: Iterable[DhcpClient], patience_s: float = 30) -> None:
-        """Switch clients on, and wait until each has a lease. Raises :class:`TimeoutError`."""
+        """Start DHCP clients and wait until each has a lease. Raises :class:`TimeoutError`."""
         clients = list(clients)
         self.switch_on(clients)
         self.wait(clients, patience_s)

@@ -33,7 +33,7 @@ GATEWAY = "10.0.0.1"
 PREFIX_LEN = 20
 SERVER_INTERFACE = "server0"
 CLIENT_INTERFACE = "client0"
-HOST_INTERFACE = "eth0"  # of a client, inside its namespace
+HOST_INTERFACE = "eth0"  # inside a client's namespace
 
 INTERFACE_GROUP = 0x64646863  # "ddhc": set atomically at creation, it marks the testbed's interfaces
 MAX_REALMS = 250
@@ -49,12 +49,12 @@ def node_namespace(realm: int) -> str:
 
 
 def client_namespace(client: int) -> str:
-    """The network namespace of a client; the far end of its link, in the main namespace, has the same name."""
+    """Return the name of a test client's network namespace, and of its veth peer in the main namespace."""
     return f"ddhcpc{client}"
 
 
 def server_port(realm: int) -> str:
-    """The main namespace's end of the realm's inter-server link."""
+    """Return the name of the bridge port that connects a test node to its peers."""
     return f"srv{realm}"
 
 
@@ -64,18 +64,18 @@ def realm_bridge(realm: int) -> str:
 
 
 def realm_uplink(realm: int) -> str:
-    """The port of :func:`realm_bridge` that leads to the node."""
+    """Return the name of the bridge port that connects a test node to its clients."""
     return f"clt{realm}-up"
 
 
 def realm_of_namespace(name: str) -> int | None:
-    """The realm (one node's client network) whose node lives in the namespace ``name``, ``None`` for any other name."""
+    """Return the node number in a namespace name such as "ddhcpd3", or None for other names."""
     match = _NODE_NAMESPACE.fullmatch(name)
     return int(match[1]) if match else None
 
 
 def client_of_namespace(name: str) -> int | None:
-    """The client that lives in the namespace ``name``, ``None`` for any other name."""
+    """Return the client number in a namespace name such as "ddhcpc4", or None for other names."""
     match = _CLIENT_NAMESPACE.fullmatch(name)
     return int(match[1]) if match else None
 
@@ -90,15 +90,15 @@ SHARED_SERVER_MAC = _mac(5, 0)  # for nodes that should have equal node IDs
 
 
 def server_mac(realm: int) -> str:
-    """Hardware address of server0 in a realm (one node's client network); the node takes its id from it."""
+    """Return the MAC address of a test node's server interface, from which its node ID derives."""
     return _mac(2, realm)
 
 
 def realm_bridge_mac(realm: int) -> str:
-    """Hardware address of cltX: the chaddr of a DHCP client that runs on it."""
+    """Return the MAC address of the bridge that forms a test node's client network."""
     return _mac(3, realm)
 
 
 def client_mac(client: int) -> str:
-    """Hardware address of a client, the same in every realm (one node's client network)."""
+    """Return a test client's MAC address."""
     return _mac(4, client)

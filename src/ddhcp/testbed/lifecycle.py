@@ -1,4 +1,4 @@
-"""Measure life cycle packets, the traffic of an idle mesh, and compare them with the protocol's formula."""
+"""Measure the peer traffic of idle nodes, and compare it with the rate that the protocol's timers predict."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from ddhcp.swarm import MAX_CLAIMS_PER_PACKET, MULTICAST_PORT, UNICAST_PORT
 from . import layout
 from .network import Network, TestbedError
 
-WINDOW_S = 0.1  # over which a burst is counted
-CLASSIC_PERIODS_IN_T = 3.75  # refreshes of a classic node in one block timeout, as observed in swarms
+WINDOW_S = 0.1  # interval for the peak packet count
+CLASSIC_PERIODS_IN_T = 3.75  # claim refreshes of ddhcpd per block timeout, as observed
 CLASSIC_CLAIMS_PER_PACKET = 32
 _SO_ATTACH_FILTER = 26
 _ETH_P_IPV6, _ETH_P_ALL = 0x86DD, 3
@@ -53,11 +53,11 @@ class Sent:
 
 @dataclass(frozen=True, slots=True)
 class LifeCycle:
-    """The traffic of ``nodes`` nodes over ``seconds``.
+    """Peer traffic and CPU statistics of idle nodes.
 
     ``peak``: the most packets in any ``WINDOW_S``. ``cpu_share`` and ``wakeups_per_s`` are per node.
-    ``predicted_per_s`` and ``classic_per_s``: the formula's packet rates for a ddhcp and a classic node; None if the
-    settings are unavailable.
+    ``predicted_per_s``, ``classic_per_s``: predicted packet rates of a ddhcp and a ddhcpd node; None if the settings
+    are unavailable.
     """
 
     nodes: int
@@ -80,7 +80,7 @@ class Tap:
         self._realms = {layout.server_port(realm): realm for realm in realms}
         self._socket = socket.socket(
             socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ETH_P_ALL)
-        )  # others never see what a bridge takes
+        )  # only ETH_P_ALL sockets see frames before the bridge consumes them
         program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in _FILTER))
         head = struct.pack("HP", len(_FILTER), ctypes.addressof(program))
         self._socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, head)
@@ -180,7 +180,7 @@ def summarise(sent: Sequence[Sent], nodes: int, seconds: float) -> LifeCycle:
 
 
 def _peak(instants: Sequence[float]) -> int:
-    """Return the largest number of the sorted ``instants`` within any ``WINDOW_S``."""
+    """Return the peak number of packets per ``WINDOW_S``, given their sorted timestamps."""
     first = most = 0
     for last, at in enumerate(instants):
         while at - instants[first] > WINDOW_S:

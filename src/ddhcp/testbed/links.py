@@ -21,8 +21,10 @@ _OPERSTATE_WITH_CARRIER = ("UP", "UNKNOWN")
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """An interface. ``ours``: made by the test network. ``master``: index of its bridge, 0 if it has none.
-    ``running``: up and with carrier."""
+    """A network interface.
+
+    ``ours``: created by the testbed. ``master``: the index of its bridge, or 0. ``running``: up and with carrier.
+    """
 
     index: int
     name: str
@@ -33,9 +35,9 @@ class Link:
 
 
 class Netlink:
-    """rtnetlink in one network namespace: that of the calling thread, or the one bound to ``namespace``.
+    """An rtnetlink socket in ``namespace``, by default the calling thread's network namespace.
 
-    Methods raise :class:`pyroute2.NetlinkError` where the kernel refuses.
+    Methods raise :class:`pyroute2.NetlinkError`.
     """
 
     def __init__(self, namespace: Path | None = None) -> None:
@@ -107,11 +109,11 @@ class Netlink:
         self._route.link("set", index=index, state="down")
 
     def set_master(self, index: int, bridge: int) -> None:
-        """Make the interface a port of ``bridge`` (an index; 0 takes it out)."""
+        """Attach the interface to the bridge with index ``bridge``; 0 detaches it."""
         self._route.link("set", index=index, master=bridge)
 
     def set_mac(self, index: int, mac: str) -> None:
-        """Give the interface another hardware address; the IPv6 link-local address that it has stays."""
+        """Set the interface's MAC address, keeping its IPv6 link-local address."""
         self._route.link("set", index=index, address=mac)
 
     def stop_learning(self, index: int) -> None:
@@ -124,7 +126,7 @@ class Netlink:
         self._route.link("set", index=index, IFLA_AF_SPEC={"attrs": [("AF_INET6", mode)]})
 
     def add_address(self, index: int, address: str, prefix_len: int) -> None:
-        """Give the interface an IPv4 address; nothing changes if it has it."""
+        """Add an IPv4 address to the interface, unless it is already present."""
         self._route.addr("replace", index=index, address=address, prefixlen=prefix_len)
 
     def remove_addresses(self, index: int) -> None:

@@ -24,10 +24,7 @@ _CAPTURE_BUFFER = 8 << 20
 
 
 class Mesh:
-    """Realms (client networks) with nodes and clients in the current network namespace (see :func:`kernel.isolate`).
-
-    As a context manager it tears everything down on exit.
-    """
+    """A test network with nodes and clients, removed when the context exits. Call :func:`kernel.isolate` first."""
 
     def __init__(self, realms: int) -> None:
         self.network = Network()
@@ -55,7 +52,7 @@ class Mesh:
         return self.nodes[realm]
 
     def wait_for_blocks(self, timeout_s: float) -> None:
-        """Wait until every running node owns an address block. Raises :class:`TestbedError` if one ends meanwhile."""
+        """Wait until every running node owns an address block. Raises :class:`TestbedError` if a node exits."""
         nodes = [node for node in self.nodes.values() if node.running]
 
         def all_own_one() -> bool:
@@ -73,7 +70,7 @@ class Mesh:
         return client
 
     def event(self, client: int, reasons: Collection[str] = GRANTED, since: int = 0) -> LeaseEvent | None:
-        """The first of the client's lease events, from number ``since`` on, with one of the reasons."""
+        """Return a test client's first lease event with one of ``reasons``, skipping ``since`` events."""
         return next((e for e in self.clients.events(client)[since:] if e.reason in reasons), None)
 
     def wait_for_lease(self, client: int, timeout_s: float, since: int = 0) -> str:
@@ -86,7 +83,7 @@ class Mesh:
         return wait_until(leased, timeout_s, f"a lease for client {client}") or ""
 
     def wait_for_event(self, client: int, reasons: Collection[str], timeout_s: float, since: int = 0) -> LeaseEvent:
-        """Wait for the first of the client's lease events, from number ``since`` on, with one of the reasons."""
+        """Wait for a test client's first lease event with one of ``reasons``, skipping ``since`` events."""
         found = wait_until(
             lambda: self.event(client, reasons, since), timeout_s, f"{' or '.join(reasons)} at client {client}"
         )
@@ -94,11 +91,11 @@ class Mesh:
         return found
 
     def capture_at_client(self, client: int) -> Capture:
-        """Record what the client's interface sends and receives from now on."""
+        """Start a packet capture on a test client's interface."""
         return Capture(self.clients.namespace(client), layout.HOST_INTERFACE)
 
     def capture_at_node(self, realm: int, interface: str) -> Capture:
-        """Record what ``server0`` or ``client0`` of one test node sends and receives from now on."""
+        """Start a packet capture on a test node's ``server0`` or ``client0``."""
         return Capture(self.network.require_realm(realm), interface)
 
 

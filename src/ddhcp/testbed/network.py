@@ -95,7 +95,7 @@ class Namespaces:
 
 
 class Network:
-    """The test network of the calling process's network namespace (there is at most one)."""
+    """Creates and removes the namespaces, bridges and veth pairs of the test network."""
 
     def __init__(self, state: Path = STATE_DIRECTORY) -> None:
         self.state = state
@@ -136,11 +136,11 @@ class Network:
         return path
 
     def runtime_directory(self, realm: int) -> Path:
-        """Where one test node keeps its control socket."""
+        """Return the directory of a test node's control socket."""
         return self.state / f"node{realm}"
 
     def node_environment(self, realm: int) -> dict[str, str]:
-        """The environment of commands for one test node; makes the directory that it names."""
+        """Return the environment variables for a test node's commands, and create its runtime directory."""
         directory = self.runtime_directory(realm)
         directory.mkdir(mode=0o700, exist_ok=True)
         return {**os.environ, processes.MARK: layout.node_namespace(realm), RUNTIME_DIR_VARIABLE: str(directory)}
@@ -258,7 +258,7 @@ class Network:
             processes.terminate(p for p in running if p.ours)
             with Netlink() as main:
                 for name in [*main.links()]:
-                    link = main.links().get(name)  # the other end of a pair may have gone with the first
+                    link = main.links().get(name)  # deleting a veth also deletes its peer
                     if link is not None and link.ours:
                         main.delete(link.index)
             for name in self.namespaces.names():
@@ -278,10 +278,9 @@ class Network:
 
 
 def prepare_namespace(namespace: Path) -> None:
-    """Set a new namespace up for interfaces to come: lo up, link-local addresses usable at once.
+    """Bring up loopback and disable IPv6 duplicate address detection in a new namespace.
 
-    Duplicate address detection would hold server0's address back for a second or two, although the hardware
-    addresses of a test network cannot collide.
+    Detection would delay link-local addresses by a second or two, and the testbed's MAC addresses are unique.
     """
     with kernel.entered(namespace):
         for scope in ("all", "default"):

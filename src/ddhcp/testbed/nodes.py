@@ -23,10 +23,10 @@ _PACKAGE_ROOT = str(Path(__file__).resolve().parents[2])
 
 
 class Node:
-    """A ddhcp that runs in a realm (one node's client network) of the test network and dies with the calling process.
+    """A ddhcp daemon in the test network, killed when the calling process exits.
 
-    ``arguments``: its command line. ``environment``: variables added to that of the calling process. ``setup``: Python
-    that is run first, for constants that no setting changes. Its log is in the file ``log``.
+    ``environment``: additional variables. ``setup``: Python code to run first, to patch constants that are not
+    settings. ``log``: the path of the log file.
     """
 
     def __init__(
@@ -74,14 +74,14 @@ class Node:
         return [row for row in rows if row["state"] == OURS]
 
     def blocks(self) -> list[int]:
-        """The indices of the address blocks that the node owns; none while it is not up."""
+        """Return the indices of the address blocks that the node owns; empty if it does not respond."""
         try:
             return [row["index"] for row in self._own_rows()]
         except (CtlError, ValueError):
             return []
 
     def leased(self) -> int:
-        """How many addresses of the node's blocks are leased. Raises :class:`ddhcp.ctl.connection.CtlError`."""
+        """Return the number of leases in the node's address blocks. Raises :class:`ddhcp.ctl.connection.CtlError`."""
         return sum(row["leased"] for row in self._own_rows())
 
     def statistics(self) -> dict[str, int]:
@@ -98,12 +98,12 @@ class Node:
         return self.process.wait(timeout_s)
 
     def read_log(self) -> str:
-        """Return the realm's log, including that of earlier node processes."""
+        """Return the test node's log, including that of earlier runs."""
         return self.log.read_text(errors="replace")
 
 
 def enter_realm(namespace: Path) -> Callable[[], None]:
-    """Return a ``preexec_fn`` that joins the namespace and ties the child's life to this process."""
+    """Return a ``preexec_fn`` that joins the network namespace and has the child killed when this process exits."""
 
     def enter() -> None:
         kernel.die_with_parent()

@@ -1,4 +1,4 @@
-"""Two servers on one LAN, each with its own disk, and the outages that they can suffer."""
+"""A failover pair on one test LAN, with injectable power, link and disk failures."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class TimedClient(DhcpClient):
     _began_at = 0.0
 
     def retry_delay_s(self, now: float) -> float:
-        """Retransmit often, so that the measured waits are the servers'."""
+        """Cap the retransmission delay, so that client backoff does not inflate the measured outage."""
         return min(super().retry_delay_s(now), MAX_RETRY_S)
 
     def waited_s(self, now: float) -> int:
@@ -73,7 +73,7 @@ class Pair:
         raise NotImplementedError
 
     def can_offer(self, server: int) -> bool:
-        """Return whether the server is ready for its share of new clients."""
+        """Return whether the server can offer addresses to new clients."""
         return self.is_synchronized(server)
 
     def close(self) -> None:
@@ -139,7 +139,7 @@ class Pair:
             (self.disk(server) / name).write_bytes(data)
 
     def fill_disk(self, server: int) -> Path:
-        """Use up the free space of a server's disk, and return the file that holds it."""
+        """Fill a server's disk, and return the path of the filler file."""
         filler = self.disk(server) / "filler"
         with filler.open("ab", buffering=0) as file, contextlib.suppress(OSError):  # it may be full already
             file.write(bytes(DISK_BYTES))
@@ -164,7 +164,7 @@ class Pair:
         return clients
 
     def bound(self, clients: Sequence[DhcpClient], timeout_s: float) -> list[DhcpClient]:
-        """Wait for the clients to be acknowledged, and return those that are."""
+        """Wait for the clients to reach the BOUND state, and return those that did."""
         self.run_until(lambda: all(client.state == "BOUND" for client in clients), timeout_s)
         return [client for client in clients if client.state == "BOUND"]
 
@@ -188,7 +188,7 @@ class Pair:
 
 
 def has_lost_lease(client: DhcpClient) -> bool:
-    """Return whether a lease of the client has ever expired or been refused."""
+    """Return whether the client has ever lost a lease by expiry or NAK."""
     return any(change.reason in ("NAK", "EXPIRE") and change.address for change in client.changes)
 
 

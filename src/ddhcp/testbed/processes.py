@@ -13,19 +13,18 @@ from pathlib import Path
 
 from .. import syscalls
 
-MARK = "DDHCP_TESTBED"  # in the environment of everything that the test network starts, inherited by what that starts
-MOUNT_MARK = "ddhcp-testbed"  # source of a mount in the mount namespaces that the test network makes for its programs
+MARK = "DDHCP_TESTBED"  # environment variable that marks the testbed's processes and their children
+MOUNT_MARK = "ddhcp-testbed"  # mount source that marks the testbed's mount namespaces
 
 GRACE_S = 5.0  # for a daemon's clean shutdown
 
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """A running process in a namespace of the test network.
+    """A process in a namespace of the test network.
 
-    ``ours``: started by the test network, or by something that it started (unlike what a user runs there by
-    ``ip netns exec``).
-    ``namespace``: the inode of its network namespace.
+    ``ours``: started directly or indirectly by the testbed, not by a user's ``ip netns exec``. ``namespace``: the inode
+    of its network namespace.
     """
 
     pid: int
@@ -47,7 +46,7 @@ def in_namespaces(inodes: Iterable[int]) -> list[Process]:
     found: list[tuple[Process, int]] = []
     marked_mounts: set[int] = set()
     for entry in sorted((p for p in Path("/proc").iterdir() if p.name.isdigit()), key=lambda p: int(p.name)):
-        with contextlib.suppress(OSError):  # it ended meanwhile, or is another user's and none of ours
+        with contextlib.suppress(OSError):  # the process has exited, or belongs to another user
             inode = (entry / "ns/net").stat().st_ino
             if inode in wanted:
                 mounts = (entry / "ns/mnt").stat().st_ino

@@ -15,7 +15,7 @@ from .layout import HOST_INTERFACE
 
 _SYSTEM_DIRECTORIES = "/usr/sbin:/usr/bin:/sbin:/bin"  # often missing from an ordinary user's PATH
 
-# Retry soon: a machine of the test network needs no time to find its carrier.
+# Use short retransmission timers: veth links come up immediately.
 _DHCLIENT_CONF = """\
 initial-interval 1;
 backoff-cutoff 2;
@@ -60,7 +60,7 @@ class Program:
     bound_line: bytes | None = None
 
     def command_line(self, path: str, directory: Path, previous_address: str | None) -> list[str]:
-        """The command line of a client that had ``previous_address`` (None: it is new) before."""
+        """Return the DHCP client's command line, which requests ``previous_address`` if one is given."""
         remind = [self.address_option, previous_address] if self.address_option and previous_address else []
         return [*self.command(path, directory), *remind]
 
@@ -100,12 +100,12 @@ PROGRAMS = {program.name: program for program in (*REAL_PROGRAMS, BUILTIN)}
 
 
 def available() -> Program:
-    """The first real DHCP client on this machine, or the testbed's own if there is none."""
+    """Return the first installed DHCP client program, or the built-in one if there is none."""
     return next((program for program in REAL_PROGRAMS if program.path()), BUILTIN)
 
 
 def write_files(program: Program, directory: Path) -> None:
-    """Write what the program reads into the client's directory: its hook and its configuration."""
+    """Write a DHCP client's hook script and configuration files to its directory."""
     script = directory / "hook"
     words = [sys.executable, "-I", "-S", hook.__file__, str(directory), program.name]
     script.write_text(f'#!/bin/sh\nexec {shlex.join(words)} "$@"\n')

@@ -1,7 +1,6 @@
-"""The test network without root: in a user namespace that a small holder process keeps alive between commands.
+"""Run the test network without root, in a user namespace that a holder process keeps alive.
 
-``net-init`` starts the holder, the other commands join its namespaces, ``net-stop`` ends it. Inside, one is root over
-an empty network and an empty /run, so everything else works as it does for root.
+``net-init`` starts the holder, other commands join its namespaces, and ``net-stop`` terminates it.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ def _directory() -> Path:
 
 
 def _start_time(pid: int) -> str | None:
-    """Return the start time, which guards against pid reuse, or None (proc(5), field 22 of stat)."""
+    """Return a process's start time (proc(5), field 22 of stat) to detect PID reuse; None if it has exited."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except OSError:
@@ -105,7 +104,7 @@ def enter() -> None:
 
 
 class Holder:
-    """Handle on the namespace holder process that works from inside its namespaces too, for the end of ``net-stop``."""
+    """A pidfd of the process that keeps the rootless test network's namespaces alive, usable from inside them."""
 
     def __init__(self) -> None:
         pid = _holder()
@@ -114,7 +113,7 @@ class Holder:
 
     @property
     def exists(self) -> bool:
-        """Whether there was a living namespace holder process when this handle was made."""
+        """Whether the rootless test network was running when this handle was created."""
         return self._pidfd is not None
 
     def end(self) -> None:

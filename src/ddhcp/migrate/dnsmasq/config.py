@@ -11,9 +11,8 @@ from ...dhcp import Kind
 from .. import hosts_file
 from ..conditions import ALWAYS, CIRCUIT_ID, KNOWN, MAC, NEVER, REMOTE_ID, Atom, Condition, Test, all_of, any_of, negate
 from ..files import Files, in_directory, locate
-from ..machine import Machine
+from ..host_network import Machine
 from ..model import NO_EQUIVALENT, Findings, Host, ImportFailed, SubnetIndex
-from ..notes import Place, Severity
 from ..options import (
     DOMAIN_NAME,
     HOST_NAME,
@@ -28,6 +27,7 @@ from ..options import (
     is_address,
     option_rule,
 )  # fmt: skip
+from ..report import Place, Severity
 from ..rules import BOOT_FILE, BROADCAST, DENY, NEXT_SERVER, SERVER_NAME, Forced, Rule, restrict
 from . import keywords, tags
 from .options import value_of
@@ -47,7 +47,7 @@ _EVERYWHERE = IPv4Network("0.0.0.0/0")
 
 
 class Dnsmasq:
-    """Reads the files of one dnsmasq server. Call :meth:`finish` after the last."""
+    """Reads a dnsmasq configuration. Call :meth:`finish` after the last file."""
 
     def __init__(self, findings: Findings, machine: Machine, files: Files) -> None:
         self.findings, self.machine, self._files = findings, machine, files
@@ -87,7 +87,7 @@ class Dnsmasq:
     def _include(self, place: Place, values: list[str], prefix: str = "") -> None:
         """Read an included dnsmasq file or directory.
 
-        Further values are suffixes: to include if starred, else to exclude.
+        Values after the path filter by file suffix: "*.conf" includes, ".bak" excludes.
         """
         wanted = tuple(value[1:] for value in values[1:] if value[:1] == "*")
         unwanted = tuple(value for value in values[1:] if value[:1] not in ("", "*"))
@@ -332,7 +332,7 @@ def _mac_pattern(text: str) -> Condition:
 
 
 def _contains(code: int, data: bytes) -> Condition:
-    # Boot ROMs put these at the start, and prefixes are easier to read and to tell apart.
+    # Boot ROMs send these strings first. Prefix matches give simpler classes than substring matches.
     return Atom(Test.STARTS if data.startswith((b"PXEClient", b"HTTPClient")) else Test.CONTAINS, code, data)
 
 

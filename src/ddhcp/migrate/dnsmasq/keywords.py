@@ -1,8 +1,8 @@
-"""The dnsmasq settings that are not carried over. Any setting that is neither read nor listed is reported."""
+"""The dnsmasq settings that the import ignores or reports as unsupported."""
 
 from __future__ import annotations
 
-from ..notes import Severity
+from ..report import Severity
 
 # DNS, TFTP, IPv6, logging and the process itself: no effect on the replies to DHCPv4 clients.
 _NO_EFFECT_PREFIXES = (
@@ -23,7 +23,7 @@ _NO_EFFECT = frozenset((
 
 _SCRIPT = "scripts are not imported; use hook.command", Severity.OPERATION
 _MENU = "ddhcp has no PXE boot menu; set boot-file, or keep the menu with a dhcp-range in proxy mode", Severity.OPTIONS
-# More specific causes than "no equivalent".
+# Explanations for the import report, in place of the generic "no equivalent".
 CAUSES = {
     "dhcp-script": _SCRIPT, "dhcp-luascript": _SCRIPT, "pxe-service": _MENU, "pxe-prompt": _MENU,
     "dhcp-relay": ("ddhcp is not a relay agent", Severity.SERVICE),

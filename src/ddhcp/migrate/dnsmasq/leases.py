@@ -5,8 +5,8 @@ from __future__ import annotations
 from ipaddress import IPv4Address
 
 from ..model import PROGRESS_LINES, Findings, Lease
-from ..notes import Place, Severity
 from ..options import colon_bytes, is_address
+from ..report import Place, Severity
 from ..rules import INFINITE_S
 
 _ETHERNET = 1

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
 from ..model import NO_EQUIVALENT
-from ..notes import Severity
 from ..options import is_address
+from ..report import Severity
 from .config import Dnsmasq
 from .uci import Section, parse
 
@@ -43,7 +43,7 @@ _NO_EFFECT = frozenset((
 
 @dataclass
 class OpenWrt:
-    """Reads the files of one OpenWrt router. Call :meth:`finish` after the last, and before that of ``dnsmasq``."""
+    """Reads an OpenWrt configuration. Call :meth:`finish` after the last file, before ``dnsmasq.finish()``."""
 
     dnsmasq: Dnsmasq
     _sections: list[Section] = field(default_factory=list)
@@ -193,7 +193,7 @@ class OpenWrt:
 
 
 def _offset(text: str) -> int:
-    """Parse an offset into the network: a number, or an address of which the host part counts."""
+    """Parse an OpenWrt pool offset, given as a number or as an IPv4 address."""
     if not (text.isdecimal() or is_address(text)):
         raise ValueError("start and limit must be numbers")
     return int(text) if text.isdecimal() else int(IPv4Address(text))

@@ -1,4 +1,4 @@
-"""Encode option values the way dnsmasq does: by their look, unless it knows the type (option.c, parse_dhcp_opt)."""
+"""Encode dnsmasq option values, inferring unknown types from their syntax (option.c, parse_dhcp_opt)."""
 
 from __future__ import annotations
 

@@ -7,11 +7,11 @@ import tomllib
 from typing import Any
 
 from ..model import NO_EQUIVALENT, ImportFailed
-from ..notes import Place, Severity
+from ..report import Place, Severity
 from .config import Dnsmasq
 
 LEASE_FILE = "/etc/pihole/dhcp.leases"
-NO_EFFECT = frozenset(("logging",))  # of [dhcp]
+NO_EFFECT = frozenset(("logging",))  # keys of [dhcp] that do not affect replies
 _SWITCHES = {
     "multiDNS": "dhcp-option=option:dns-server,0.0.0.0,0.0.0.0,0.0.0.0", "rapidCommit": "dhcp-rapid-commit",
     "ignoreUnknownClients": "dhcp-ignore=tag:!known", "ipv6": "enable-ra",
@@ -44,7 +44,7 @@ def read(text: str, name: str, dnsmasq: Dnsmasq) -> None:
 
 
 def _dhcp_lines(dhcp: dict[str, Any], dns: dict[str, Any]) -> list[tuple[str, str]]:
-    """Return dnsmasq's lines, each with the Pi-hole setting it comes from. Consumed keys are removed from ``dhcp``."""
+    """Translate Pi-hole's DHCP settings into (Pi-hole key, dnsmasq line) pairs, removing used keys from ``dhcp``."""
     lines = [("dhcp.active", f"dhcp-leasefile={LEASE_FILE}"), ("dhcp.active", "dhcp-authoritative")]
     fields = [str(dhcp.pop(key, "")) for key in ("start", "end", "netmask", "leaseTime")]
     if fields[0]:

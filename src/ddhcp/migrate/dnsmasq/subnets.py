@@ -6,9 +6,8 @@ from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, IPv4Network
 
 from ..conditions import ALWAYS, Atom, Condition, Test
-from ..machine import Machine
+from ..host_network import Machine
 from ..model import Findings, Pool, Subnet
-from ..notes import Place, Severity
 from ..options import (
     BOOT_FILE_NAME,
     DNS_SERVERS,
@@ -20,6 +19,7 @@ from ..options import (
     VENDOR_IDENTIFYING,
     VENDOR_SPECIFIC,
 )  # fmt: skip
+from ..report import Place, Severity
 from ..rules import (
     BOOT_FILE,
     INFINITE_S,
@@ -58,7 +58,7 @@ class Range:
 
 @dataclass
 class Service:
-    """The DHCP settings of one dnsmasq, as read."""
+    """The DHCP settings parsed from a dnsmasq configuration."""
 
     tags: Tags = field(default_factory=Tags)
     ranges: list[Range] = field(default_factory=list)
@@ -147,7 +147,7 @@ class SubnetBuilder:
         return None
 
     def _own_address(self, network: IPv4Network, role: int) -> IPv4Address | None:
-        """Return the imported DHCP server's address for the option ``role``; None if it is unknown."""
+        """Return dnsmasq's own address for use in option ``role`` (such as routers), or None if it is unknown."""
         own = self._machine.address_in(network)
         return own if own and role not in self._machine.missing_roles(own) else None
 
@@ -164,7 +164,7 @@ class SubnetBuilder:
 
 
 def _ranges_of_reserved(subnet: Subnet, address: IPv4Address) -> list[tuple[int, Condition]]:
-    """Prefer the range that contains the address, then a static one (dhcp.c, narrow_context)."""
+    """Order dnsmasq's ranges for a reserved address: the enclosing range, then static ones (dhcp.c, narrow_context)."""
     around = subnet.pool_at(address)
     order = sorted(enumerate(subnet.pools), key=lambda each: (each[0] != around, bool(each[1].ranges)))
     return [(at, pool.condition) for at, pool in order]

@@ -17,7 +17,7 @@ _FIELD = re.compile(rf'((?:{_STRING}|[^",])*),')
 
 
 class Quoted(str):
-    """A field that was in quotes, which makes it text even if it looks like a number or an address."""
+    """A quoted dnsmasq value, which is text even if it looks like a number or an address."""
 
 
 def duration_s(text: str) -> int | None:
@@ -47,7 +47,7 @@ def _unquoted(field: str) -> str:
 
 
 def starts_with_tag(values: list[str]) -> bool:
-    """Return whether a dhcp-range starts with a tag, which dnsmasq detects by letters that no address has."""
+    """Return whether the first field of a dnsmasq dhcp-range is a tag rather than an address."""
     return len(values) > 1 and not _ADDRESS_LETTERS.fullmatch(values[0])
 
 

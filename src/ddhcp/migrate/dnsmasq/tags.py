@@ -7,10 +7,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from ..conditions import DECLARED, KNOWN, NEVER, Condition, all_of, any_of, negate
-from ..notes import Place
+from ..report import Place
 from ..rules import Rule, restrict
 
-Assigned = Mapping[str, Condition]  # for each tag, which clients have it
+Assigned = Mapping[str, Condition]  # the client match condition of each tag
 
 
 @dataclass
@@ -37,7 +37,7 @@ class Tags:
         self.direct.setdefault(tag, []).append(condition)
 
     def evaluate(self, local: Iterable[tuple[str, Condition]]) -> Assigned:
-        """Return all dnsmasq tags, given those of the interface and range."""
+        """Return the client match condition of each dnsmasq tag. ``local``: the tags set by the interface and range."""
         found = {tag: any_of(conditions) for tag, conditions in self.direct.items()}
         for tag, condition in local:
             found[tag] = any_of((found.get(tag, NEVER), condition))
@@ -59,9 +59,9 @@ def _has(tag: str, assigned: Assigned) -> Condition:
 
 
 def select(settings: list[Tagged], *assignments: Assigned) -> list[Rule]:
-    """Return the rules of the dnsmasq settings that match under all tag assignments.
+    """Convert tagged dnsmasq settings to conditional rules, lowest precedence first.
 
-    Tagged ones win, then later ones.
+    A setting must match under all ``assignments``. Tagged settings override untagged ones, and later ones earlier ones.
     """
     return [
         rule

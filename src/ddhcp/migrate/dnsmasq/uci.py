@@ -6,7 +6,7 @@ import shlex
 from dataclasses import dataclass, field
 
 from ..model import Findings
-from ..notes import Place
+from ..report import Place
 
 _OFF = ("", "0", "off", "false", "no", "disabled")
 

@@ -21,10 +21,10 @@ from ..conditions import (
 )
 from ..expressions import Dialect
 from ..files import Files, locate
-from ..machine import Machine
+from ..host_network import Machine
 from ..model import NO_EQUIVALENT, Findings, Host, ImportFailed, Subnet, SubnetIndex, Zone
-from ..notes import Place, Severity
 from ..options import CLIENT_ID, HOST_NAME, PARAMETER_LIST, SERVER_ID, hardware, is_address, is_true, option_rule
+from ..report import Place, Severity
 from ..rules import (
     BOOT_FILE,
     BROADCAST,
@@ -75,7 +75,7 @@ def interfaces_of(text: str) -> list[str]:
 
 
 class Isc:
-    """Reads the files of one ISC dhcpd server. Call :meth:`finish` after the last."""
+    """Reads an ISC dhcpd configuration. Call :meth:`finish` after the last file."""
 
     def __init__(self, findings: Findings, machine: Machine, files: Files) -> None:
         self._findings, self._machine, self._files = findings, machine, files
@@ -110,7 +110,7 @@ class Isc:
         outer = self._scope, self._condition, self._depth
         self._scope, self._condition, self._depth = scope, all_of(self._condition, condition), self._depth + 1
         remaining = NEVER  # the clients that no branch of the current "if" has matched
-        start = 0  # of its rules
+        start = 0  # index of the first rule of the current "if"
         for statement in statements or ():
             try:
                 if statement.keyword == "if":
@@ -230,7 +230,7 @@ class Isc:
                 self._space_values.setdefault(space, self._place(statement))
 
     def _parameter_list(self, statement: Statement) -> None:
-        """Send options unrequested, which dhcpd does by editing the client's request list."""
+        """Import ``option dhcp-parameter-request-list``, which is how dhcpd sends unrequested options."""
         expression, appends = re.subn(r"option dhcp-parameter-request-list", '""', statement.expression(3))
         if statement.words[2] == "=":
             codes = self._dialect.data(self._dialect.evaluate(expression))

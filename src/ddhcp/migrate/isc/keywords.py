@@ -1,8 +1,8 @@
-"""The dhcpd.conf statements that are not carried over. Any statement that is neither read nor listed is reported."""
+"""The dhcpd.conf statements that the import ignores or reports as unsupported."""
 
 from __future__ import annotations
 
-from ..notes import Severity
+from ..report import Severity
 
 # Logging, storage, tuning, conflict detection and DHCPv6: no effect on the replies to DHCPv4 clients.
 NO_EFFECT = frozenset((
@@ -14,7 +14,7 @@ NO_EFFECT = frozenset((
     "server-duid", "fixed-address6", "fixed-prefix6",
 ))  # fmt: skip
 
-# Statements that ask for what ddhcp does anyway, with "on" and "off" spelled "true" and "false".
+# Statements that match ddhcp's built-in behaviour, with "on" and "off" spelled "true" and "false".
 SAME_BEHAVIOUR = frozenset((
     "allow bootp", "allow duplicates", "deny duplicates", "allow declines", "deny leasequery", "min-secs 0",
     "local-port 67", "remote-port 68", "get-lease-hostnames false", "use-lease-addr-for-default-route false",
@@ -25,7 +25,7 @@ SAME_BEHAVIOUR = frozenset((
 
 DDNS_PREFIXES = ("ddns-", "update-", "do-", "client-updates")
 
-# More specific causes than "no equivalent".
+# Explanations for the import report, in place of the generic "no equivalent".
 CAUSES = {
     "on": ("event handlers are not imported; use hook.command", Severity.OPERATION),
     "execute": ("event handlers are not imported; use hook.command", Severity.OPERATION),
@@ -39,7 +39,7 @@ CAUSES = {
     "local-address": ("ddhcp listens on all addresses of its client interfaces", Severity.OPERATION),
 }
 
-# What a statement is about when it cannot be read; all others set options.
+# An error in one of these statements changes which clients are served; other errors only change options.
 ABOUT_SERVICE = frozenset((
     "subnet", "range", "pool", "host", "hardware", "fixed-address", "host-identifier", "allow", "deny", "ignore",
     "include",

@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 from ipaddress import IPv4Address
 
 from ..model import PROGRESS_LINES, Findings, Lease
-from ..notes import Place, Severity
 from ..options import colon_bytes
+from ..report import Place, Severity
 from .syntax import Quoted, Statement, parse
 
 _TYPES = {"ethernet": 1, "token-ring": 6, "fddi": 8, "infiniband": 32}

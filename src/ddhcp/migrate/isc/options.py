@@ -86,7 +86,7 @@ class Options:
         return data
 
     def derive(self, parameters: Parameters) -> None:
-        """Put the options of each option space into the container option in which clients receive them."""
+        """Encode the sub-options of each dhcpd option space into its encapsulating option, such as option 43."""
         for space, key in sorted(self._containers.items(), key=lambda each: isinstance(each[1], int)):
             packed = encapsulate(parameters, space)
             if isinstance(key, Suboption) and key.space == _ENTERPRISES:

@@ -8,8 +8,8 @@ from ipaddress import IPv4Address
 from ..conditions import ALWAYS, KNOWN, NEVER, Atom, Condition, Test, all_of, any_of, negate
 from ..expressions import Value
 from ..model import Host, Pool, Range, Subnet
-from ..notes import Place
 from ..options import DOMAIN_NAME, HOST_NAME, LEASE_TIME, REBINDING_TIME, RENEWAL_TIME
+from ..report import Place
 from ..rules import (
     DENY,
     DNS_DOMAIN,
@@ -47,7 +47,7 @@ class Scope:
         return [*(self.parent.chain() if self.parent else ()), self]
 
     def rules_outside(self, applied: list[Scope]) -> list[Rule]:
-        """Return own and inherited rules, except those of dhcpd.conf scopes that have been applied already."""
+        """Return the rules of this dhcpd.conf scope and its parents, skipping the scopes in ``applied``."""
         return [rule for scope in self.chain() if scope not in applied for rule in scope.rules]
 
 

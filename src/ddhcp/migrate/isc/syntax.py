@@ -14,7 +14,7 @@ _LETTERS = {"t": "\t", "r": "\r", "n": "\n", "b": "\b"}
 
 
 class Quoted(str):
-    """A quoted string, with one character per byte."""
+    """A quoted dhcpd.conf string, with one character per byte."""
 
     @property
     def data(self) -> bytes:

@@ -17,8 +17,8 @@ from ..conditions import ALWAYS, KNOWN, NEVER, UNSUPPORTED, Atom, Condition, Tes
 from ..expressions import Dialect
 from ..files import Files
 from ..model import Findings, Host, ImportFailed, Pool, Range, Subnet, Zone
-from ..notes import Place, Severity
 from ..options import LEASE_TIME, REBINDING_TIME, RENEWAL_TIME, VENDOR_CLASS, hardware
+from ..report import Place, Severity
 from ..rules import (
     BOOT_FILE,
     DENY,
@@ -99,7 +99,7 @@ class Kea:
 
     @contextlib.contextmanager
     def _reporting(self, node: Node, what: object, severity: Severity = Severity.OPTIONS) -> Iterator[None]:
-        """Report an error in the Kea configuration key ``what``, or else in the whole object."""
+        """Add raised errors to the import report, at the line of the Kea key ``what`` or else of ``node``."""
         try:
             yield
         except (ValueError, ImportFailed) as error:
@@ -308,9 +308,9 @@ class Kea:
                 self._add_host(host, subnets, is_global=len(chain) == 1)
 
     def _add_host(self, host: Host, subnets: list[Subnet], *, is_global: bool) -> None:
-        """Add a Kea host to the import once for each qualified name that it has.
+        """Import a Kea reservation, once for each FQDN that the DDNS suffixes of its subnets give it.
 
-        A subnet's reservation hides a global one.
+        A subnet's reservation overrides a global one.
         """
         identity, by_name = host.identity, dict[str, list[Subnet]]()
         home = [each for each in subnets if host.address and host.address in each.network]
@@ -342,14 +342,14 @@ class Kea:
 
 
 def _lifetimes(chain: list[Node], default_s: int = 0) -> list[Rule]:
-    """Return the lease time and its bounds, each of which is inherited separately."""
+    """Return a rule for Kea's valid-lifetime and its minimum and maximum, each inherited separately."""
     lease_s, min_s, max_s = (min(max(0, _inherited(chain, key, int) or 0), INFINITE_S) for key in _LIFETIMES)
     lease_s = lease_s or default_s or min_s or max_s
     return [Rule(TIMES, Times(lease_s, min(lease_s, min_s or lease_s), max(lease_s, max_s)))] if lease_s else []
 
 
 def _implicit_member(name: str) -> Condition:
-    """Return the Kea class membership that needs no test: by vendor class, or by a reservation's client-classes."""
+    """Return the match condition of a Kea class without a test: VENDOR_CLASS_*, or one listed by a reservation."""
     vendor = name.removeprefix(_VENDOR_PREFIX)
     return Atom(Test.EQUALS, VENDOR_CLASS, vendor.encode()) if vendor not in (name, "") else Atom(Test.TAG, name)
 

@@ -1,9 +1,9 @@
-"""The Kea settings that are not imported. Any that is neither read nor listed is reported."""
+"""The Kea settings that the import ignores or reports as unsupported."""
 
 from __future__ import annotations
 
 from ..model import NO_EQUIVALENT, Findings
-from ..notes import Severity
+from ..report import Severity
 from .syntax import Node
 
 # Annotations, logging, storage, sockets and tuning: no effect on the replies to clients.
@@ -19,7 +19,7 @@ NO_EFFECT = frozenset((
     "ncr-protocol", "ncr-format", "ddns-generated-prefix", "generated-prefix",
 ))  # fmt: skip
 
-# Values that ask for what ddhcp does anyway.
+# Values that match ddhcp's built-in behaviour.
 SAME_BEHAVIOUR = {
     "dhcp4o6-port": 0, "early-global-reservations-lookup": False, "ddns-use-conflict-resolution": True,
     "ddns-conflict-resolution-mode": "check-with-dhcid", "ddns-replace-client-name": "never",

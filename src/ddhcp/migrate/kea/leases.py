@@ -10,8 +10,8 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from ..model import PROGRESS_LINES, Findings, ImportFailed, Lease
-from ..notes import Place, Severity
 from ..options import colon_bytes
+from ..report import Place, Severity
 from ..rules import INFINITE_S
 
 # Spreadsheets add quotes and title rows, change the delimiter and reorder columns.

@@ -118,7 +118,7 @@ def orphaned_spaces(rules: list[Rule]) -> list[str]:
 
 
 def close_scope(rules: list[Rule]) -> list[Rule]:
-    """Fill each container option with the sub-options of the same scope, which is all that Kea puts into it."""
+    """Encode sub-options into their encapsulating options. Kea uses only those in the same option-data list."""
     values = {rule.key: rule.value for rule in rules if isinstance(rule.key, Suboption)}
 
     def fill(rule: Rule) -> Rule:

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from ..files import Files, locate
 from ..model import ImportFailed
-from ..notes import Place
+from ..report import Place
 
 MAX_INCLUDE_DEPTH = 10  # as in Kea
 MAX_NESTING = 50
@@ -25,7 +25,7 @@ _Token = tuple[str, Place]
 
 @dataclass(eq=False)
 class Node:
-    """A JSON object of Kea's configuration. A key counts as read once it has been fetched with the type that it has."""
+    """A JSON object of Kea's configuration that tracks unread keys, so that the import can report them."""
 
     place: Place
     values: dict[str, object] = field(default_factory=dict)
@@ -56,7 +56,7 @@ class Node:
         return found
 
     def children(self, key: str) -> list[Node]:
-        """Return nested Kea JSON objects, whose own keys must be read in turn."""
+        """Return the Kea JSON objects under ``key``, and include them in the check for unread keys."""
         found = self.items(key, Node)
         self._children |= dict.fromkeys(found)
         return found

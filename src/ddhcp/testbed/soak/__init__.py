@@ -1,9 +1,8 @@
 """Soak tests: run real daemons under client churn and faults, with shortened timers.
 
-In the mesh, clients join, renew, roam, reboot, release and vanish while nodes restart and faults are injected. Clients
-may wait or lose a lease until a fault has settled. Otherwise the run fails on a lost or changed address, a long wait, a
-block with two owners, a daemon that exits or logs a warning, and growing memory or descriptor counts. A duplicate
-address is always a failure.
+Clients join, renew, roam, reboot, release and disappear while nodes restart and faults are injected. A duplicate
+address, a daemon exit or a resource leak always fails the run. Lost leases, long waits, blocks with two owners and
+logged warnings are tolerated only during a fault and the recovery from it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""python -m ddhcp.testbed.soak [--pair] [--minutes N] [--clients N] [--seed N] [--logs DIRECTORY]"""
+"""The command line of the soak tests: ``python -m ddhcp.testbed.soak``."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ from ..mesh import Mesh
 from ..network import TestbedError
 from ..pair import DdhcpPair
 from . import REALMS
+from .failures import Holders, Verdict
 from .nodes import RESTARTED_REALM, START_PATIENCE_S, Nodes
 from .outages import OutageSequence
 from .real_clients import RealClients
 from .roaming_clients import RoamingClients
-from .verdict import Holders, Verdict
 
 SAMPLE_EVERY_S = 5.0
 MAX_FAILURES = 20
@@ -63,7 +63,7 @@ def soak(minutes: float, clients: int, seed: int, logs: Path | None = None) -> i
 
 
 def soak_pair(minutes: float, clients: int, seed: int, logs: Path | None = None) -> int:
-    """Like :func:`soak`, but run random outages on two servers that share a LAN."""
+    """Run the soak test of a failover pair under random outages; return 0 on success, else 1."""
     kernel.isolate()
     verdict = Verdict()
     with Mesh(2) as mesh, tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:

@@ -22,7 +22,7 @@ FIRST_AFTER_S = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A fault that ``begin`` injects for ``lasts_s`` seconds."""
+    """A kind of soak test fault: its name, its duration and a context manager that injects it."""
 
     name: str
     lasts_s: float
@@ -74,11 +74,11 @@ class FaultInjector:
         )
 
     def is_disturbed(self) -> bool:
-        """Whether an injected fault is under way, or was a moment ago."""
+        """Return whether an injected fault is active or ended less than ``SETTLE_S`` ago."""
         return self._under_way is not None or time.monotonic() < self._settled_at
 
     def watch(self) -> None:
-        """End the injected fault under way, or begin the next one, if it is time to."""
+        """End the active fault or inject the next one, when due."""
         now = time.monotonic()
         if now < self._next_at:
             return
@@ -96,7 +96,7 @@ class FaultInjector:
         self._next_at = now + kind.lasts_s
 
     def close(self) -> None:
-        """End the injected fault under way, if there is one."""
+        """End the active fault, if any."""
         if self._under_way is not None:
             self._under_way.close()
             self._under_way = None

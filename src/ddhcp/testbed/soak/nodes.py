@@ -1,4 +1,4 @@
-"""Monitor the nodes' processes, address blocks, logs and memory."""
+"""Monitor the processes, address blocks, logs and memory of the nodes in a soak test."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from ..mesh import Mesh
 from ..nodes import Node
 from ..waiting import wait_until
 from . import LEASE_S, REALMS
+from .failures import Verdict
 from .fault_injection import FaultInjector
-from .verdict import Verdict
 
 NODE_ARGUMENTS = ("-L", "-t", "2", "-B", "12", "-n", "20", "-b", "4", "-o", f"51:4:0.0.0.{LEASE_S}")
 START_PATIENCE_S = 10.0
-RESTART_EVERY_S = 60.0  # one of the nodes
+RESTART_EVERY_S = 60.0  # applies to RESTARTED_REALM only
 WARM_UP_S = 60.0  # memory samples start after a node's caches have filled
 FEWEST_SAMPLES = 8  # needed per process to judge memory growth
 GROWTH_BYTES = 2 << 20
@@ -136,7 +136,7 @@ class Nodes:
         self._contested = contested
 
     def _stop(self, realm: int) -> None:
-        node = self._mesh.nodes[realm]  # if it was started a moment ago, it does not handle SIGTERM yet
+        node = self._mesh.nodes[realm]  # a daemon that has just started does not handle SIGTERM yet
         wait_until(lambda: node.is_responding() or not node.running, START_PATIENCE_S, f"a response from node {realm}")
         status = node.stop()
         if status != 0:

@@ -1,7 +1,7 @@
-"""Run a random sequence of outages on a pair of servers with real and built-in clients.
+"""Soak test a failover pair with a random sequence of outages.
 
-The run fails if a client loses or changes its address, an address has two clients, a new client is not served, a
-daemon exits or raises, or the pair does not return to full replication after an outage.
+Every client must get an address and keep it. No address may have two clients. No daemon may exit or log an exception.
+After each outage, the pair must return to full replication.
 """
 
 from __future__ import annotations
@@ -14,19 +14,19 @@ from .. import audit, faults, programs
 from ..dhcpclient import DhcpClient
 from ..mesh import GRANTED
 from ..pair import SERVERS, DdhcpPair
-from .verdict import Verdict
+from .failures import Verdict
 
 LEASE_S = 120  # leaves clients 15 s between T2 and expiry
 LEAD_TIME_S = 60
-OUTAGE_S = (5, 20, 20, 40, 150)  # shorter than failure detection, up to longer than a lease
+OUTAGE_S = (5, 20, 20, 40, 150)  # from below the failure detection time to above the lease time
 NEW_CLIENT_TIMEOUT_S = LEAD_TIME_S + 20.0  # the survivor may still be recovering from the previous outage
-RESTART_S = 10.0  # expiries are excused this long after both servers were off
+RESTART_S = 10.0  # tolerate expiries for this long after both servers were off
 MAX_CLIENTS = 60  # about half of the range
 CHURN = 3  # clients replaced during each outage
 
 
 class OutageSequence:
-    """Injects one outage after another into ``pair``. ``count``: how many have completed."""
+    """Injects successive outages into a failover pair. ``count``: the number completed."""
 
     def __init__(self, pair: DdhcpPair, rng: random.Random, verdict: Verdict) -> None:
         self._pair = pair
@@ -39,7 +39,7 @@ class OutageSequence:
         self.count = 0
 
     def run(self, duration_s: float, clients: int) -> None:
-        """Start the pair, inject outages for ``duration_s``, and check the clients' records."""
+        """Start both servers, inject outages for ``duration_s``, and audit the clients' leases."""
         pair, mesh = self._pair, self._pair.lan.mesh
         pair.lease_s, pair.has_sync_cable = LEASE_S, True
         pair.settings = f"failover.lead-time = {LEAD_TIME_S}"
@@ -126,7 +126,7 @@ class OutageSequence:
             self._serve()
 
     def _serve(self) -> None:
-        """Replace a few clients, then let the outage last."""
+        """Replace a few clients with new ones, then run all clients for a random outage duration."""
         for client in self._rng.sample(self._active, min(CHURN, len(self._active))):
             self._active.remove(client)
             if self._rng.random() < 0.5:
@@ -148,7 +148,10 @@ class OutageSequence:
 
 
 def lease_losses(records: Sequence[audit.Record], blackouts: Sequence[float]) -> list[str]:
-    """Describe each time a client lost its address, except by expiry just after a time when no server ran."""
+    """Describe each loss or change of a client's address.
+
+    ``blackouts``: the times when both servers were off. An expiry shortly after one is tolerated.
+    """
     losses, address = [], None
     for record in records:
         if record.reason in GRANTED:

@@ -9,7 +9,7 @@ from .. import programs
 from ..mesh import GRANTED, Mesh
 from ..programs import DHCLIENT, Program
 from . import LEASE_PATIENCE_S, LEASE_S, REALMS
-from .verdict import Holders, Verdict
+from .failures import Holders, Verdict
 
 ROAM_EVERY_S = 15.0
 LOST = ("NAK", "EXPIRE", "FAIL")

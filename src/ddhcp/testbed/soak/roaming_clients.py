@@ -14,17 +14,17 @@ from .. import audit, layout
 from ..dhcpclient import Change, Crowd, DhcpClient
 from ..mesh import GRANTED
 from . import LEASE_PATIENCE_S, REALMS
-from .verdict import Holders, Verdict
+from .failures import Holders, Verdict
 
 PAUSE_MEAN_S = 5.0  # between a client's actions
 
 
 @dataclass(slots=True)
 class RoamingClient:
-    """A roaming client.
+    """The state of a simulated roaming client in the soak test.
 
-    ``realm``: None while it is off. ``next_at``: the time of its next action. ``waiting_since``: since when it has had
-    no address.
+    ``realm``: its client network, or None while powered off. ``next_at``: the time of its next action.
+    ``waiting_since``: when it began to wait for an address.
     """
 
     client: DhcpClient
@@ -35,7 +35,7 @@ class RoamingClient:
 
 
 class RoamingClients:
-    """A population of ``count`` roaming clients."""
+    """Drives ``count`` simulated roaming clients and checks their leases."""
 
     def __init__(self, count: int, rng: random.Random, holders: Holders, verdict: Verdict) -> None:
         self._rng = rng

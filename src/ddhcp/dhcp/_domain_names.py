@@ -87,10 +87,10 @@ def _join(labels: list[bytes]) -> bytes:
 
 @dataclass(slots=True, frozen=True)
 class Fqdn:
-    """A client's option 81 (RFC 4702).
+    """The Client FQDN option (81, RFC 4702).
 
-    ``flags``: S, O, E, N as 1, 2, 4, 8. ``labels``: the name's, raw bytes without control characters; none if the
-    client leaves its name to the server. ``is_complete``: whether the client says that the name is fully qualified.
+    ``flags``: S, O, E, N as 1, 2, 4, 8. ``labels``: the DNS labels as raw bytes without control characters; empty if
+    the server is to choose the name. ``is_complete``: the name is fully qualified.
     """
 
     flags: int

@@ -13,7 +13,7 @@ _MAX_NAME = 60  # characters of a name quoted in an error message
 
 
 class Kind(enum.Enum):
-    """A DHCP option's value type; the text describes its syntax."""
+    """The value type of a DHCP option. Each member's value describes the syntax for error messages."""
 
     ADDRESS = "an IPv4 address"
     ADDRESSES = "a list of IPv4 addresses"
@@ -39,7 +39,7 @@ class Kind(enum.Enum):
 
 @dataclass(slots=True, frozen=True)
 class OptionInfo:
-    """A known DHCP option: ``code``, ``name`` as configured, ``kind`` of value, the ``source`` that defines it."""
+    """A DHCP option definition: code, configuration name, value type and defining RFC (``source``)."""
 
     code: int
     name: str

@@ -1,6 +1,6 @@
-"""What the swarm key costs for each packet: sealing, opening, and the whole way through a node's trust.
+"""Measure the CPU time per packet of peer authentication: signing, verification and replay protection.
 
-Usage: python -m bench.seal [--json]. Processor time of one core, the best of several runs.
+Usage: python -m bench.authentication [--json]. Each value is the best of several runs.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ PACKETS = 5000
 
 
 def packets() -> dict[str, bytes]:
-    """Messages by name: the smallest and the largest that are common."""
+    """Return typical peer messages by name, from the smallest to the largest."""
     codec = SwarmCodec(b"12345678", 0x0A000000, 16, 32)
     return {
         "LEASEACK": codec.lease_message(LEASEACK, bytes(4), 1, 300, bytes(16)),
@@ -30,7 +30,7 @@ def packets() -> dict[str, bytes]:
 
 
 def microseconds(run: Callable[[], None], packet_count: int) -> float:
-    """Processor time for each packet."""
+    """Return the CPU microseconds per packet of the fastest of several runs."""
     best = float("inf")
     for _ in range(RUNS):
         started = time.process_time_ns()
@@ -40,7 +40,7 @@ def microseconds(run: Callable[[], None], packet_count: int) -> float:
 
 
 def trust_between(ring: KeyRing) -> tuple[Authenticator, Authenticator]:
-    """Two nodes' trust that have proved themselves to each other."""
+    """Return two peer authenticators that have completed their challenge and response."""
     ends: dict[bytes, Authenticator] = {}
     on_the_way: list[tuple[bytes, bytes, bytes]] = []
     codec = SwarmCodec(b"12345678", 0x0A000000, 16, 32)
@@ -66,7 +66,7 @@ def trust_between(ring: KeyRing) -> tuple[Authenticator, Authenticator]:
 
 
 def measure() -> list[dict[str, float | int | str]]:
-    """One row for each message."""
+    """Return the signing and verification times for each sample peer message."""
     key = Key.derive(b"a key for the benchmark")
     ring = KeyRing(key, (key,))
     rows: list[dict[str, float | int | str]] = []
@@ -101,8 +101,8 @@ def measure() -> list[dict[str, float | int | str]]:
 
 
 def main() -> None:
-    """Print the table."""
-    parser = argparse.ArgumentParser(prog="python -m bench.seal", description=__doc__)
+    """Run the benchmark and print a table or JSON."""
+    parser = argparse.ArgumentParser(prog="python -m bench.authentication", description=__doc__)
     parser.add_argument("--json", action="store_true", help="print JSON")
     rows = measure()
     if parser.parse_args().json:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 
 from . import constants as c
+from ._domain_names import FQDN_ENCODED, decode_fqdn, decode_names
 from ._message import Message
-from ._names import FQDN_ENCODED, decode_fqdn, decode_names
-from ._nested import suboptions, vendor_identifying
+from ._option_definitions import Kind, kind_of, option_name
+from ._option_encoding import encode_option, encode_suboptions, encode_vendor
 from ._routes import decode_routes
-from ._table import Kind, kind_of, option_name
-from ._values import encode_option, encode_suboptions, encode_vendor
+from ._suboptions import suboptions, vendor_identifying
 
 _ADDRESS_SIZE = 4
 
@@ -136,7 +136,7 @@ def _format_hex(data: bytes) -> str:
 
 
 def _format_tagged(tagged: Mapping[int, bytes], encode: Callable[[object], bytes], data: bytes) -> str:
-    """Format sub-options or vendor entries with their numbers, provided that they account for all of ``data``."""
+    """Format sub-options or vendor entries as ``number=hex``. Raises ValueError if that would lose part of ``data``."""
     text = ", ".join(f"{tag}={value.hex()}" for tag, value in tagged.items())
     if encode(text) != data:
         raise ValueError

@@ -1,4 +1,4 @@
-"""Select the subnets and reservations that ddhcp can serve, and report the rest."""
+"""Validate imported subnets, pools and reservations. Drop and report those that ddhcp cannot serve."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from ..core.pool import MAX_PREFIX_LEN, MIN_PREFIX_LEN, is_host_address
 from ..settings.dhcp import MAX_RESERVATIONS, MAX_SUBNETS
 from .conditions import NEVER, UNSUPPORTED, all_of, any_of, assume, atoms
 from .model import Findings, Host, ImportFailed, Range, Subnet, SubnetIndex
-from .notes import Severity, printable
+from .report import Severity, printable
 
-_NOTES_IN_REFUSAL = 5  # the cause is usually among them
+_NOTES_IN_REFUSAL = 5  # notes quoted if no subnet is left; they usually show why
 _IDENTIFIERS = ("macs", "client_ids", "duids", "called", "circuit_ids", "remote_ids")
 # The default of the other servers, and that of ddhcp.
 _SWITCH_DEFAULTS = {
@@ -116,7 +116,7 @@ def select_hosts(findings: Findings, subnets: list[Subnet], within: IPv4Network 
 
 
 def _claim_identifiers(host: Host, link: str, claimed: set[tuple[str, object, str]], findings: Findings) -> None:
-    """Remove a host's identifiers that are invalid, or belong to another host on the link ("": on every link)."""
+    """Remove and report a reservation's invalid or duplicate client identifiers. A ``link`` of "" means all links."""
     if host.identity == NEVER:
         findings.note(
             host.place, host.address or "", "the host has no identifier that ddhcp can match", Severity.SERVICE
@@ -151,7 +151,7 @@ def _merge_by_address(hosts: list[Host], findings: Findings) -> list[Host]:
 
 
 def select_switches(findings: Findings, subnets: list[Subnet]) -> dict[str, bool]:
-    """Return the [dhcp] switches that differ from ddhcp's defaults; where subnets disagree, the majority wins."""
+    """Return the imported Boolean [dhcp] settings that differ from ddhcp's defaults, by majority of the subnets."""
     found = {}
     for key, (theirs, ours) in _SWITCH_DEFAULTS.items():
         value = Counter(subnet.switches.get(key, theirs) for subnet in subnets).most_common(1)[0][0]

@@ -17,13 +17,17 @@ from ..store.database import SqliteStore
 from .model import Lease
 from .rules import INFINITE_S
 
-CLAIM_MARGIN_S = 5.0  # by which the claim on a block outlasts its leases
+CLAIM_MARGIN_S = 5.0  # the claim on a block outlasts its leases by this time
 _CHADDR_BYTES = 16
 
 
 @dataclass
 class Result:
-    """Counts of imported leases: active, expired, skipped for a lease in the store, and outside all subnets."""
+    """Lease import counts.
+
+    ``running``: active leases. ``remembered``: expired or declined ones. ``kept``: skipped because the store has a
+    longer lease for another client. ``elsewhere``: skipped because they are outside all subnets.
+    """
 
     running: int = 0
     remembered: int = 0
@@ -84,7 +88,7 @@ def _claim_expiries(rows: list[StoredLease], config: NodeConfig) -> dict[int, fl
 
 
 def _give_to_owner(path: Path) -> None:
-    """Give the lease store to the owner of its directory, as the daemon may run as that user."""
+    """Change the owner of the lease store's files to that of their directory, as the daemon may run as that user."""
     owner = path.parent.stat()
     for each in path.parent.glob(f"{path.name}*"):
         if os.geteuid() == 0:

@@ -1,11 +1,11 @@
-"""Record failures, and track which client holds which address."""
+"""Record soak test failures, and detect duplicate addresses and lost leases."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable
 
-_EXPIRY_TOLERANCE_S = 1.0  # clients round
+_EXPIRY_TOLERANCE_S = 1.0  # clients round to whole seconds
 
 
 class Verdict:
@@ -18,7 +18,7 @@ class Verdict:
         self.excused = 0
 
     def fail_if_calm(self, text: str) -> None:
-        """Record a soak test failure unless an active fault excuses it."""
+        """Record a soak test failure, except during an injected fault or the recovery from it."""
         if self.is_disturbed():
             self.excused += 1
         else:
@@ -32,7 +32,7 @@ class Verdict:
 
 
 class Holders:
-    """The leases that the clients believe they hold."""
+    """Tracks the leases acknowledged to soak test clients, and reports duplicate or lost addresses."""
 
     def __init__(self, verdict: Verdict) -> None:
         self._verdict = verdict

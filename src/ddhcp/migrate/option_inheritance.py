@@ -1,4 +1,4 @@
-"""Distribute imported options and times over ddhcp's layers: global, subnet, classes in order, reservation."""
+"""Assign imported options and lease times to ddhcp's inheritance levels: global, subnet, class and reservation."""
 
 from __future__ import annotations
 
@@ -9,9 +9,7 @@ from typing import Any
 
 from ..dhcp import default_gateway
 from .conditions import ALWAYS, KNOWN, MAC, NEVER, Atom, Condition, Test, all_of, any_of, constant, negate, substitute
-from .evaluation import derived_options, evaluate, resolve, specialise
 from .model import Findings, Host, Subnet
-from .notes import Severity
 from .options import (
     BROADCAST_ADDRESS,
     DNS_SERVERS,
@@ -22,8 +20,10 @@ from .options import (
     ROUTES,
     SUBNET_MASK,
 )  # fmt: skip
+from .report import Severity
+from .rule_evaluation import derived_options, evaluate, resolve, specialise
 from .rules import DENY, DNS_DOMAIN, UNSET, Decisions, Incomplete, Key, Parameters, when_true
-from .selection import is_name
+from .validation import is_name
 
 Profile = dict[Key, Any]
 # ddhcp adapts the global value of these options to each subnet.
@@ -32,7 +32,7 @@ _PER_SUBNET = (SUBNET_MASK, BROADCAST_ADDRESS, ROUTERS, ROUTES, MICROSOFT_ROUTES
 
 @dataclass
 class Layer:
-    """A class's settings for the clients that meet a condition in some subnets."""
+    """The match condition, subnets, options and lease times of a generated client class."""
 
     condition: Condition
     subnets: list[Subnet]
@@ -42,12 +42,15 @@ class Layer:
 @dataclass
 class _HostResult:
     profile: Profile
-    tag: str  # of the classes that hold its conditional settings
-    denials: set[Condition]  # in its subnets
+    tag: str  # selects the classes that hold the host's conditional settings
+    denials: set[Condition]  # the conditions under which the host's subnets deny it service
 
 
 class Layers:
-    """The settings with which ddhcp answers as the imported DHCP server did. Construction raises ValueError."""
+    """Imported options and lease times, split into global, subnet, class and reservation settings.
+
+    The constructor raises ValueError if the match conditions are too complex.
+    """
 
     def __init__(self, findings: Findings, subnets: list[Subnet], hosts: dict[Host, list[Subnet]]) -> None:
         self._findings = findings
@@ -100,7 +103,7 @@ class Layers:
             note(place, subnet.network, cause, Severity.OPERATION)
 
     def _add_classes(self, conditional: dict[Subnet, Parameters], guard: Condition) -> None:
-        """Append client classes for lists of conditional values. Subnets with the same list share them."""
+        """Generate client classes for options that depend on the request. Subnets with equal values share a class."""
         sharing: dict[tuple[Key, Decisions], list[Subnet]] = {}
         for subnet, parameters in conditional.items():
             for item in parameters.items():
@@ -141,7 +144,7 @@ class Layers:
         return result.profile | ({DENY: True} if denials == {ALWAYS} else {})
 
     def _evaluate_host(self, host: Host, subnets: list[Subnet]) -> _HostResult:
-        """Find the settings that a reserved host gets beyond what subnets and classes give it."""
+        """Compute the settings in which a reservation differs from its subnets and classes."""
         result = _HostResult({}, f"hosts {len(self._results) + 1}", set())
         own = {subnet: evaluate(self._findings, subnet, host) for subnet in subnets}
         differences: dict[Subnet, Parameters] = {subnet: {} for subnet in subnets}
@@ -161,7 +164,7 @@ class Layers:
         return result
 
     def _hoist(self) -> Profile:
-        """Move the most common value of each setting that all subnets have to the global level."""
+        """Move options and lease times that most subnets share to the global level, and return the global settings."""
         profiles, everyone = list(self.subnets.values()), Profile()
         local = set(_PER_SUBNET)
         if all(
@@ -183,7 +186,7 @@ def _is_on_link(routers: bytes | None, subnet: Subnet) -> bool:
 
 
 def _extract_hostname(host: Host) -> None:
-    """Turn a host's own option host-name into its name."""
+    """Convert a reservation's host-name option (12) to its ``hostname`` setting."""
     named = [rule for scope in host.scopes[-1:] for rule in scope if rule.key == HOST_NAME]
     if (
         named

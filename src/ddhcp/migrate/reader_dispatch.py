@@ -10,15 +10,15 @@ from .dnsmasq import odhcpd_leases, pihole
 from .dnsmasq.config import Dnsmasq
 from .dnsmasq.openwrt import OpenWrt
 from .files import Files, in_directory
-from .formats import Format, detect
+from .format_detection import Format, detect
+from .host_network import Machine
 from .isc import leases as isc_leases
 from .isc.config import LEASE_FILE as ISC_LEASE_FILE
 from .isc.config import Isc, interfaces_of
 from .kea import leases as kea_leases
 from .kea.config import Kea
-from .machine import Machine
 from .model import Findings, ImportFailed
-from .notes import Place, Severity
+from .report import Place, Severity
 
 _SERVERS = {
     Format.KEA: "Kea", Format.ISC: "ISC dhcpd", Format.DNSMASQ: "dnsmasq", Format.OPENWRT: "OpenWrt",
@@ -29,7 +29,7 @@ _ISC_CONFIG, _ISC_DEFAULTS = Path("/etc/dhcp/dhcpd.conf"), Path("/etc/default/is
 
 
 def read_all(paths: Sequence[Path], findings: Findings, machine: Machine, now: float) -> bool:
-    """Read files and directories; return whether they hold a configuration. Raises :class:`ImportFailed`."""
+    """Read all input files into ``model``; return whether any was a configuration. Raises :class:`ImportFailed`."""
     readers = _Readers(findings, machine, now)
     for given in paths:
         files = _files_of(given)

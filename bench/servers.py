@@ -1,4 +1,4 @@
-"""The servers under test: how each is started with a fresh lease store, and why it cannot be."""
+"""Detect, configure and start the DHCP servers under test."""
 
 from __future__ import annotations
 
@@ -29,16 +29,16 @@ CLASSIC_VARIABLE = "CLASSIC_DDHCPD"
 _COMPILED = Path(__file__).parent.parent / "build" / "compiled"
 _KIND = "core compiled by mypyc" if any(_COMPILED.glob("ddhcp__mypyc*.so")) else "pure Python"
 _CLASSIC_MOST_SPARES = 255
-_CLASSIC_CLIENTS = 150  # it takes no more at once than it has spares, the unloaded ones and the probe included
-_SLOW_CLIENTS = 500  # where each acknowledgement waits for a sync of its own, and may take 20 ms
-_SLOWEST_CLIENTS = 200  # where each writes the whole lease file
+_CLASSIC_CLIENTS = 150  # ddhcpd's spare leases must also cover the unloaded clients and the probe
+_SLOW_CLIENTS = 500  # for servers that sync each ACK separately, which may take 20 ms
+_SLOWEST_CLIENTS = 200  # for servers that rewrite the lease file for each ACK
 _SYSTEM_PYTHON = "/usr/bin/python3"
 _OTHER_PLACES = (Path("/usr/sbin"), Path("/usr/local/sbin"))  # not in every user's PATH
 
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """How to run a server in the foreground: its command line and what to add to the environment."""
+    """The command line and additional environment that run a server in the foreground."""
 
     command: list[str]
     environment: dict[str, str] = field(default_factory=dict)
@@ -46,14 +46,12 @@ class Start:
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """One server.
+    """A DHCP server to benchmark.
 
-    ``missing``: why it cannot be measured, empty if it can. ``start``: given an empty directory and how many spare
-    leases to keep (for those that know such a thing), writes the configuration and returns the command. ``version``:
-    its command that prints one. ``most_clients``: it gets no more. ``most_rounds``: each of them renews no more often.
-    ``broadcast``: clients ask for broadcast answers. ``control_socket``: in that directory, where a node of a swarm
-    tells of its blocks. ``once``: one run of it is enough. ``has_avalanche``: it is measured how it bears many clients
-    at once.
+    ``missing`` returns why it is unavailable, or "". ``start`` takes an empty directory and the number of spare leases,
+    writes the configuration and returns the command. ``version``: the command that prints the version. ``broadcast``:
+    clients set the broadcast flag. ``control_socket``: the socket's name in the directory. ``once``: measure only one
+    run. ``has_avalanche``: include the server in the burst test.
     """
 
     name: str
@@ -70,7 +68,7 @@ class Peer:
 
 
 def all_peers() -> list[Peer]:
-    """Ours first, then its peers, at last what the load generator itself can do."""
+    """Return the servers to benchmark: ddhcp first, and last the responder that measures the load generator."""
     kea = _needs("kea-dhcp4", "kea-dhcp4-server")
     return [
         Peer(
@@ -140,12 +138,12 @@ def all_peers() -> list[Peer]:
 
 
 def program(name: str) -> str | None:
-    """Where a program is."""
+    """Return the path of an executable, searching the sbin directories too, or None."""
     return shutil.which(name) or next((str(d / name) for d in _OTHER_PLACES if os.access(d / name, os.X_OK)), None)
 
 
 def version(peer: Peer) -> str:
-    """The first line that the program prints about its version, empty if there is no such command."""
+    """Return the first line of a server's version output, or "" if it has no version command."""
     if not peer.version:
         return ""
     command = [program(peer.version[0]) or peer.version[0], *peer.version[1:]]
@@ -171,7 +169,7 @@ def _pure_missing() -> str:
 
 
 def compiled_environment() -> dict[str, str]:
-    """What to add to the environment to run the compiled package; nothing if it was not built (`make compiled`)."""
+    """Return the environment variables that select the mypyc build; empty unless `make compiled` has run."""
     if not any(_COMPILED.glob("ddhcp__mypyc*.so")):
         return {}
     return {"PYTHONPATH": os.pathsep.join((str(_COMPILED), sysconfig.get_path("purelib")))}
@@ -179,8 +177,10 @@ def compiled_environment() -> dict[str, str]:
 
 @functools.cache
 def daemon_python() -> str:
-    """The interpreter of the daemons that are measured: the system's, as with a package of ours, if it is of the same
-    version as this one; else this one. The same version may have been built to run by a third faster or slower."""
+    """Return the interpreter for benchmarked daemons: the system's if it has the running version, else this one.
+
+    Packages use the system's interpreter, and builds of one version can differ in speed by a third.
+    """
     ask = "import sqlite3, sys; print(sys.implementation.cache_tag)"
     try:
         answer = subprocess.run([_SYSTEM_PYTHON, "-c", ask], capture_output=True, text=True, check=False).stdout
@@ -190,7 +190,7 @@ def daemon_python() -> str:
 
 
 def daemon_command() -> list[str]:
-    """The daemon, in the foreground; its options follow."""
+    """Return the command that runs ddhcp in the foreground."""
     return [daemon_python(), "-m", "ddhcp.daemon.main", "-D"]
 
 
@@ -212,7 +212,7 @@ def _node_options(directory: Path, spares: int) -> list[str]:
 
 
 def classic_program() -> str | None:
-    """Where the classic daemon is, if there is one."""
+    """Return the path of the C daemon ddhcpd, or None if it is not installed."""
     return os.environ.get(CLASSIC_VARIABLE) or program("ddhcpd")
 
 

@@ -22,8 +22,7 @@ _NEVER_MIND = (errno.EAGAIN, errno.EINTR, errno.ENOBUFS)
 
 
 def _udp_to(port: int) -> bytes:
-    """A socket filter that passes IPv4 UDP to ``port`` alone, so that nothing else wakes the reader. Steps of
-    code, jump if true, jump if false, constant."""
+    """Return a classic BPF program that accepts only IPv4 UDP packets to ``port``."""
     steps = (
         (0x28, 0, 0, 12),  # EtherType
         (0x15, 0, 6, _ETH_P_IP),
@@ -39,12 +38,10 @@ def _udp_to(port: int) -> bytes:
 
 
 class BatchLink:
-    """Receives UDP to ``port`` on ``interface`` into ``incoming``, message i at ``starts[i]``, and sends frames out of
-    ``outgoing``, where frame n is ``frame_size`` bytes from n × ``slot_size``. Without ``outgoing``, frame n is sent
-    from where message n came to.
+    """A packet socket for batches of UDP frames. Raises :class:`OSError` without CAP_NET_RAW or the interface.
 
-    ``outgoing`` may change between calls but must keep its size while the link lives. Raises :class:`OSError` without
-    CAP_NET_RAW or such an interface.
+    Frames to ``port`` are received into ``incoming``, at the offsets ``starts``. Frame n is sent from offset n ×
+    ``slot_size`` of ``outgoing``, which defaults to ``incoming`` and must not be resized.
     """
 
     def __init__(
@@ -61,7 +58,7 @@ class BatchLink:
         self._socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, head)
         for option, forced in ((socket.SO_RCVBUF, _SO_RCVBUFFORCE), (socket.SO_SNDBUF, _SO_SNDBUFFORCE)):
             self._socket.setsockopt(socket.SOL_SOCKET, option, SOCKET_BUFFER)
-            with contextlib.suppress(PermissionError):  # in a user namespace the system's limit stands
+            with contextlib.suppress(PermissionError):  # a user namespace cannot exceed the system limit
                 self._socket.setsockopt(socket.SOL_SOCKET, forced, SOCKET_BUFFER)
         self._socket.bind((interface, _ETH_P_IP))
         self._descriptor = self._socket.fileno()
@@ -92,7 +89,7 @@ class BatchLink:
         self._socket.close()
 
     def fileno(self) -> int:
-        """The descriptor to poll."""
+        """Return the socket's file descriptor."""
         return self._descriptor
 
     def send(self, numbers: Sequence[int]) -> None:
@@ -117,15 +114,17 @@ class BatchLink:
                     raise
 
     def receive(self, wait_s: float) -> int:
-        """How many messages came, at most ``BATCH``; waits up to ``wait_s`` for the first. They stand in
-        ``incoming`` until the next call. Raises :class:`OSError`."""
+        """Receive up to ``BATCH`` frames into ``incoming``, and return their number. Raises :class:`OSError`.
+
+        Waits up to ``wait_s`` for the first frame. The next call overwrites the buffer.
+        """
         count = self._receive_now()
         if count == 0 and wait_s > 0 and self._poll.poll(wait_s * 1000):
             count = self._receive_now()
         return count
 
     def length(self, index: int) -> int:
-        """The bytes of message ``index``."""
+        """Return the length of a received frame in bytes."""
         length: int = self._receive_messages[index].length
         return length
 

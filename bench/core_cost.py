@@ -1,5 +1,4 @@
-"""One node by itself, without sockets and disk: what handling a packet costs in pools of any size, with few and many
-peers, and what a lease costs in memory. Prints one JSON object."""
+"""Measure the core's CPU time per exchange and memory per lease, without I/O, and print them as JSON."""
 
 from __future__ import annotations
 
@@ -25,13 +24,13 @@ from ddhcp.swarm import SwarmCodec
 
 LEASE_TIME_S = 3600
 ARRIVAL_S = 0.001  # from one new client to the next
-NOTED_S = 10.0  # after which a node has written down whose blocks it heard of
-CLIENTS = 40  # of a round: with as many spares, and as many more as are expected to come, they fit into half of a /24
-RENEWALS = 5  # of each client
+NOTED_S = 10.0  # time for the node to persist its peers' claims
+CLIENTS = 40  # per round; with spare leases and predicted demand they fit into half of a /24
+RENEWALS = 5  # per client
 UNDISTURBED = 0.25
 _MAC = b"\x02\0\0\0\0\x01"
 _ADDRESS = b"\xfe\x80" + bytes(13)
-_PAYLOAD_AT = 42  # in a frame
+_PAYLOAD_AT = 42  # offset in an Ethernet frame
 _YIADDR = slice(16, 20)
 _START = 1000.0
 _BROADCAST = 0xFFFFFFFF
@@ -42,8 +41,10 @@ Remembered = tuple[tuple[StoredBlock, ...], tuple[StoredLease, ...]]
 
 
 class Subject:
-    """A node that serves one link and has heard ``peers`` others, which own blocks in the upper half of the pool. It
-    wants ``spares`` addresses, and has claimed no block yet."""
+    """A node core in virtual time whose event handling is timed.
+
+    Its ``peers`` own blocks in the upper half of the pool. :meth:`settle` makes it claim ``spares`` addresses.
+    """
 
     def __init__(self, pool: Pool, peers: int, spares: int, remembered: Remembered = ((), ())) -> None:
         self.pool = pool
@@ -66,8 +67,7 @@ class Subject:
         self.elapse(NOTED_S)
 
     def settle(self, free: int) -> int:
-        """Let time pass until ``free`` addresses are ready; returns the nanoseconds on the processor that it takes.
-        Raises RuntimeError if they never are."""
+        """Run timers until the node has ``free`` free addresses; return the CPU nanoseconds. Raises RuntimeError."""
         taken, _ = self._handle(e.Reconfigure(self._wanting))
         for _ in range(10_000):
             if self.node.statistics()["ddhcp.leases.free"] >= free:
@@ -80,7 +80,7 @@ class Subject:
         raise RuntimeError("the node claims no blocks")
 
     def _handle(self, event: e.Event) -> tuple[int, list[Effect]]:
-        """The nanoseconds on the processor that an event takes, and what it leads to. No address is in use."""
+        """Handle an event, and return the CPU nanoseconds and the effects. ARP probes find no conflict."""
         began = time.thread_time_ns()
         effects = self.node.handle(event, self.now)
         taken = time.thread_time_ns() - began
@@ -90,7 +90,7 @@ class Subject:
         return taken, effects
 
     def elapse(self, seconds: float) -> int:
-        """Let time pass, and the node do what falls due; returns the nanoseconds on the processor that it takes."""
+        """Advance virtual time and run the due timers; return the CPU nanoseconds."""
         self.now += seconds
         taken = 0
         while (at := self.node.deadline()) is not None and at <= self.now:
@@ -98,14 +98,13 @@ class Subject:
         return taken
 
     def timed(self, payload: bytes, destination: int = _BROADCAST) -> tuple[int, bytes]:
-        """Nanoseconds on the processor for one datagram, and the reply."""
+        """Handle one DHCP request, and return the CPU nanoseconds and the reply."""
         taken, effects = self._handle(e.DhcpReceived("client0", payload, 0, destination))
         return taken, next(effect.payload for effect in effects if isinstance(effect, SendDhcp))
 
 
 class Costs:
-    """What clients of a node cost in one pool, among so many peers: each round is another node with ``clients`` new
-    clients, which then renew."""
+    """Samples the core's CPU time per new lease and renewal, for one pool size and number of peers."""
 
     def __init__(self, pool: Pool, peers: int, clients: int) -> None:
         self.pool, self.peers, self.clients = pool, peers, clients
@@ -115,13 +114,13 @@ class Costs:
         self._means: list[float] = []
 
     def measure(self) -> None:
-        """One round."""
+        """Run one benchmark round: start a new node, bind all clients and renew their leases."""
         clients = self.clients
         subject, frames = Subject(self.pool, self.peers, clients + 2), ClientFrames(clients + 1)
         gc.collect()
         taken: list[int] = []
         besides = claims = subject.settle(clients + 2)
-        subject.timed(_payload(frames, clients))  # so that what is looked at every few seconds has been
+        subject.timed(_payload(frames, clients))  # warm up, so that periodic checks are not timed
         for client in range(clients):
             offered, reply = subject.timed(_payload(frames, client))
             address = int.from_bytes(reply[_YIADDR], "big")
@@ -141,13 +140,10 @@ class Costs:
         self._means.append((sum(taken) + besides) / clients)
 
     def found(self) -> dict[str, float]:
-        """Microseconds for DISCOVER and REQUEST of a new client, and for a renewal: the median of a round, and the 99th
-        percentile of all.
+        """Return the CPU microseconds per new lease and per renewal, as median and 99th percentile.
 
-        ``new_mean_us``: all that a node does from when it claims its first block until its clients are bound, for one
-        of them: finding, claiming and announcing blocks included, but not what it looks at every few seconds whoever
-        comes. ``claim_us``: what claiming the first blocks, for all
-        the clients, has of that. Of the rounds the lower quartile is given: the others the machine disturbed more.
+        ``new_mean_us`` includes claiming and announcing blocks. ``claim_us``: the total for the initial claims. Except
+        for the 99th percentiles, each value is the lower quartile of the rounds, to filter out machine noise.
         """
         return {
             "new_us": _us(list(map(statistics.median, self._new)), UNDISTURBED),
@@ -160,8 +156,10 @@ class Costs:
 
 
 def compare(networks: Sequence[str], block_bits: Sequence[int], peers: Sequence[int], rounds: int) -> list[Found]:
-    """The costs in every pool, with blocks of each size, among so many peers. One round of each is measured after the
-    other: what else the machine does, and how fast it runs, changes within seconds and is then not one case's cost."""
+    """Measure the core's CPU time for each combination of network, block size and number of peers.
+
+    Rounds are interleaved, so that changing machine load affects all cases alike.
+    """
     cases = [
         (network, Costs(pool_of(network, bits), count, CLIENTS))
         for bits in block_bits
@@ -184,7 +182,7 @@ def pool_of(network: str, block_bits: int) -> Pool:
 
 
 def memory(pool: Pool, leases: int) -> dict[str, float]:
-    """Bytes for each of ``leases`` leases that a node remembers."""
+    """Measure the memory per lease of a node that restores ``leases`` leases."""
     tracemalloc.start()
     before, _ = tracemalloc.get_traced_memory()
     subject = Subject(pool, 0, 0, stored(pool, leases, _START))
@@ -196,7 +194,7 @@ def memory(pool: Pool, leases: int) -> dict[str, float]:
 
 
 def stored(pool: Pool, leases: int, now: float) -> Remembered:
-    """What the store of a node with ``leases`` leases holds."""
+    """Generate the stored block and lease records of a node with ``leases`` active leases."""
     ends = now + LEASE_TIME_S
     rows = []
     for number in range(leases):
@@ -217,7 +215,7 @@ def _us(taken_ns: Sequence[float], share: float) -> float:
 
 
 def main() -> int:
-    """Run the command line."""
+    """Run the benchmark and return the exit status."""
     parser = argparse.ArgumentParser(prog="node", description=__doc__)
     parser.add_argument("--network", nargs="+", default=["10.0.0.0/16"], metavar="PREFIX/LEN")
     parser.add_argument("--block-bits", type=int, nargs="+", default=[5], metavar="BITS")

@@ -1,4 +1,4 @@
-"""The import report: what was not carried over, grouped by cause and ordered by severity."""
+"""Format the import report: dropped or changed statements, grouped by cause and ordered by severity."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ EXAMPLES = 3  # statements quoted per cause
 
 @dataclass(frozen=True)
 class Place:
-    """A line of a file, counted from 1; 0 for the whole file."""
+    """A location in an imported file. ``line`` counts from 1; 0 means the whole file."""
 
     file: str
     line: int = 0
@@ -24,7 +24,7 @@ class Place:
 
 
 class Severity(enum.Enum):
-    """How much a difference from the imported server matters, worst first. The value is its heading in the report."""
+    """The severity of an entry in the import report, worst first. The value is the section heading."""
 
     SERVICE = "Changes who is served, or with which address"
     OPTIONS = "Changes the options that clients receive"
@@ -33,7 +33,7 @@ class Severity(enum.Enum):
 
 @dataclass(frozen=True)
 class Note:
-    """One difference from the DHCP server being imported. Notes with the same ``cause`` are shown together."""
+    """An entry in the import report: a dropped or changed statement, with its location and the reason."""
 
     place: Place
     statement: str
@@ -42,7 +42,7 @@ class Note:
 
     @property
     def text(self) -> str:
-        """The statement that was not imported as is, and the cause, on one line."""
+        """The report entry as one line: "statement: cause"."""
         return f"{self.statement}: {self.cause}" if self.statement else self.cause
 
 

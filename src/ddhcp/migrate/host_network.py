@@ -1,4 +1,4 @@
-"""The interfaces and resolver of the imported DHCP server's machine, which its configuration takes for granted."""
+"""Look up the interfaces, addresses and DNS names that an imported configuration depends on."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ _LONGEST_NETWORK = 30  # a longer prefix is a host address
 
 
 class Machine:
-    """Interface addresses: those of this machine, overridden by those that the user or the files give."""
+    """The interface addresses and DNS resolver of the imported DHCP server's host.
+
+    Addresses from ``--address`` or the imported files override those of the local machine.
+    """
 
     def __init__(
         self,
@@ -47,7 +50,10 @@ class Machine:
         return next((each.ip for _, each in self._all if each.ip in network), None)
 
     def missing_roles(self, address: IPv4Address) -> Set[int]:
-        """Return the options (routers, DNS servers) for services that this machine does not provide at an address."""
+        """Return the codes of the options (routers, DNS servers) that must not point to this local address.
+
+        The host does not forward packets, or runs no DNS server there.
+        """
         return self._missing_roles.get(address, frozenset())
 
     def interface_in(self, network: IPv4Network) -> str:

@@ -44,7 +44,7 @@ _SIGNS = (
     ),
     (Format.DNSMASQ, re.compile(r"^\s*(--)?[a-z][a-z0-9-]*\s*(=.*|\#.*)?$", _LINES)),
 )
-_ANSWER = re.compile(r"\[\s*\{")  # of Kea's control agent
+_ANSWER = re.compile(r"\[\s*\{")  # a response of Kea's control agent
 _SETUP_VARIABLES = re.compile(r"^(PIHOLE_INTERFACE|DHCP_START|DHCP_ACTIVE)=", _LINES)
 
 

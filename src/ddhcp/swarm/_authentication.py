@@ -18,14 +18,14 @@ from . import constants as c
 from ._errors import DecodeError
 from ._extensions import VERSION
 
-MIN_KEY_BYTES = 16  # of key material: 128 bits, if they were drawn at random
+MIN_KEY_BYTES = 16  # 128 bits, if the key material is random
 NONCE_SIZE = 16
 _SECRET_SIZE = 32
 _TAG_SIZE = 16
 _ID_SIZE = 4
-_COMMAND_AT = 14  # of command and count in the header
+_COMMAND_AT = 14  # offset in the header
 _COUNT_AT = 15
-_SEAL: Final = struct.Struct("!BB4s8sQ16s")  # version, lower half of the stamp, key id, epoch, number, tag
+_SEAL: Final = struct.Struct("!BB4s8sQ16s")  # version, timestamp (low byte), key ID, epoch, sequence number, tag
 _TAG_AT = c.HEADER_SIZE + _SEAL.size - _TAG_SIZE
 _INSIDE_AT = c.HEADER_SIZE + _SEAL.size
 SEAL_OVERHEAD = _SEAL.size + 2
@@ -34,7 +34,7 @@ MAX_STAMP = 0xFFFF
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """A swarm's shared secret, and the ``key_id`` by which messages refer to it."""
+    """A shared secret for peer authentication, and the ``key_id`` by which messages refer to it."""
 
     secret: bytes = field(repr=False)
     key_id: bytes
@@ -68,7 +68,10 @@ class KeyRing:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class Opened:
-    """An authenticated, unwrapped peer datagram, with its sender's run id, sequence number and timestamp (or 0)."""
+    """A peer datagram whose authentication tag has been verified and removed.
+
+    ``epoch`` changes when the sender restarts. ``number``: the sequence number. ``stamp``: the timestamp, or 0.
+    """
 
     data: bytes
     epoch: bytes

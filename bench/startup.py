@@ -1,5 +1,4 @@
-"""How long the daemon takes from its start until it serves, and what memory it then has: with an empty store, and with
-one that holds many leases."""
+"""Measure the daemon's startup time and memory with an empty or a full lease store."""
 
 from __future__ import annotations
 
@@ -10,10 +9,10 @@ from collections.abc import Mapping
 from ipaddress import IPv4Network
 from pathlib import Path
 
+from bench.core_cost import stored
 from bench.loadgen import process_cpu_s, resident_mb
 from bench.network import inside, realms
-from bench.node import stored
-from bench.peers import daemon_command
+from bench.servers import daemon_command
 from ddhcp.clock import boot_time
 from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
@@ -28,7 +27,7 @@ _CHUNK = 10_000
 
 
 def fill(path: Path, network: IPv4Network, block_bits: int, leases: int) -> None:
-    """Write a store with so many running leases."""
+    """Create a lease store with ``leases`` active leases."""
     pool = Pool(int(network.network_address), network.prefixlen, 1 << block_bits)
     blocks, rows = stored(pool, leases, boot_time())
     store = SqliteStore(path)
@@ -42,8 +41,7 @@ def fill(path: Path, network: IPv4Network, block_bits: int, leases: int) -> None
 def measure(
     directory: Path, network: IPv4Network, block_bits: int, leases: int, environment: Mapping[str, str]
 ) -> dict[str, float]:
-    """Seconds, and seconds on the processor, until the daemon serves with ``leases`` leases in its store; its memory in
-    MB. Raises RuntimeError."""
+    """Return the daemon's startup time, CPU time and memory with ``leases`` stored leases. Raises RuntimeError."""
     store, control = directory / f"start-{leases}.sqlite", directory / f"start-{leases}.ctl"
     if leases:
         fill(store, network, block_bits, leases)
@@ -74,7 +72,7 @@ def measure(
 
 
 def _serves(control: Path, leases: int) -> bool:
-    """Whether the daemon answers and has taken its blocks up (for none in the store, whether it has started)."""
+    """Return whether the daemon responds and has restored its address blocks, if it had any."""
     try:
         found = parse_statistics(b"".join(ask(control, Request(Command.STATISTICS))).decode())
     except (CtlError, ValueError, OSError):

@@ -7,17 +7,17 @@ from fnmatch import fnmatchcase
 from ipaddress import IPv4Network
 
 from ..settings.schema import MAX_CLIENT_INTERFACES
-from .machine import Machine
+from .host_network import Machine
 from .model import Findings, Subnet
-from .notes import Place, Severity
-from .selection import is_servable
+from .report import Place, Severity
 from .toml_values import Table
+from .validation import is_servable
 
 _NAME = re.compile(r"\w[\w.@+-]{0,14}", re.ASCII)
 
 
 class Links:
-    """The client interfaces for a set of subnets. ``wanted`` overrides what the files say."""
+    """Chooses the client interfaces of the generated configuration. ``wanted``, from ``-c``, overrides the choice."""
 
     def __init__(self, findings: Findings, machine: Machine, subnets: list[Subnet], wanted: str) -> None:
         self._findings, self._machine = findings, machine
@@ -60,7 +60,7 @@ class Links:
         return chosen
 
     def unserved(self, served: list[Subnet]) -> list[IPv4Network]:
-        """Return the other networks that client interfaces may be in; ddhcp would serve them unless told not to."""
+        """Return the networks on client interfaces that the imported server did not serve."""
         candidates = [network for name in self.interfaces for network in self._machine.networks_on(name)]
         if unknown := [name for name in self.interfaces if not self._machine.networks_on(name)]:
             step = (
@@ -78,9 +78,9 @@ class Links:
         return list(taken)[len(served) :]
 
     def keys_of(self, subnet: Subnet) -> Table:
-        """Return a subnet's settings ``relays`` and ``interface``.
+        """Return the ``relays`` and ``interface`` settings of an imported subnet.
 
-        The other servers accept any relay agent with an address on the link.
+        ISC dhcpd, Kea and dnsmasq accept any relay agent with an address on the link.
         """
         members = self._members[subnet.link]
         networks = [each.network for each in members]

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from bench.node import LEASE_TIME_S, Costs, Subject, compare, stored
-from bench.node_cases import describe
-from bench.scale import LINES, draw
+from bench.core_cost import LEASE_TIME_S, Costs, Subject, compare, stored
+from bench.ddhcp_cases import describe
+from bench.idle_plot import LINES, draw
 
 from ddhcp.core import Pool
 

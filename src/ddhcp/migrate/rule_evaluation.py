@@ -1,4 +1,4 @@
-"""Evaluate an imported subnet's rules for one reserved host, or for all other clients."""
+"""Compute the options and lease times that the imported DHCP server gives the clients of a subnet."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from .rules import (
 
 
 def resolve(condition: Condition, host: Host | None, pool: int | None = None) -> Condition:
-    """Simplify a condition for a host (None: any client without host tags) with an address from ``pool``."""
+    """Simplify a client match condition, given the client's reservation (or None) and the index of its pool."""
 
     def replace(atom: Atom) -> Condition:
         match atom.test:
@@ -50,10 +50,7 @@ def derived_options(subnet: Subnet) -> dict[Key, bytes]:
 
 
 def evaluate(findings: Findings, subnet: Subnet, host: Host | None = None) -> Parameters:
-    """Return the values that the DHCP server being imported sends a client, depending on its request.
-
-    Raises ValueError.
-    """
+    """Return the options and lease times of an imported subnet, or of one reservation in it. Raises ValueError."""
     # ddhcp tries the ranges of classes before those of the subnet.
     pools = sorted(((at, x.condition) for at, x in enumerate(subnet.pools) if x.ranges), key=lambda x: x[1] == ALWAYS)
     reserved = host.address if host and host.address else None if pools else subnet.network[0]
@@ -85,7 +82,7 @@ def _in_pool(findings: Findings, subnet: Subnet, host: Host | None, pool: int | 
     parameters = collect((rule for scope in scopes for rule in scope), simplify)
     findings.derive(parameters)
     defaults: dict[Key, object] = {**derived_options(subnet)}
-    if parameters.get(BOOT_FILE, UNSET) != UNSET:  # ddhcp would name itself
+    if parameters.get(BOOT_FILE, UNSET) != UNSET:  # otherwise ddhcp would put its own address into siaddr
         defaults[NEXT_SERVER] = subnet.default_next_server or Incomplete()
     for key, value in defaults.items():
         parameters[key] = fall_back(parameters.get(key, UNSET), ((ALWAYS, value),))
@@ -96,7 +93,7 @@ def _in_pool(findings: Findings, subnet: Subnet, host: Host | None, pool: int | 
 
 
 def specialise(decisions: Decisions, host: Host | None) -> Decisions:
-    """Simplify a parameter's list of conditional values for one reserved host."""
+    """Simplify an imported option's conditional values for the client with the reservation ``host``."""
     return prune([(resolve(condition, host), value) for condition, value in decisions]) if decisions[1:] else decisions
 
 

@@ -55,9 +55,10 @@ class LeaseRecord:
 
 @dataclass(frozen=True, slots=True)
 class HandoverMessage:
-    """HANDOVER (version 0.1): one part of the leases of address block ``index``, whose claim has ``promised_s`` left.
+    """HANDOVER (ddhcp 0.1): transfers the leases of address block ``index`` to a peer, in ``parts`` messages.
 
-    ``is_gift``: ownership is transferred too; otherwise the receiver has won the block in a dispute.
+    ``promised_s``: the remaining claim lifetime. ``is_gift``: ownership is transferred too; otherwise the receiver has
+    won the block in a dispute.
     """
 
     index: int

@@ -1,6 +1,6 @@
-"""Draws what a node hears in swarms of ten to ten thousand nodes, by the formulas of ``network-test lifecycle``.
+"""Plot the predicted idle peer traffic for 10 to 10,000 nodes.
 
-python -m bench.scale docs/images/life-cycle.svg
+Usage: python -m bench.idle_plot docs/images/life-cycle.svg
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def _y(packets: float) -> float:
 
 
 def draw() -> str:
-    """The plot as SVG."""
+    """Return the idle traffic plot as SVG."""
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {_WIDTH} {_HEIGHT}" font-family="sans-serif" '
         'font-size="12" fill="#888">'

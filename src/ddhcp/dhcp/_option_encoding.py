@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from . import constants as c
-from ._names import encode_name
+from ._domain_names import encode_name
+from ._option_definitions import OPTIONS, Kind, kind_of, option_code, option_name
 from ._routes import encode_route
-from ._table import OPTIONS, Kind, kind_of, option_code, option_name
 
 _ADDRESS_SIZE = 4
 
@@ -38,7 +38,7 @@ def encode_option(option: int | str, value: object) -> bytes:
 
 
 def _verbatim(value: object) -> bytes | None:
-    """Return the bytes of a verbatim value (``bytes``, ``text:`` or ``hex:``), else None."""
+    """Return the bytes of an option value written as ``text:...`` or ``hex:...``, else None."""
     if not isinstance(value, str) or not value.startswith(("text:", "hex:")):
         return None
     what, _, rest = value.partition(":")
@@ -201,7 +201,7 @@ def _tagged(value: object, high: int) -> list[tuple[int, bytes]]:
 
 
 def _whole(value: object) -> bytes | None:
-    """Return the bytes of an option value that is given without sub-option numbers."""
+    """Parse an encapsulating option written as one hexadecimal string; return None for any other syntax."""
     return _hex(value) if isinstance(value, str) and "=" not in value else None
 
 

@@ -1,5 +1,4 @@
-"""What is measured of our own node alone, beside the comparison with other servers: how its costs depend on pool and
-peers, its memory and its start, roamed renewals, and what an idle mesh says."""
+"""Run the benchmarks of ddhcp alone: core CPU time, memory, startup, roaming, meshes and idle traffic."""
 
 from __future__ import annotations
 
@@ -13,15 +12,15 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
-from bench import start
-from bench.peers import classic_program, compiled_environment
+from bench import startup
+from bench.servers import classic_program, compiled_environment
 from bench.statistics import summarise
 
 ROOT = Path(__file__).parent.parent
 NETWORKS = ("10.0.0.0/24", "10.0.0.0/16", "10.0.0.0/8")
 BLOCK_BITS = (2, 5)
 PEERS = (10, 500)
-ROUNDS = 60  # of each of these
+ROUNDS = 60  # per combination of network, block size and peers
 LEASES = 100_000
 MESHES = (10, 20, 50)  # nodes
 MESH_CLIENTS, MESH_WITHIN_S = 2000, 10.0
@@ -31,8 +30,10 @@ Results = Mapping[str, Any]
 
 
 class IdleMeshes:
-    """Meshes of ours and (if there is one) of the classic daemon, to which it is listened for ``seconds``. They take
-    minutes to settle and next to nothing of the machine, so they begin before everything else."""
+    """Measures the idle traffic of a ddhcp mesh, and of a ddhcpd mesh if installed, in the background.
+
+    The meshes take minutes to settle but little CPU time, so they start before the other benchmarks.
+    """
 
     def __init__(self, seconds: float, environment: Mapping[str, str]) -> None:
         kinds = {"ours": [], **({"classic": ["--classic"]} if classic_program() else {})}
@@ -42,11 +43,11 @@ class IdleMeshes:
         }
 
     def results(self, failed: list[str]) -> dict[str, Any]:
-        """What was heard of each; None, and a line in ``failed``, where that did not work."""
+        """Wait for each mesh's traffic statistics. A failed run gives None and a message in ``failed``."""
         return {kind: _run(process, f"idle {kind}", failed) for kind, process in self._running.items()}
 
     def stop(self) -> None:
-        """End those that still run."""
+        """Terminate the idle traffic measurements that are still running."""
         for process in self._running.values():
             if process.poll() is None:
                 process.terminate()
@@ -59,7 +60,7 @@ def _compiled(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def measure(say: Callable[[str], None], environment: Mapping[str, str], idle: IdleMeshes | None) -> dict[str, Any]:
-    """All of it, as far as it works; ``failed`` says what did not."""
+    """Run all benchmarks of ddhcp alone. The result lists errors under ``failed``."""
     environment = _compiled(environment)
     results: dict[str, Any] = {"failed": []}
 
@@ -67,12 +68,12 @@ def measure(say: Callable[[str], None], environment: Mapping[str, str], idle: Id
         say(f"our node: {what}")
         return _run(_begin(command, environment), what, results["failed"])
 
-    # The median of three starts counts, one now and then: a machine may be slow for half a minute.
+    # Spread the three startup measurements over the run, since a machine may be slow for half a minute.
     starts: dict[str, list[dict[str, float]]] = {}
     _start_each(starts, say, environment, results["failed"])
     pools = ("--network", *NETWORKS, "--block-bits", *BLOCK_BITS, "--peers", *PEERS)
-    results["flat"] = run("pools of several sizes", "node", *pools, "--rounds", ROUNDS) or []
-    results["lease"] = run("memory of leases", "node", "--network", "10.0.0.0/8", "--leases", LEASES)
+    results["flat"] = run("pools of several sizes", "core_cost", *pools, "--rounds", ROUNDS) or []
+    results["lease"] = run("memory of leases", "core_cost", "--network", "10.0.0.0/8", "--leases", LEASES)
     _start_each(starts, say, environment, results["failed"])
     results["roam"] = run("roamed renewals", "roam")
     results["mesh"] = [
@@ -86,7 +87,7 @@ def measure(say: Callable[[str], None], environment: Mapping[str, str], idle: Id
 
 
 def _begin(command: Sequence[object], environment: Mapping[str, str]) -> subprocess.Popen[bytes]:
-    """One of the benchmark's own programs."""
+    """Start the benchmark module ``command[0]`` as a subprocess."""
     return subprocess.Popen(
         [sys.executable, "-m", f"bench.{command[0]}", *map(str, command[1:])],
         cwd=ROOT, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
@@ -94,7 +95,7 @@ def _begin(command: Sequence[object], environment: Mapping[str, str]) -> subproc
 
 
 def _run(process: subprocess.Popen[bytes], what: str, failed: list[str]) -> Any:
-    """The JSON that a program prints; None, and a line in ``failed``, if it prints none."""
+    """Wait for a benchmark subprocess and parse its JSON. On failure, add to ``failed`` and return None."""
     try:
         output, errors = process.communicate(timeout=PATIENCE_S)
     except subprocess.TimeoutExpired:
@@ -114,12 +115,12 @@ def _start_each(
     environment: Mapping[str, str],
     failed: list[str],
 ) -> None:
-    """Start with an empty store and with a full one, once each; what it took is added to ``found``."""
+    """Measure daemon startup with an empty and a full lease store, and append the results to ``found``."""
     for name, bits, leases in (("empty", 2, 0), ("full", 5, LEASES)):
         say(f"our node: start with {leases} leases")
         with tempfile.TemporaryDirectory(prefix="ddhcp-start-") as directory:
             try:
-                one = start.measure(Path(directory), IPv4Network("10.0.0.0/8"), bits, leases, environment)
+                one = startup.measure(Path(directory), IPv4Network("10.0.0.0/8"), bits, leases, environment)
             except (RuntimeError, OSError, subprocess.SubprocessError) as error:
                 failed.append(f"start with {leases} leases: {error}")
             else:
@@ -127,7 +128,7 @@ def _start_each(
 
 
 def describe(results: Results) -> str:
-    """The findings as text of at most 80 columns."""
+    """Format the results of the ddhcp-only benchmarks for the terminal."""
     lines = ["Our node alone, microseconds on the processor for an exchange (median)", ""]
     lines.append(f"{'pool':<14}{'block':>6}{'peers':>7}{'new client':>12}{'with claims':>13}{'renewal':>10}")
     for case in results["flat"]:
