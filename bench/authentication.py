@@ -10,7 +10,7 @@ import json
 import time
 from collections.abc import Callable
 
-from ddhcp.core.state.authentication import Authenticator
+from ddhcp.core.state.peer_authentication import Authenticator
 from ddhcp.swarm import LEASEACK, Challenge, Key, KeyRing, Sealer, SwarmCodec
 
 SENDER, RECEIVER = b"\xfe\x80" + bytes(13) + b"\x01", b"\xfe\x80" + bytes(13) + b"\x02"

@@ -35,7 +35,7 @@ LAYERS = {
 # The same, for packages whose unlisted modules include shared definitions that any layer may import.
 SUBPACKAGE_LAYERS = {
     "ddhcp": "dhcp swarm core control_protocol settings store ctl daemon migrate plan sim testbed",
-    "ddhcp.core": "compat state membership ownership replication failover bindings roaming clients",
+    "ddhcp.core": "compat state membership ownership replication bindings failover roaming clients",
 }
 
 # What pure code may use of the standard library: nothing that reads a clock, draws randomness on its own, does I/O,

@@ -1,4 +1,4 @@
-"""Write rules for the core's shared tables: every layer may read them, but each kind of change has its writers."""
+"""Write rules for the core's shared tables: every layer may read them, but each has one writer."""
 
 from __future__ import annotations
 
@@ -9,37 +9,23 @@ import pytest
 
 CORE = Path(__file__).resolve().parent.parent / "src" / "ddhcp" / "core"
 
-# Table, its methods that make one kind of change, and the code outside state/ that may call them.
+# A table's variable name, its methods that change it, and the one layer outside state/ that may call them.
 METHODS = [
-    # bindings/ makes this node's decisions; replication/ applies those of the replica set.
-    ("leases", "bind forget extend_quarantine", "bindings replication"),
-    ("leases", "note_alive untaint pop_expired replan reserve unreserve", "bindings"),
-    ("leases", "end keep extend remember", "replication"),
-    ("leases", "set_version", "replication failover/restore"),
-    ("leases", "taint", "bindings replication failover"),
-    ("leases", "begin_restoring restore end_restoring close_proposals", "failover"),
-    ("leases", "set_own suspend_block resume_block taint_block", "ownership"),
-    ("leases", "allow_allocation", "ownership replication failover"),
-    ("leases", "add_block drop_block set_founder", ""),
-    ("table", "set_owner enter_claim set_expiry pop_timed_out", "ownership"),
-    ("table", "apply", "ownership failover/announcement"),
-    ("table", "grow block_out", "bindings/address_space"),
-    ("peers", "note_message set_home", "peer_dispatch"),
-    ("peers", "set_partner set_confirmed set_name mark_identified assume_active", "membership"),
-    ("peers", "note_claim note_missing", "ownership"),
-    (
-        "replica_sets",
-        "create found drop open refound join merge update set_state prune",
-        "ownership replication failover",
-    ),
+    ("leases", "bind forget end keep extend remember set_version pop_expired", "bindings"),
+    ("leases", "extend_quarantine note_alive taint taint_block untaint", "bindings"),
+    ("leases", "replan reserve unreserve begin_restoring restore end_restoring", "bindings"),
+    ("table", "apply set_owner enter_claim set_expiry pop_timed_out grow mark_blocked", "ownership"),
+    ("peers", "note_message note_claim note_missing mark_identified assume_active", "membership"),
+    ("peers", "set_home set_partner set_confirmed set_name", "membership"),
+    # The lease table indexes addresses by block, so it mirrors each block's ownership and replica set.
+    ("leases", "set_own suspend_block resume_block", "ownership"),
+    ("leases", "add_block drop_block set_founder allow_allocation close_proposals", "state"),
 ]
-# The usual variable name of a table's rows, and the code that may assign to their fields.
-ROWS = {
-    "lease": "bindings replication failover/restore roaming/client_directory",
-    "holder": "bindings",
-    "block": "ownership",
-}
-WRITERS = {(table, method): writers for table, methods, writers in METHODS for method in methods.split()}
+# The usual variable name of a table's rows, and the one layer that may assign to their fields.
+ROWS = {"lease": "bindings", "holder": "bindings", "block": "ownership", "peer": "membership", "replicas": "state"}
+# Fields that exist only for ddhcpd and older releases.
+COMPAT_FIELDS = {("peer", "order"): "compat", ("peer", "plans"): "compat"}
+WRITERS = {(table, method): writer for table, methods, writer in METHODS for method in methods.split()}
 
 
 def forbidden_writes(module: str, source: str) -> list[str]:
@@ -48,13 +34,14 @@ def forbidden_writes(module: str, source: str) -> list[str]:
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Attribute):
             target = getattr(node.value, "attr", getattr(node.value, "id", "")).lstrip("_")
-            writers = ROWS.get(target) if isinstance(node.ctx, ast.Store) else WRITERS.get((target, node.attr))
-            if writers is not None and not module.startswith(("state/", *writers.split())):
+            key = target, node.attr
+            writer = COMPAT_FIELDS.get(key, ROWS.get(target)) if isinstance(node.ctx, ast.Store) else WRITERS.get(key)
+            if writer is not None and module.partition("/")[0] not in ("state", writer):
                 found.append(f"{module}:{node.lineno}: {ast.unparse(node)}")
     return found
 
 
-def test_only_its_writers_change_a_table() -> None:
+def test_only_its_writer_changes_a_table() -> None:
     sources = {path.relative_to(CORE).as_posix(): path.read_text() for path in CORE.rglob("*.py")}
     assert [write for module, source in sources.items() for write in forbidden_writes(module, source)] == []
 

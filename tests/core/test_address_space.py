@@ -84,11 +84,11 @@ def test_sizes_agree_with_the_addresses_of_the_blocks(bounds: list[tuple[int, in
         reservations=tuple(Reservation((mac(offset),), address=base + offset) for offset in reserved),
     )
     plan = AddressPlan(HOME.including(policy.spans()), policy)
-    for zone in (1, 2):
-        expected = [x for x in range(base, base + 1024) if plan.zone_at(x) == zone and plan.is_dynamic(x)]
-        found = [x for blocks in plan.blocks_of(zone) for index in blocks for x in plan.dynamic_addresses(index)]
-        assert [x for x in found if plan.zone_at(x) == zone] == expected
-        assert plan.size_of(zone) == len(expected)
+    for scope in (1, 2):
+        expected = [x for x in range(base, base + 1024) if plan.scope_at(x) == scope and plan.is_dynamic(x)]
+        found = [x for blocks in plan.blocks_of(scope) for index in blocks for x in plan.dynamic_addresses(index)]
+        assert [x for x in found if plan.scope_at(x) == scope] == expected
+        assert plan.size_of(scope) == len(expected)
 
 
 @pytest.mark.parametrize("dead", [0, 1])
@@ -252,7 +252,7 @@ def test_only_a_new_address_is_pinged_behind_a_relay() -> None:
 
 @pytest.mark.parametrize("delay_s", [0, 0.1])
 @pytest.mark.parametrize("kept", [[], [TINY[-1]]])
-def test_a_reload_renumbers_zones_while_a_client_waits(delay_s: float, kept: list[Subnet]) -> None:
+def test_a_reload_renumbers_scopes_while_a_client_waits(delay_s: float, kept: list[Subnet]) -> None:
     swarm = servers(2, config(*TINY, relayed("9.0.0.0/8")))
     for client, giaddr in enumerate((TINY[-1].network.prefix + 1, address("9.0.0.1"))):
         swarm.feed(0, e.DhcpReceived("client0", discover(client, giaddr=giaddr).encode(), giaddr, 0))
@@ -264,7 +264,7 @@ def test_a_reload_renumbers_zones_while_a_client_waits(delay_s: float, kept: lis
     assert (lease(swarm, 0, 0, TINY[-1]) is not None) == bool(kept)
 
 
-def test_a_reload_renumbers_zones_during_a_probe() -> None:
+def test_a_reload_renumbers_scopes_during_a_probe() -> None:
     segment = Segment(Policy(subnets=(*TINY, LAB)))
     segment.send(discover(1, giaddr=LAB.network.prefix + 1), wait_s=5)
     message = discover(2, giaddr=LAB.network.prefix + 1).encode()

@@ -10,7 +10,7 @@ from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.core.ownership.block_selection import MAX_CANDIDATES
 from ddhcp.core.policy import Network, Policy, Subnet
-from ddhcp.core.remedies import Remedy
+from ddhcp.core.safeguards import Safeguard
 from ddhcp.core.state.blocks import BlockEvent
 from ddhcp.core.wiring import Components
 from ddhcp.swarm import CAN_KEEP
@@ -34,8 +34,8 @@ class Chooser:
     def __init__(self, number: int, count: int, pool: Pool = SMALL, **config: object) -> None:
         parts = Components(NodeConfig(pool, **config), random.Random(number))
         parts.context.node_id, parts.context.address = node_id_of(number), address_of(number)
-        self.table, self.peers, self.keepers = parts.table, parts.peers, parts.keepers
-        self.choice = parts.own_blocks._choice
+        self.table, self.peers, self.keepers = parts.table, parts.peers, parts.arbitration
+        self.choice = parts.own_blocks._selector
         for other in range(count):
             if other != number:
                 peer = self.peers.note_message(address_of(other), node_id_of(other), 0.0)
@@ -80,7 +80,9 @@ def test_when_the_own_share_is_used_up_others_are_taken_unless_a_keeper_of_their
 
 
 @pytest.mark.parametrize(
-    "config", [{"prefer_availability": True}, {"without": frozenset({Remedy.MISSING_PEERS})}], ids=["configured", "off"]
+    "config",
+    [{"prefer_availability": True}, {"without": frozenset({Safeguard.MISSING_PEERS})}],
+    ids=["configured", "off"],
 )
 def test_availability_may_be_preferred(config: dict[str, bool]) -> None:
     chooser = Chooser(0, 4, **config)
@@ -104,7 +106,7 @@ def test_own_former_blocks_come_first_then_never_owned_then_the_longest_free() -
     table.apply(5, BlockEvent.WE_INQUIRE)
     table.apply(5, BlockEvent.UNCONTESTED)
     table.apply(5, BlockEvent.WE_GIVE_UP)
-    chooser.choice.let_go(5)
+    chooser.choice.note_former_block(5)
     chosen = chooser.choice.choose(16, 0.0)
     assert chosen[0] == 5
     assert chosen[-3:] == [3, 7, 9]
@@ -120,7 +122,7 @@ def test_nobody_is_asked_when_there_is_nothing_to_claim() -> None:
 
 
 def test_without_the_remedy_simultaneous_starters_want_the_same() -> None:
-    config = {"without": frozenset({Remedy.BLOCK_CHOICE})}
+    config = {"without": frozenset({Safeguard.BLOCK_CHOICE})}
     first, second = (Chooser(number, 2, LARGE, **config).choice.choose(2, 0.0) for number in (0, 1))  # type: ignore[arg-type]
     assert first == second
 
@@ -128,7 +130,7 @@ def test_without_the_remedy_simultaneous_starters_want_the_same() -> None:
 def test_a_loser_claims_again_with_growing_patience() -> None:
     """A link on which others do not hear us must not make a storm of claims."""
     swarm = VirtualSwarm(
-        1, NodeConfig(LARGE, tentative_timeout_s=3, learning_phase=False, without=frozenset({Remedy.GUARDIAN}))
+        1, NodeConfig(LARGE, tentative_timeout_s=3, learning_phase=False, without=frozenset({Safeguard.GUARDIAN}))
     )
     swarm.run_for(10)
     claimed = 0

@@ -12,7 +12,7 @@ from test_roaming import asks, claimed, lease, message
 
 from ddhcp.core import Node
 from ddhcp.core import events as e
-from ddhcp.core.remedies import Remedy
+from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import SwarmCodec
 from support.virtual_swarm import VirtualSwarm
@@ -124,7 +124,7 @@ def test_while_another_is_silent_it_asks_for_its_block_without_disturbing_all() 
 
 def test_it_does_not_wait_for_one_that_has_stopped() -> None:
     """Nobody took the blocks of that one, so it announced them a last time."""
-    swarm = claimed(2, replace(CONFIG, without=frozenset((Remedy.HANDOVER,))))
+    swarm = claimed(2, replace(CONFIG, without=frozenset((Safeguard.HANDOVER,))))
     address = lease(swarm, 0)
     lease(swarm, 1, client=2)
     swarm.feed(1, e.Stop())

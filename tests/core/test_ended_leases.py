@@ -9,7 +9,7 @@ from test_roaming import SERVER_ID, asks, message
 
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.core.remedies import Remedy
+from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
 from support.virtual_swarm import VirtualSwarm
 
@@ -89,7 +89,7 @@ def prolonged_elsewhere(without=()):
     return swarm, address
 
 
-@pytest.mark.parametrize("without", [(), (Remedy.ENDED_LEASES,)], ids=["asked", "not asked"])
+@pytest.mark.parametrize("without", [(), (Safeguard.ENDED_LEASES,)], ids=["asked", "not asked"])
 def test_an_address_stays_its_clients_if_a_replica_prolonged_the_lease(without):
     swarm, address = prolonged_elsewhere(without)
     for _ in range(5):

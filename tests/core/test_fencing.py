@@ -12,7 +12,7 @@ from test_orphans import swarm_pool
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.remedies import Remedy
+from ddhcp.core.safeguards import Safeguard
 from ddhcp.core.state.blocks import BlockState
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import SwarmCodec, UpdateClaim
@@ -253,7 +253,7 @@ def test_a_node_that_slept_notices_before_it_answers_anybody(first: str) -> None
 
 
 def test_without_fencing_it_does_not() -> None:
-    config = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False, without=frozenset({Remedy.FENCING}))
+    config = NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False, without=frozenset({Safeguard.FENCING}))
     swarm = claimed(1, config)
     address = lease(swarm, 0)
     swarm.now += 1000

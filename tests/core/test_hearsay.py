@@ -12,7 +12,7 @@ from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.records import StoredBlock
-from ddhcp.core.remedies import Remedy
+from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import HeardClaim, Hearsay, LookupMessage, SwarmCodec, read_extension
 from support.virtual_swarm import VirtualSwarm
@@ -20,7 +20,7 @@ from support.virtual_swarm import VirtualSwarm
 CHADDR = b"\x02\0\0\0\x09\x01".ljust(16, b"\0")
 
 
-def deaf_while_claimed(*without: Remedy, timeout_s: int = 600) -> VirtualSwarm:
+def deaf_while_claimed(*without: Safeguard, timeout_s: int = 600) -> VirtualSwarm:
     """Three nodes of ours, the last of which does not hear that an owner claims BLOCK; then that owner is silent."""
     swarm = swarm_of(3, *without)
     swarm.feed(2, e.ServerLinkDown())
@@ -47,7 +47,7 @@ def test_a_newcomer_is_told_of_owners_that_are_silent() -> None:
 
 
 def test_it_is_told_when_it_inquires_such_a_block() -> None:
-    swarm = deaf_while_claimed(Remedy.SYNC)
+    swarm = deaf_while_claimed(Safeguard.SYNC)
     link_up(swarm)
     swarm.run_for(5)
     assert states(swarm) == [2, 2, 0]
@@ -116,9 +116,7 @@ def test_an_address_of_an_owner_that_was_never_heard_is_asked_of_those_who_may_k
     swarm.run_for(30)
     swarm.stopped.add(0)
     index = POOL.index_of(offer.yiaddr)
-    swarm.nodes[3]._components.foreign_claims._on_given_up(
-        index, swarm.nodes[3]._peers.get(swarm.addresses[0]), swarm.now
-    )
+    swarm.nodes[3]._components.peer_claims._on_given_up(index, swarm.nodes[3]._peers.get(swarm.addresses[0]), swarm.now)
     assert states(swarm, index) == [2, 2, 0]
     swarm.run_for(400)
     swarm.client_sends(3, message(c.REQUEST, 1, xid=9, ciaddr=offer.yiaddr))
@@ -317,7 +315,7 @@ def test_who_asks_for_consent_to_what_another_is_known_to_own_is_told_so() -> No
         swarm.feed(1, e.SwarmReceived(codec.update_claim(claims), PEER, True))
         swarm.run_for(190)
     asking = swarm.nodes[0]
-    asking._components.inquirer.want(BLOCK, swarm.now)
+    asking._components.claimer.want(BLOCK, swarm.now)
     swarm.feed(0, e.Wake())
     assert states(swarm) == [3, 2]
     swarm.run_for(0.5)
@@ -345,7 +343,7 @@ def test_who_asks_for_consent_to_a_block_that_was_its_own_is_told_so_by_everybod
 
 def test_a_claim_that_is_about_to_end_is_told_no_longer_than_it_holds() -> None:
     """Else two nodes that tell each other in turns what they were told would keep a dead owner's block closed."""
-    swarm = deaf_while_claimed(Remedy.SYNC)
+    swarm = deaf_while_claimed(Safeguard.SYNC)
     link_up(swarm)
     (known,) = [v for v in swarm.nodes[0].block_views(swarm.now) if v.index == BLOCK]
     swarm.run_for(known.timeout_s - 0.6)
@@ -359,7 +357,7 @@ def test_a_claim_that_is_about_to_end_is_told_no_longer_than_it_holds() -> None:
 def test_who_starts_with_a_block_that_another_won_meanwhile_is_told_by_those_who_hear_both() -> None:
     """Its disk failed when it lost the block, and now the two do not hear each other: it gives out none of the
     addresses that the owner may give out too. Whoever has one of them keeps it."""
-    for without in ((), (Remedy.DISPUTES,)):
+    for without in ((), (Safeguard.DISPUTES,)):
         swarm = swarm_of(3, *without, replicas=0)
         own = next(v.index for v in swarm.nodes[0].block_views(swarm.now) if v.state == 4)
         held = lease(swarm, 0)

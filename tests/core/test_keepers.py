@@ -12,9 +12,9 @@ from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.membership.discovery import CAPABILITIES
-from ddhcp.core.ownership.inquirer import CONSENT_WITHIN_S
-from ddhcp.core.ownership.keepers import SILENT_S
-from ddhcp.core.remedies import Remedy
+from ddhcp.core.ownership.block_claiming import CONSENT_WITHIN_S
+from ddhcp.core.ownership.claim_arbitration import SILENT_S
+from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import CAN_KEEP, Extension, Hearsay, Hello, SwarmCodec, read_extension
 from support.virtual_swarm import VirtualSwarm
@@ -30,7 +30,7 @@ def address_of(number):
 
 def keepers(node, index, now):
     """The addresses of the keepers of a block, as a node sees it."""
-    return node._components.keepers._of(index, now)
+    return node._components.arbitration._of(index, now)
 
 
 def idle_swarm(count, config=CONFIG, seed=0):
@@ -41,7 +41,7 @@ def idle_swarm(count, config=CONFIG, seed=0):
 
 
 def wants(swarm, number, index):
-    swarm.nodes[number]._components.inquirer.want(index, swarm.now)
+    swarm.nodes[number]._components.claimer.want(index, swarm.now)
     swarm.feed(number, e.Wake())
 
 
@@ -66,7 +66,7 @@ def test_all_nodes_find_the_same_two_and_the_first_is_the_one_whose_share_the_bl
     for index in range(POOL.block_count):
         (found,) = {keepers(node, index, swarm.now) for node in swarm.nodes}
         assert len(set(found)) == 2
-        share = [node._components.keepers._placement.is_own_share(index, swarm.now) for node in swarm.nodes]
+        share = [node._components.arbitration._placement.is_own_share(index, swarm.now) for node in swarm.nodes]
         assert share.index(True) == swarm.addresses.index(found[0])
         assert sum(share) == 1
 
@@ -129,7 +129,7 @@ def test_blocks_of_a_silent_keeper_are_left_alone_for_a_while_and_others_chosen(
     swarm.stopped.add(found[0])
     silent = swarm.addresses[found[0]]
     wants(swarm, 0, index)
-    choice, since = swarm.nodes[0]._components.own_blocks._choice, swarm.now
+    choice, since = swarm.nodes[0]._components.own_blocks._selector, swarm.now
     swarm.run_for(CONSENT_WITHIN_S + 1)
     assert index not in swarm.nodes[0]._components.table.claiming
     chosen = choice.choose(POOL.block_count, swarm.now)
@@ -241,7 +241,7 @@ def test_the_former_owner_of_an_adopted_block_agrees_although_it_is_no_keeper():
 def test_a_keeper_leaves_a_block_of_its_own_share_alone_that_another_may_own_by_its_consent():
     keeper = Keeper()
     keeper.index = next(i for i in range(64) if keepers(keeper.node, i, keeper.now)[0] == address_of(0))
-    choice = keeper.node._components.own_blocks._choice
+    choice = keeper.node._components.own_blocks._selector
     assert keeper.index in choice.choose(64, keeper.now)
     assert keeper.consents_to(1)
     keeper.now += 60
@@ -274,7 +274,7 @@ def test_nodes_of_earlier_versions_are_asked_too_and_get_every_nodes_consent():
     ][:2]
     keeper.index = theirs
     assert keeper.consents_to(4, earlier)
-    keeper.node._components.inquirer.want(mine, keeper.now)
+    keeper.node._components.claimer.want(mine, keeper.now)
     effects = keeper.node.handle(e.Wake(), keeper.now)
     asked = {effect.destination for effect in effects if isinstance(effect, f.SendUnicast)}
     assert asked == {address_of(4), *keepers(keeper.node, mine, keeper.now)}
@@ -307,7 +307,7 @@ def test_they_are_told_whose_a_block_is_although_others_of_them_are_its_keepers(
 
 def test_without_keepers_both_sides_of_a_parted_link_claim_the_same():
     double = []
-    for without in (frozenset(), frozenset({Remedy.KEEPERS})):
+    for without in (frozenset(), frozenset({Safeguard.ARBITERS})):
         config = replace(CONFIG, pool=Pool(0x0A000000, 26, 4), without=without)
         swarm = idle_swarm(4, config)
         swarm.cut = lambda sender, receiver: (sender < 2) != (receiver < 2)

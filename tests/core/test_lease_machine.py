@@ -221,7 +221,7 @@ class LeaseTableMachine(RuleBasedStateMachine):
             own = [b for b in self.bindings.values() if b.chaddr == chaddr(client) and b.state in ASSIGNED]
             assert self.table.taken_by(chaddr(client)) == len(own)
             for key in {binding.identity for binding in own}:
-                found = self.table.in_zone(0, key, chaddr(client))
+                found = self.table.in_scope(0, key, chaddr(client))
                 assert found is not None
                 assert found.identity == key
                 assert found.state in ASSIGNED

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ddhcp.core.policy import Limits, Policy
-from ddhcp.core.state.decisions import KEPT_PER_CLIENT, MAX_CLIENTS, Decision, Decisions
+from ddhcp.core.state.decision_log import KEPT_PER_CLIENT, MAX_CLIENTS, Decision, Decisions
 from ddhcp.core.state.limits import MAX_BUCKETS, RateLimiter
 from support.segment import Segment, discover
 

@@ -12,7 +12,7 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.membership.discovery import CAPABILITIES
 from ddhcp.core.records import StoredBlock, StoredLease, StoredPeer
-from ddhcp.core.remedies import Remedy
+from ddhcp.core.safeguards import Safeguard
 from ddhcp.core.state.blocks import BlockEvent
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import HeardClaim, Hearsay, Hello, LeaseMessage, SwarmCodec, UpdateClaim, decode
@@ -27,7 +27,7 @@ ADDRESS = POOL.first_address(BLOCK) + 9
 LEASE_S = 300
 
 
-def swarm_of(count: int, *without: Remedy, pool: Pool = POOL, **settings) -> VirtualSwarm:
+def swarm_of(count: int, *without: Safeguard, pool: Pool = POOL, **settings) -> VirtualSwarm:
     config = NodeConfig(pool, tentative_timeout_s=3, learning_phase=False, without=frozenset(without), **settings)
     swarm = VirtualSwarm(count, config, seed=4)
     swarm.run_for(100)
@@ -61,7 +61,7 @@ def states(swarm: VirtualSwarm, index: int = BLOCK) -> list[int]:
 
 def test_a_lapsed_claim_leaves_the_block_closed_until_the_last_lease_has_ended() -> None:
     """S1: a classic owner announces T, far less than its leases run; its last one began just before it fell silent."""
-    swarm = swarm_of(2, Remedy.GUARDIAN)
+    swarm = swarm_of(2, Safeguard.GUARDIAN)
     classic_claims(swarm)
     died_at = swarm.now
     swarm.run_for(61)
@@ -82,14 +82,14 @@ def test_a_claim_that_outlasts_the_leases_leaves_nothing_to_wait_for() -> None:
 
 
 def test_without_quarantine_the_block_is_free_at_once() -> None:
-    swarm = swarm_of(2, Remedy.QUARANTINE)
+    swarm = swarm_of(2, Safeguard.QUARANTINE)
     classic_claims(swarm)
     swarm.run_for(61)
     assert states(swarm) == [0, 0]
 
 
 def test_a_full_pool_does_not_tempt_anybody_to_use_an_orphan() -> None:
-    swarm = swarm_of(1, Remedy.GUARDIAN, pool=Pool(0x0A000000, 28, 4))
+    swarm = swarm_of(1, Safeguard.GUARDIAN, pool=Pool(0x0A000000, 28, 4))
     for index in range(4):
         if index not in {v.index for v in swarm.nodes[0].block_views(swarm.now)}:
             classic_claims(swarm, index=index)
@@ -101,7 +101,7 @@ def test_a_full_pool_does_not_tempt_anybody_to_use_an_orphan() -> None:
 
 
 def test_given_up_by_its_owner_it_is_free_at_once() -> None:
-    swarm = swarm_of(2, Remedy.GUARDIAN)
+    swarm = swarm_of(2, Safeguard.GUARDIAN)
     classic_claims(swarm)
     swarm.run_for(61)
     classic_claims(swarm, 0)
@@ -250,7 +250,7 @@ def test_leases_kept_in_a_fenced_block_survive_a_stranger_that_only_inquires() -
 
 
 def test_a_claim_of_an_orphan_by_anybody_ends_its_quarantine() -> None:
-    swarm = swarm_of(1, Remedy.GUARDIAN)
+    swarm = swarm_of(1, Safeguard.GUARDIAN)
     classic_claims(swarm)
     swarm.run_for(61)
     assert isinstance(claim_of(BLOCK), UpdateClaim)

@@ -9,7 +9,8 @@ from test_node import CONFIG, PEER, POOL, claimed
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.membership.discovery import ANSWERED_WITHIN_S
-from ddhcp.core.state.peers import HELLO_ATTEMPTS, KNOWN_FOR_S, MAX_PEERS, RESCAN_S, Peers
+from ddhcp.core.peer import HELLO_ATTEMPTS, MAX_PEERS
+from ddhcp.core.state.peers import KNOWN_FOR_S, RESCAN_S, Peers
 from ddhcp.swarm import RENEWLEASE, Extension, Hello, ReplicateAck, SwarmCodec, read_extension
 from support.virtual_swarm import VirtualSwarm
 

@@ -12,7 +12,7 @@ from ddhcp.core import Node, NodeConfig
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.membership.discovery import CAPABILITIES
-from ddhcp.core.remedies import Remedy
+from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import CAN_KEEP, LOCATE, Found, Hello, SwarmCodec
 from support.virtual_swarm import VirtualSwarm
@@ -64,7 +64,7 @@ def offered(swarm, node, client, within_s=0.25):
 # -- moving --------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("without", [(), (Remedy.REGISTRARS,)], ids=["registrars", "none"])
+@pytest.mark.parametrize("without", [(), (Safeguard.REGISTRARS,)], ids=["registrars", "none"])
 def test_clients_that_all_move_at_once_keep_their_addresses_among_thirty_nodes(without):
     """M4."""
     swarm = settled(30, replace(CONFIG, without=frozenset(without)))

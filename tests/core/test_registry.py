@@ -119,7 +119,7 @@ def test_what_is_not_needed_is_given_back() -> None:
     alone.feed(e.RegistryAnswered(question.number, "", question.ttl_s, standing))
     alone.pass_time(31)
     assert alone.questions[-1].unwanted == (spare,)
-    alone.node._components.inquirer.want(spare, alone.now)
+    alone.node._components.claimer.want(spare, alone.now)
     alone.pass_time(5)
     assert spare not in alone.own_blocks(), "another node may have it by now"
 

@@ -10,7 +10,7 @@ import pytest
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.remedies import Remedy
+from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import (
@@ -164,7 +164,7 @@ def test_a_release_or_decline_is_known_to_the_replicas_too() -> None:
 
 
 def test_without_replication_nobody_speaks_for_a_silent_owner() -> None:
-    swarm = claimed(3, replace(CONFIG, without=frozenset({Remedy.REPLICATION})))
+    swarm = claimed(3, replace(CONFIG, without=frozenset({Safeguard.REPLICATION})))
     address = lease(swarm, 0)
     swarm.run_for(1)
     swarm.stopped.add(0)

@@ -10,9 +10,9 @@ import pytest
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.ownership.claim_lifetime import CLAIM_MARGIN_S
 from ddhcp.core.policy import LONGEST_GRANT_S, Broadcast, Conflicts, Limits, Network, Policy, Probe, Profile
 from ddhcp.core.state.blocks import MAX_TIMEOUT_S
+from ddhcp.core.state.claim_lifetime import CLAIM_MARGIN_S
 from ddhcp.dhcp import constants as c
 from support.segment import EVERYBODY, POOL, SERVER, Segment, address, chaddr_of, discover, mac, request, say
 from support.virtual_swarm import VirtualSwarm

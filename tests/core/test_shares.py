@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ddhcp.core import NodeConfig, Pool
-from ddhcp.core.membership.placement import Placement
+from ddhcp.core.membership.ring_placement import Placement
 from ddhcp.core.state.component import State
 
 LARGE = 1 << 22  # blocks: 10.0.0.0/8 in blocks of 4

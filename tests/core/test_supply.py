@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 from ddhcp.core import NodeConfig, Pool
-from ddhcp.core.ownership.spare_addresses import FORGIVEN_AFTER_S, SpareAddresses
+from ddhcp.core.ownership.spare_addresses import BACKOFF_RESET_S, SpareAddresses
 from ddhcp.core.state.component import State
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
@@ -100,7 +100,7 @@ def test_a_spare_that_cannot_be_had_is_tried_again_ever_later_but_not_while_a_cl
     supply = SpareAddresses(State(NodeConfig(Pool(0x0A000000, 20, 32), tentative_timeout_s=6), random.Random(1)))
     now, waits = 1000.0, []
     for _ in range(12):
-        supply.note_in_vain(now)
+        supply.note_failed_claim(now)
         assert supply.missing_blocks(0, now) == 0
         assert supply.missing_blocks(1, now) == 1
         supply.missing_blocks(0, now)
@@ -109,8 +109,8 @@ def test_a_spare_that_cannot_be_had_is_tried_again_ever_later_but_not_while_a_cl
         assert supply.missing_blocks(0, now) == 1
     assert waits[0] < 2
     assert sum(waits) > 300
-    now += FORGIVEN_AFTER_S
-    supply.note_in_vain(now)
+    now += BACKOFF_RESET_S
+    supply.note_failed_claim(now)
     supply.missing_blocks(0, now)
     assert supply.retry_at - now < 2
 

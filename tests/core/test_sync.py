@@ -7,7 +7,7 @@ from test_node import lease
 
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.core.remedies import Remedy
+from ddhcp.core.safeguards import Safeguard
 from ddhcp.swarm import SwarmCodec
 from support.virtual_swarm import VirtualSwarm
 
@@ -54,7 +54,7 @@ def test_a_node_whose_link_returns_knows_all_owners_within_seconds(loss: float) 
 
 def test_without_the_remedy_it_waits_for_the_refreshes() -> None:
     swarm = VirtualSwarm(
-        10, NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False, without=frozenset({Remedy.SYNC}))
+        10, NodeConfig(POOL, tentative_timeout_s=3, learning_phase=False, without=frozenset({Safeguard.SYNC}))
     )
     link_down(swarm, 9)
     swarm.run_for(100)

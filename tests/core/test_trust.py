@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.state.authentication import WINDOW, _Session
+from ddhcp.core.state.peer_authentication import WINDOW, _Session
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import Key, KeyRing, SwarmCodec, is_sealed

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 
-from ddhcp.core.state.authentication import WINDOW, Authenticator
+from ddhcp.core.state.peer_authentication import WINDOW, Authenticator
 from ddhcp.swarm import CHALLENGE, MULTICAST_GROUP, Challenge, DecodeError, Extension, command_of, read_extension
 
 NO_NONCE = bytes(16)

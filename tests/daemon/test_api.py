@@ -17,9 +17,9 @@ from hypothesis import strategies as st
 
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.core.inspection import MAX_LOOKED_AT, in_order
+from ddhcp.core.inspection import MAX_BLOCKS_SCANNED, in_order
+from ddhcp.core.peer import HELLO_ATTEMPTS
 from ddhcp.core.policy import Policy, Reservation
-from ddhcp.core.state.peers import HELLO_ATTEMPTS
 from ddhcp.daemon.api.commands import API_VERSION, MAX_PAGE, Answer, Api, RequestError
 from ddhcp.daemon.api.health import Facts
 from ddhcp.daemon.logs.recent import MAX_EVENTS, RecentEvents
@@ -497,7 +497,7 @@ def test_the_largest_pool_is_mapped_in_bounded_steps() -> None:
     node.handle(e.Start(), 0.0)
     node.handle(e.ServerLinkUp(bytes(6), b"\xfe\x80" + bytes(13) + b"\1"), 0.0)
     codec = SwarmCodec(b"\x09" * 8, pool.prefix, pool.prefix_len, pool.block_size)
-    claimed = random.Random(2).sample(range(pool.block_count), MAX_LOOKED_AT + 500)
+    claimed = random.Random(2).sample(range(pool.block_count), MAX_BLOCKS_SCANNED + 500)
     for start in range(0, len(claimed), 150):
         packet = codec.update_claim([(i, 600) for i in claimed[start : start + 150]])
         node.handle(e.SwarmReceived(packet, CLASSIC, True), 1.0)
@@ -508,7 +508,7 @@ def test_the_largest_pool_is_mapped_in_bounded_steps() -> None:
         counted += sum(sum(counts.values()) for counts in census.cells.values())
         following, steps = census.next_index, steps + 1
     assert counted == len(claimed) + node.inspect.totals().blocks[3]
-    assert steps == -(-pool.block_count // MAX_LOOKED_AT)
+    assert steps == -(-pool.block_count // MAX_BLOCKS_SCANNED)
     rows, following = node.inspect.blocks(first, 100, 2.0)
     assert len(rows) <= 100
     assert following is not None

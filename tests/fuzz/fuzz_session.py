@@ -18,6 +18,7 @@ from ddhcp import dhcp, swarm
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
+from ddhcp.core.peer import MAX_PEERS
 from ddhcp.core.policy import (
     AddressRange,
     ClientClass,
@@ -32,7 +33,6 @@ from ddhcp.core.policy import (
 )
 from ddhcp.core.records import StoredBlock, StoredLease
 from ddhcp.core.state.leases import LeaseTable
-from ddhcp.core.state.peers import MAX_PEERS
 from ddhcp.daemon.api.commands import Api
 from ddhcp.daemon.api.health import Facts
 from ddhcp.daemon.logs.recent import RecentEvents

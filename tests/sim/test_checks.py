@@ -11,11 +11,11 @@ import random
 import pytest
 
 from ddhcp.core.events import SwarmReceived
-from ddhcp.sim.behaviour import Behaviour
 from ddhcp.sim.checks.addresses import CLAIMED_IN_USE, FORGOTTEN, LEFT_BEHIND, WRONG_CLIENT
+from ddhcp.sim.client_behaviour import Behaviour
 from ddhcp.sim.engine import Engine, Timer
 from ddhcp.sim.fault import ENDING, PERMANENT, RUSH, SILENCING, Fault
-from ddhcp.sim.injector import FaultInjector
+from ddhcp.sim.fault_injector import FaultInjector
 from ddhcp.sim.network import Impairment, Network
 from ddhcp.sim.random_faults import draw_faults
 from ddhcp.sim.setup import Setup

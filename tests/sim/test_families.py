@@ -10,7 +10,7 @@ from ddhcp.sim.campaign import Campaign
 from ddhcp.sim.families import FAMILIES, draw
 from ddhcp.sim.families.ordinary import draw_setup
 from ddhcp.sim.fault import FREEZE, LEAVE, MOVE, RUSH
-from ddhcp.sim.injector import FaultInjector
+from ddhcp.sim.fault_injector import FaultInjector
 from ddhcp.sim.main import main
 from ddhcp.sim.simulation import Simulation, world_for
 

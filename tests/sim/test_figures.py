@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.sim.behaviour import Behaviour
+from ddhcp.sim.client_behaviour import Behaviour
 from ddhcp.sim.fault import MOVE, Fault
 from ddhcp.sim.main import main
 from ddhcp.sim.setup import Setup

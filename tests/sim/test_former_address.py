@@ -3,7 +3,7 @@ had an address there long ago comes back on this side: it may not have that one,
 
 import pytest
 
-from ddhcp.sim.scenarios import TINY, Stage
+from ddhcp.sim.scenarios import TINY, ScenarioRunner
 
 NODES = 6
 SETUP = TINY.replaced(
@@ -13,21 +13,21 @@ SETUP = TINY.replaced(
 
 @pytest.mark.parametrize("node", range(1, NODES))
 def test_a_former_client_does_not_get_an_address_that_is_leased_beyond_a_cut(node):
-    stage = Stage(SETUP, 1, frozenset())
-    stage.start(*range(NODES))
+    runner = ScenarioRunner(SETUP, 1, frozenset())
+    runner.start(*range(NODES))
     for other in range(1, NODES):
-        stage.join(other, 7)  # so that empty blocks are announced for a short time
-    stage.run(20)
-    (former,) = stage.join(0)
-    stage.run(10)
+        runner.join(other, 7)  # so that empty blocks are announced for a short time
+    runner.run(20)
+    (former,) = runner.join(0)
+    runner.run(10)
     address = former.address
     former.go_off()
-    stage.run(330)  # its lease, and the keeping of its address, are over
-    stage.split(0, *range(1, NODES))
-    newcomers = stage.join(0, 4)
-    stage.run(15)
-    former.join(stage.simulation.hosts[node])
-    stage.run(30)
+    runner.run(330)  # its lease, and the keeping of its address, are over
+    runner.split(0, *range(1, NODES))
+    newcomers = runner.join(0, 4)
+    runner.run(15)
+    former.join(runner.simulation.hosts[node])
+    runner.run(30)
     assert address in [client.address for client in newcomers]
     assert former.address not in (None, address)
-    assert stage.duplicate_seconds() == 0
+    assert runner.duplicate_seconds() == 0

@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 
 import ddhcp
-from ddhcp.sim.behaviour import FORGETFUL, ORDERLY, Behaviour
 from ddhcp.sim.campaign import Campaign
+from ddhcp.sim.client_behaviour import FORGETFUL, ORDERLY, Behaviour
 from ddhcp.sim.families import draw
 from ddhcp.sim.main import main
+from ddhcp.sim.scenario_runner import ScenarioRunner
 from ddhcp.sim.scenarios import ROOMY
 from ddhcp.sim.simulation import Simulation, run
-from ddhcp.sim.stage import Stage
 
 PACKAGE = Path(ddhcp.__file__).parent
 
@@ -51,15 +51,15 @@ def test_every_invariant_holds_in_a_rolling_upgrade(release: str, family: str, l
 
 @pytest.mark.parametrize("behaviour", [ORDERLY, FORGETFUL], ids=["init-reboot", "discover"])
 def test_clients_roam_between_releases(release: str, behaviour: Behaviour) -> None:
-    stage = Stage(ROOMY.replaced(older=release), 1, frozenset())
-    stage.start(0, 1)
-    stage.run(30)
-    clients = stage.join(0, behaviour=behaviour) + stage.join(1, behaviour=behaviour)
-    stage.run(100)
+    runner = ScenarioRunner(ROOMY.replaced(older=release), 1, frozenset())
+    runner.start(0, 1)
+    runner.run(30)
+    clients = runner.join(0, behaviour=behaviour) + runner.join(1, behaviour=behaviour)
+    runner.run(100)
     addresses = [client.address for client in clients]
     for client, node in zip(clients, (1, 0), strict=True):
-        stage.move(client, node)
-    stage.run(600)
+        runner.move(client, node)
+    runner.run(600)
     assert [client.address for client in clients if client.is_served] == addresses
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from ddhcp.sim.families import draw
+from ddhcp.sim.scenario_runner import ScenarioRunner
 from ddhcp.sim.scenarios import ROOMY
 from ddhcp.sim.simulation import Simulation, run
-from ddhcp.sim.stage import Stage
 
 LONG_CUTS = {"fault_length": 10.0, "faults": ("partition",), "nodes": 4}
 
@@ -20,14 +20,14 @@ def test_every_invariant_holds(seed: int) -> None:
 
 
 def test_a_node_that_stops_hands_its_block_to_another_as_whose_it_stands_in_the_registry_then() -> None:
-    stage = Stage(ROOMY.replaced(nodes=3, has_registry=True), 1, frozenset())
-    stage.start(0, 1, 2)
-    (client,) = stage.join(0)
-    stage.run(30)
+    runner = ScenarioRunner(ROOMY.replaced(nodes=3, has_registry=True), 1, frozenset())
+    runner.start(0, 1, 2)
+    (client,) = runner.join(0)
+    runner.run(30)
     address = client.address
-    stage.simulation.stop(0)
-    stage.run(10)
-    heirs = [host.node.inspect.lease(address) for host in list(stage.simulation.hosts.values())[1:]]
+    runner.simulation.stop(0)
+    runner.run(10)
+    heirs = [host.node.inspect.lease(address) for host in list(runner.simulation.hosts.values())[1:]]
     assert [lease.state for lease in heirs if lease is not None] == ["leased"]
 
 

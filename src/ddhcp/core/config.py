@@ -10,7 +10,7 @@ from ..swarm import KeyRing
 from .errors import ConfigError
 from .policy import Policy
 from .pool import Pool
-from .remedies import Remedy
+from .safeguards import Safeguard
 
 DEFAULT_PREFIX = 0x0A000000  # 10.0.0.0/24, the default of ddhcpd
 DEFAULT_PREFIX_LEN = 24
@@ -77,7 +77,7 @@ class NodeConfig:
     max_new_blocks_per_min: int = DEFAULT_MAX_NEW_BLOCKS_PER_MIN
     software: str = ""
     keys: KeyRing | None = None
-    without: frozenset[Remedy] = frozenset()
+    without: frozenset[Safeguard] = frozenset()
     name: str = ""
     has_registry: bool = False
     lead_time_s: int = DEFAULT_LEAD_TIME_S

@@ -24,8 +24,8 @@ from ..swarm import (
 from ..swarm.sync import Sync
 from .compat.older_versions import RETIRED_MESSAGES
 from .effects import HeardMemo
+from .peer import Peer
 from .pool_migration import rebase_extension
-from .state.peers import Peer
 from .unauthenticated_peers import UnauthenticatedPeers
 from .wiring import Components
 
@@ -42,8 +42,8 @@ class ExtensionDispatcher:
             Found: components.lookup.on_found,
             Sync: components.sync_receiver.on_sync,
             Redirect: self._on_redirect,
-            Surrender: components.surrenders.on_surrender,
-            SurrenderAck: components.surrenders.on_ack,
+            Surrender: components.release_forwarding.on_surrender,
+            SurrenderAck: components.release_forwarding.on_ack,
             Challenge: self._on_unsealed_challenge,
             Hearsay: self._on_hearsay,
             Memo: self._on_memo,
@@ -91,7 +91,7 @@ class ExtensionDispatcher:
             return
         components.subnet_exchange.on_hello(message, peer, now)
         if message.owns_nothing:
-            components.foreign_claims.note_owns_nothing(peer, now)
+            components.activity.on_keepalive(peer, now)
         components.load_balancer.on_hello(peer, message.served)
         components.persisted_peers.on_hello(peer, now)
         components.detector.on_hello(peer, message.served, now)
@@ -113,11 +113,11 @@ class ExtensionDispatcher:
 
     def _on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
         """Handle a peer's message of relayed block claims (HEARSAY); its own claims count as an announcement."""
-        own = self._components.foreign_claims.senders_claims(message, peer)
+        own = self._components.peer_claims.senders_claims(message, peer)
         if own:
-            self._components.foreign_claims.on_unicast_claims(peer, own, now)
+            self._components.peer_claims.on_unicast_claims(peer, own, now)
             self._components.discovery.identify(peer, now)
-        self._components.foreign_claims.on_hearsay(message, peer, now)
+        self._components.peer_claims.on_hearsay(message, peer, now)
 
     def _on_retired(self, message: object, peer: Peer, now: float) -> None:
         """Drop a replication message of version 0.1 or 0.2."""
@@ -140,7 +140,7 @@ class ExtensionDispatcher:
         for asker in (
             components.forwarding.on_redirect,
             components.lookup.on_redirect,
-            components.surrenders.on_redirect,
+            components.release_forwarding.on_redirect,
         ):
             if asker(message, peer, now):
                 return

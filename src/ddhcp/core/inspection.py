@@ -10,21 +10,22 @@ import math
 from collections.abc import Callable, Collection, Iterator
 
 from ..swarm import CAN_TELL
-from .ownership.inquirer import INQUIRIES
+from .compat.classic import is_classic
+from .ownership.block_claiming import INQUIRIES
+from .peer import Peer
 from .policy import LONGEST_GRANT_S
 from .pool import Pool
 from .records import StoredLease
 from .state.blocks import Block, BlockState
 from .state.component import Component
 from .state.lease import DECLINED, LEASED, SELF
-from .state.peers import HELLO_ATTEMPTS, Peer
 from .state.replica_sets import NOBODY
 from .views import BlockView, Census, PeerView, RedundancyView, RegistryView, Sighting, Totals, Wait
 from .wiring import Components
 
-MAX_LOOKED_AT = 16384  # block indices scanned per page: about a millisecond
+MAX_BLOCKS_SCANNED = 16384  # block indices scanned per page: about a millisecond
 LATE_S = 1.0  # grace period before a peer is shown as silent
-MAX_LEASES_LOOKED_AT = 1024  # leases scanned per page: about a millisecond
+MAX_LEASES_SCANNED = 1024  # leases scanned per page: about a millisecond
 
 
 def in_order(indices: Collection[int], pool: Pool, first: int, end: int, budget: int) -> tuple[list[int], int]:
@@ -50,9 +51,9 @@ class Inspection(Component):
     def __init__(self, components: Components) -> None:
         super().__init__(components)
         self._learning = components.learning
-        self._inquirer = components.inquirer
+        self._claimer = components.claimer
         self._peer_log = components.peer_log
-        self._keepers = components.keepers
+        self._arbitration = components.arbitration
         self._holds = components.holds
         self._authority = components.authority
         self._detector = components.detector
@@ -106,10 +107,10 @@ class Inspection(Component):
             return None
         if self._learning.is_running:
             return Wait("learning", self._learning.left_s(now))
-        return Wait("claiming", max(0.0, self._inquirer.left_s(now))) if self._table.claiming else None
+        return Wait("claiming", max(0.0, self._claimer.left_s(now))) if self._table.claiming else None
 
     def _has_share(self) -> bool:
-        return any(self._leases.free_in_zone(zone) for zone in range(self._leases.plan.zone_count))
+        return any(self._leases.free_in_scope(scope) for scope in range(self._leases.plan.scope_count))
 
     def other_swarms(self, now: float) -> list[str]:
         """Return the prefix and address block size of each foreign swarm seen recently on the inter-server link."""
@@ -117,7 +118,7 @@ class Inspection(Component):
 
     def is_cautious(self, now: float) -> bool:
         """Return whether a missing peer restricts which address blocks this node can claim."""
-        return self._keepers.is_cautious(now)
+        return self._arbitration.is_cautious(now)
 
     @property
     def prefers_availability(self) -> bool:
@@ -134,7 +135,7 @@ class Inspection(Component):
     def blocks(self, first: int, limit: int, now: float) -> tuple[list[BlockView], int | None]:
         """Return up to ``limit`` non-free address blocks from index ``first`` on, and the next index or None."""
         known, end = self._table.known, self._context.pool.index_limit
-        indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_LOOKED_AT)
+        indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_BLOCKS_SCANNED)
         if len(indices) > limit:
             following = indices[limit]
         views = [self.view_of(known[index], now) for index in indices[:limit]]
@@ -143,7 +144,7 @@ class Inspection(Component):
     def census(self, first: int, end: int, cell_size: int) -> Census:
         """Count the blocks from ``first`` to below ``end`` by owner and state, in groups of ``cell_size`` blocks."""
         known, end = self._table.known, min(end, self._context.pool.index_limit)
-        indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_LOOKED_AT)
+        indices, following = in_order(known.keys(), self._context.pool, first, end, MAX_BLOCKS_SCANNED)
         cells: dict[int, dict[tuple[bytes, int], int]] = {}
         node_ids: dict[bytes, bytes] = {}
         for index in indices:
@@ -158,7 +159,7 @@ class Inspection(Component):
         """Return the shortest remaining lifetime of this node's block claims, or None. Only the oldest are sampled."""
         soonest = math.inf
         for count, block in enumerate(self._table.ours.values()):
-            if count >= MAX_LEASES_LOOKED_AT:
+            if count >= MAX_LEASES_SCANNED:
                 break
             soonest = min(soonest, block.expires_at)
         return None if soonest == math.inf else soonest - now
@@ -234,14 +235,14 @@ class Inspection(Component):
         blocks = self._leases.replica_indices if copies else self._leases.own_indices
         indices, following = self._by_address(blocks, first)
         found: list[StoredLease] = []
-        looked_at = 0
+        scanned = 0
         for index in indices:
-            if looked_at >= MAX_LEASES_LOOKED_AT:
+            if scanned >= MAX_LEASES_SCANNED:
                 return found, pool.first_address(index)
             for row in self._replicated_in(index) if copies else self._own_in(index):
                 if row.address < first:
                     continue
-                looked_at += 1
+                scanned += 1
                 if wanted is not None and not wanted(row):
                     continue
                 if len(found) >= limit:
@@ -257,7 +258,7 @@ class Inspection(Component):
         for low, high in ((first, pool.prefix - 1), (max(first, pool.prefix), 0xFFFFFFFF)):
             if low <= high:
                 end = pool.index_of(high) + 1
-                found, following = in_order(blocks, pool, pool.index_of(low), end, MAX_LOOKED_AT)
+                found, following = in_order(blocks, pool, pool.index_of(low), end, MAX_BLOCKS_SCANNED)
                 indices += found
                 if following < end:
                     return indices, pool.first_address(following)
@@ -303,7 +304,7 @@ class Inspection(Component):
                 address=peer.address,
                 node_id=peer.node_id,
                 heard_ago_s=max(0.0, now - peer.heard_at),
-                is_ours=True if peer.is_ddhcp else False if peer.hello_count >= HELLO_ATTEMPTS else None,
+                is_ours=True if peer.is_ddhcp else False if is_classic(peer) else None,
                 refresh_s=peer.refresh_s or None,
                 refreshes=peer.refreshes,
                 refreshes_lost=peer.refreshes_lost,

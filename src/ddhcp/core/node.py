@@ -30,7 +30,7 @@ from .peer_dispatch import PeerDispatcher
 from .policy import Reservation
 from .records import StoredBlock, StoredClaim, StoredLease, StoredPeer
 from .state.blocks import UNKNOWN_ADDRESS, BlockState
-from .state.decisions import Decisions
+from .state.decision_log import Decisions
 from .state.internal_events import AddressesFree, PeerChanged
 from .state.lease import LeaseState
 from .subnet_inspection import SubnetInspection
@@ -148,9 +148,9 @@ class Node:
         at = min(at, components.subnet_exchange.deadline())
         at = min(at, components.usage.deadline())
         at = min(at, components.lookup.pending.deadline())
-        at = min(at, components.lending.pending.deadline())
+        at = min(at, components.borrowing.pending.deadline())
         at = min(at, components.persisted_peers.deadline())
-        return min(at, components.surrenders.pending.deadline())
+        return min(at, components.release_forwarding.pending.deadline())
 
     # --- startup and shutdown ---------------------------------------------------------------------
 
@@ -159,9 +159,9 @@ class Node:
         context.started_at = now
         replicated = [context.pool.first_address(each.index) for each in event.replica_sets]
         components.served_links.include_stored([*replicated, *(lease.address for lease in event.leases)])
-        components.address_space.exclude_unusable_blocks()
+        self._ownership.exclude_unusable_blocks()
         # Also with an empty store, which may have been lost.
-        context.past_until = now + self._ownership.longest_claim_s
+        context.previous_claims_until = now + self._ownership.longest_claim_s
         if event.node is not None:
             components.data_loss.restore(event.node)
             context.has_partner = event.node.has_partner
@@ -169,7 +169,7 @@ class Node:
                 context.identify(event.node.node_id[:6], event.node.address)
         components.restorer.restore(event, now)
         for claim in event.claims:
-            components.foreign_claims.restore(claim, now)
+            components.peer_claims.restore(claim, now)
         for peer in event.peers:
             components.persisted_peers.restore(peer, now)
         context.internal_events += [PeerChanged(partner) for partner in self._peers.partners.values()]
@@ -182,7 +182,7 @@ class Node:
             return
         self._context.stopping = True
         self._own_blocks.abandon()
-        self._components.registry.say_last(now)
+        self._components.registry.release_at_shutdown(now)
         self._components.ack_gate.run(now)
         self._components.supervisor.stop(now)
 
@@ -211,8 +211,8 @@ class Node:
         components.subnet_exchange.run(now)
         components.usage.run(now)
         components.lookup.pending.run(now)
-        components.lending.pending.run(now)
-        components.surrenders.pending.run(now)
+        components.borrowing.pending.run(now)
+        components.release_forwarding.pending.run(now)
         components.persisted_peers.run(now)
         components.termination.run(now)
         components.server.run(now)
@@ -267,7 +267,7 @@ class Node:
         if has_lapsed:
             self._components.supervisor.fence(now)
         for index, owner_id, owner in event.refused:
-            self._components.foreign_claims.refused(index, owner_id, owner, now)
+            self._components.peer_claims.refused(index, owner_id, owner, now)
         self._ownership.registered(now)
         if nodes != self._context.nodes or any(x.peer.is_unreachable for x in self._components.channels.all()):
             self._components.supervisor.review_all()
@@ -280,13 +280,13 @@ class Node:
         if self._peers:  # without peers no block can have been lost
             self._context.log(logging.WARNING, "clock-stood-still", seconds=int(event.seconds))
             self._components.supervisor.resynchronise(now)
-            self._components.authority.clock_stood_still(event.seconds, now)
-            self._ownership.clock_stood_still(event.seconds, now)
+            self._components.authority.on_clock_stop(event.seconds, now)
+            self._ownership.on_clock_stop(event.seconds, now)
 
     def _on_client_link_up(self, event: e.ClientLinkUp, now: float) -> None:
         self._components.served_links.up(event.link)
         self._advertise_links(now)
-        self._components.inquirer.ensure_supply(now)
+        self._components.claimer.ensure_supply(now)
         self._components.served_links.ensure_supply(now)
 
     def _on_client_link_down(self, event: e.ClientLinkDown, now: float) -> None:
@@ -331,7 +331,7 @@ class Node:
             self._components.discovery.plan_changed(now)
         elif config.name != before.name:
             self._components.discovery.advertise(now)
-        self._components.inquirer.ensure_supply(now)
+        self._components.claimer.ensure_supply(now)
         self._components.served_links.ensure_supply(now)
 
     def _on_send_memo(self, event: e.SendMemo, now: float) -> None:

@@ -203,7 +203,7 @@ class Outbox:
         """Perform the actions, such as ACKs, that waited for a lease store commit. Call :meth:`saved` first."""
         for effect in waiting:
             self._released += 1
-            if self._released <= self._withhold_until and _counts_on_claims(effect):
+            if self._released <= self._withhold_until and _depends_on_claims(effect):
                 if not isinstance(effect, _NOTIFICATIONS):
                     self.withheld()
             elif isinstance(effect, Log):
@@ -236,7 +236,7 @@ class Outbox:
             self._after_claim = {address: number for address, number in self._after_claim.items() if number > left}
 
 
-def _counts_on_claims(effect: Effect) -> bool:
+def _depends_on_claims(effect: Effect) -> bool:
     """Return whether an effect (I/O action) acknowledges or reports a lease."""
     return isinstance(effect, (SendDhcp, *_NOTIFICATIONS)) or (
         isinstance(effect, SendUnicast) and effect.binding is not None

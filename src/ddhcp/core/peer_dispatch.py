@@ -71,13 +71,9 @@ class PeerDispatcher(Component):
         if is_stale and isinstance(message, LeaseMessage):
             context.count("swarm.drop.stale")
             return
-        peer = self._peers.note_message(source, node_id, now - waited_s)
-        if home is not peer.home:
-            self._peers.set_home(peer, home)
+        peer = self._components.activity.on_message(source, node_id, home, now - waited_s)
         if context.config.has_registry and source not in context.nodes:
             context.nodes |= {source}  # it joined after the last registry query
-        if not peer.is_up:
-            self._components.peer_log.on_peer_up(peer)
         if peer.is_unreachable:
             self._components.channels.on_heard(peer, now)
         accepted = self._unauthenticated.filter_message(message, peer)
@@ -86,13 +82,16 @@ class PeerDispatcher(Component):
         message = accepted
         if isinstance(message, UpdateClaim):
             context.tally.claims_heard += 1
-            peer.note_refresh(now - waited_s)
             claims = _aged(message.claims, int(waited_s))
-            self._components.foreign_claims.on_update_claim(peer, claims, now)
+            self._components.activity.on_announcement(peer, claims, waited_s, now)
+            self._components.peer_claims.on_update_claim(peer, claims, now)
             self._components.discovery.identify(peer, now)
         elif isinstance(message, Inquire):
             context.counters["mcast.recv_inquire"] += 1
-            self._components.foreign_claims.on_inquire(peer, message.indices, now)
+            if message.indices:
+                self._components.peer_claims.on_inquire(peer, message.indices, now)
+            else:
+                self._components.claim_requests.answer(peer, now)
         elif isinstance(message, LeaseMessage):
             self._components.renewals.on_message(message, peer, now)
             self._components.discovery.identify(peer, now)  # a peer without blocks sends no claims

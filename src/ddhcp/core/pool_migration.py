@@ -25,10 +25,10 @@ from ..swarm import (
     read_extension,
 )
 from ..swarm.constants import HELLO
+from .peer import MAX_PEERS, Peer
 from .pool import Pool, PoolError
 from .state.component import Component
 from .state.limits import remember
-from .state.peers import MAX_PEERS, Peer
 from .unauthenticated_peers import UnauthenticatedPeers
 from .wiring import Components
 
@@ -42,9 +42,11 @@ class PoolMigration(Component):
         super().__init__(components)
         self._peer_log = components.peer_log
         self._discovery = components.discovery
-        self._foreign_claims = components.foreign_claims
+        self._activity = components.activity
+        self._claim_requests = components.claim_requests
+        self._peer_claims = components.peer_claims
         self._unauthenticated = unauthenticated
-        self._strangers: OrderedDict[bytes, Peer] = OrderedDict()
+        self._foreign_peers: OrderedDict[bytes, Peer] = OrderedDict()
 
     def receive(self, data: bytes, source: bytes, is_multicast: bool, now: float) -> tuple[bytes, Message, Pool] | None:
         """Return node id, message and home prefix if a fully compatible peer sent the datagram; else handle it here.
@@ -62,7 +64,7 @@ class PoolMigration(Component):
             if is_peer:
                 return header.node_id, _rebase_classic(message, home, pool), home
             if is_multicast:
-                self._on_stranger(_rebase_classic(message, home, pool), source, header.node_id, now)
+                self._on_foreign_peer(_rebase_classic(message, home, pool), source, header.node_id, now)
         if is_multicast:
             self._peer_log.on_foreign_swarm(home, now)
         return None
@@ -74,21 +76,23 @@ class PoolMigration(Component):
         peer = self._peers.get(source)
         return peer is not None and peer.can(CAN_SUBNETS)
 
-    def _on_stranger(self, message: Message, source: bytes, node_id: bytes, now: float) -> None:
+    def _on_foreign_peer(self, message: Message, source: bytes, node_id: bytes, now: float) -> None:
         pool = self._context.pool
-        peer = self._strangers.get(source) or Peer(source, node_id, now)
-        peer.node_id, peer.heard_at = node_id, now
-        remember(self._strangers, source, peer, MAX_PEERS)
+        peer = replace(self._foreign_peers.get(source) or Peer(source, node_id, now), node_id=node_id, heard_at=now)
+        remember(self._foreign_peers, source, peer, MAX_PEERS)
         if isinstance(message, UpdateClaim):
             claims = UpdateClaim(tuple(claim for claim in message.claims if pool.has_block(claim.index)))
             accepted = self._unauthenticated.filter_message(claims, peer)
             if accepted is not None and accepted.claims:
-                self._foreign_claims.on_update_claim(peer, accepted.claims, now)
+                self._activity.on_announcement(peer, accepted.claims, 0.0, now)
+                self._peer_claims.on_update_claim(peer, accepted.claims, now)
                 self._discovery.identify(peer, now)  # it may be a full peer whose HELLO was lost
         elif isinstance(message, Inquire):
             indices = tuple(index for index in message.indices if pool.has_block(index))
-            if indices or not message.indices:  # an empty inquiry asks for all claims
-                self._foreign_claims.on_inquire(peer, indices, now)
+            if indices:
+                self._peer_claims.on_inquire(peer, indices, now)
+            elif not message.indices:
+                self._claim_requests.answer(peer, now)
 
 
 def _rebase(index: int, theirs: Pool, ours: Pool) -> int:

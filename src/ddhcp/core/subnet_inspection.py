@@ -18,7 +18,7 @@ from .wiring import Components
 class SubnetUsage:
     """The dynamic addresses of a subnet in the whole swarm. ``is_served``: this node has clients there."""
 
-    zone: int
+    scope: int
     network: Network
     size: int
     used: int
@@ -58,14 +58,14 @@ class SubnetInspection(Component):
 
     def free_here(self) -> int:
         """Return the number of addresses that this node can lease without claiming a block."""
-        return sum(map(self._leases.free_in_zone, range(self._leases.plan.zone_count)))
+        return sum(map(self._leases.free_in_scope, range(self._leases.plan.scope_count)))
 
     def usage(self, now: float) -> list[SubnetUsage]:
         """Count the addresses of each subnet."""
         plan, served = self._leases.plan, self._policies.subnets.served()
         found = []
-        for number in plan.subnet_zones():
-            counts = [self._usage.count(zone, now) for zone in plan.zones_of(number)]
+        for number in plan.subnet_scopes():
+            counts = [self._usage.count(scope, now) for scope in plan.scopes_of(number)]
             size, used, free = sum(x[0] for x in counts), sum(x[1] for x in counts), sum(x[2] for x in counts)
             found.append(SubnetUsage(number, plan.network_of(number), size, used, free, number in served))
         return found
@@ -75,19 +75,21 @@ class SubnetInspection(Component):
         hosts = self._context.config.policy.reservations
         reserved = Counter([self._leases.plan.network_at(host.address) for host in hosts if host.address is not None])
         ordered = sorted(self.usage(now), key=lambda usage: usage.network.prefix)
-        return [self._view(usage, reserved[usage.zone]) for usage in ordered]
+        return [self._view(usage, reserved[usage.scope]) for usage in ordered]
 
     def _view(self, usage: SubnetUsage, reservations: int) -> SubnetView:
         context, plan, links = self._context, self._leases.plan, self._policies.links
-        subnet, address = plan.subnet(usage.zone), plan.address_in(usage.zone)
-        interfaces = [name for name, zones in self._policies.subnets.on_links.items() if usage.zone in zones]
+        subnet, address = plan.subnet(usage.scope), plan.address_in(usage.scope)
+        interfaces = [name for name, scopes in self._policies.subnets.on_links.items() if usage.scope in scopes]
         link = links[interfaces[0]] if interfaces else next(iter(links.values()), None)
-        options = self._policies.subnet_options(link, usage.zone)
+        options = self._policies.subnet_options(link, usage.scope)
         servers = [peer.address for peer in self._peers if peer.serves(address) and not peer.has_left]
         return SubnetView(
             name=subnet.name if subnet is not None else str(usage.network),
             usage=usage,
-            ranges=merge_spans([span for zone in plan.zones_of(usage.zone) for span in plan.configured_spans(zone)]),
+            ranges=merge_spans(
+                [span for scope in plan.scopes_of(usage.scope) for span in plan.configured_spans(scope)]
+            ),
             reservations=reservations,
             lease_time_s=(subnet.profile.lease_time_s if subnet is not None else None) or context.lease_time_s,
             routers=addresses_in(options.get(c.OPT_ROUTER, b"")),
@@ -100,14 +102,14 @@ class SubnetInspection(Component):
     def network_at(self, address: int) -> Network | None:
         """Return the subnet or client link network that contains an address."""
         plan = self._leases.plan
-        zone = plan.network_at(address)
-        if zone:
-            return plan.network_of(zone)
-        return next((each for each in plan.networks if address in each), plan.prefix if zone == 0 else None)
+        scope = plan.network_at(address)
+        if scope:
+            return plan.network_of(scope)
+        return next((each for each in plan.networks if address in each), plan.prefix if scope == 0 else None)
 
     def unserved_links(self) -> list[str]:
         """Return the client interfaces that are in no subnet."""
-        return [name for name, zones in self._policies.subnets.on_links.items() if not zones]
+        return [name for name, scopes in self._policies.subnets.on_links.items() if not scopes]
 
     def dropped_relays(self, now: float) -> list[tuple[int, str, str]]:
         """Return address, interface and reason of each recently rejected relay, the latest last."""

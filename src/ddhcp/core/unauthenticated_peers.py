@@ -21,9 +21,9 @@ from ..swarm import (
 )
 from ..swarm.sync import Sync
 from .compat.older_versions import STORES_REPLICAS
+from .peer import Peer
 from .state.blocks import BlockState
 from .state.component import Component
-from .state.peers import Peer
 from .wiring import Components
 
 SILENT_S: Final = 3600.0  # after this much silence, an authenticated peer without blocks may return without the key
@@ -66,8 +66,8 @@ class UnauthenticatedPeers(Component):
             claims = (x for x in message.claims if self._may_claim(x.index, x.timeout_s > 0))
             return replace(message, claims=tuple(claims))
         if isinstance(message, Hearsay):
-            told = (x for x in message.claims if self._may_claim(x.index, x.owner == peer.address))
-            return replace(message, claims=tuple(told))
+            valid = (x for x in message.claims if self._may_claim(x.index, x.owner == peer.address))
+            return replace(message, claims=tuple(valid))
         if isinstance(message, Hello):
             # It must not become a replica, or have addresses excluded from allocation.
             can = message.capabilities & ~STORES_REPLICAS

@@ -5,7 +5,12 @@ from __future__ import annotations
 import random
 
 from .bindings.address_space import AddressSpace
+from .bindings.expiry_agreement import ExpiryAgreement
 from .bindings.granting import Granting
+from .bindings.lead_time import AckGate
+from .bindings.record_merge import RecordMerger
+from .bindings.record_publisher import Publisher
+from .bindings.restore import Restorer
 from .bindings.termination import Termination
 from .clients.admission.gate import Admission
 from .clients.admission.load_balancing import LoadBalancer
@@ -35,51 +40,49 @@ from .clients.served_links import ServedLinks
 from .clients.server import Server
 from .clients.subnets.client_policy import PolicyResolver
 from .config import NodeConfig
-from .failover.announcement import Announcement
-from .failover.balancing import AddressBalancer
-from .failover.replica_selection import ReplicaSelector
-from .failover.restore import Restorer
+from .failover.address_balancing import AddressBalancer
+from .failover.address_takeover import AddressTakeover
+from .failover.claim_takeover import ClaimTakeover
 from .failover.supervisor import Supervisor
-from .failover.takeover import Takeover
 from .membership.address_usage import AddressUsage
 from .membership.claim_sync import ClaimSync
 from .membership.discovery import PeerDiscovery
 from .membership.failure_detection import FailureDetector
-from .membership.learning import Learning
+from .membership.peer_activity import PeerActivity
 from .membership.peer_log import PeerLog
 from .membership.persisted_claims import PersistedClaims
 from .membership.persisted_peers import PersistedPeers
-from .membership.placement import Placement
+from .membership.ring_placement import Placement
+from .membership.startup_learning import Learning
 from .membership.subnet_exchange import SubnetExchange
-from .ownership.announcer import Announcer
-from .ownership.authority import Authority
+from .ownership.allocation_holds import AllocationHolds
+from .ownership.block_claiming import BlockClaimer
 from .ownership.block_selection import BlockSelector
-from .ownership.consents import Consents
-from .ownership.foreign_claims import ForeignClaims
-from .ownership.holds import Holds
-from .ownership.inquirer import Inquirer
-from .ownership.keepers import Keepers
-from .ownership.orphans import Orphans
+from .ownership.claim_announcements import Announcer
+from .ownership.claim_arbitration import ClaimArbitration
+from .ownership.claim_consent import ClaimConsent
+from .ownership.claim_requests import ClaimRequests
+from .ownership.etcd_claims import Registry
+from .ownership.grant_authority import Authority
+from .ownership.orphaned_blocks import Orphans
 from .ownership.own_blocks import OwnBlocks
 from .ownership.ownership import Ownership
-from .ownership.registry import Registry
+from .ownership.peer_claims import PeerClaims
 from .ownership.relayed_claims import RelayedClaims
 from .ownership.spare_addresses import SpareAddresses
 from .ownership.unreachable_owners import UnreachableOwners
-from .replication.ack_gate import AckGate
-from .replication.agreement import Agreement
-from .replication.channels import Channels
+from .peer import Peer
 from .replication.data_loss import DataLoss
-from .replication.encoding import Encoder
-from .replication.merge import RecordMerger
-from .replication.publisher import Publisher
-from .replication.receiver import SyncReceiver
+from .replication.lease_sync import Channels
+from .replication.replica_selection import ReplicaSelector
+from .replication.sync_encoding import Encoder
+from .replication.sync_receiver import SyncReceiver
+from .roaming.address_borrowing import AddressBorrowing
 from .roaming.client_directory import ClientDirectory
-from .roaming.forwarding import Forwarding
-from .roaming.lending import Lending
-from .roaming.lookup import Lookup
+from .roaming.lease_lookup import Lookup
+from .roaming.release_forwarding import ReleaseForwarding
 from .roaming.remote_renewals import RemoteRenewals
-from .roaming.surrender import Surrenders
+from .roaming.request_forwarding import Forwarding
 from .state.component import State
 from .state.internal_events import (
     AddressesFree,
@@ -88,8 +91,8 @@ from .state.internal_events import (
     PeerChanged,
     RecordsStored,
     RenewalAnswered,
+    UnknownLeasesExpired,
 )
-from .state.peers import Peer
 
 
 class Components(State):
@@ -109,71 +112,83 @@ class Components(State):
         self.persisted_peers = PersistedPeers(self)
         detector = self.detector = FailureDetector(self)
         self.peer_log = PeerLog(self)
+        activity = self.activity = PeerActivity(self, sync, self.peer_log)
 
         # ownership: block claims
-        keepers = self.keepers = Keepers(self, discovery, placement, persisted_claims)
+        arbitration = self.arbitration = ClaimArbitration(self, discovery, placement, persisted_claims)
         registry = self.registry = Registry(self)
         announcer = Announcer(self, discovery, registry)
         supply = SpareAddresses(self)
-        choice = BlockSelector(self, placement, keepers)
-        inquirer = self.inquirer = Inquirer(self, learning, choice, keepers, supply, registry)
-        holds = self.holds = Holds(self, discovery, persisted_claims, keepers, announcer)
+        block_selector = BlockSelector(self, placement, arbitration)
+        claimer = self.claimer = BlockClaimer(self, learning, block_selector, arbitration, supply, registry)
+        holds = self.holds = AllocationHolds(self, discovery, persisted_claims, arbitration, announcer)
         unreachable = UnreachableOwners(self)
-        orphans = self.orphans = Orphans(self, placement, unreachable, inquirer, holds)
-        relayed = RelayedClaims(self, keepers, unreachable)
+        orphans = self.orphans = Orphans(self, placement, unreachable, claimer, holds)
+        relayed = RelayedClaims(self, arbitration, unreachable)
         own_blocks = self.own_blocks = OwnBlocks(
-            self, persisted_claims, choice, announcer, supply, inquirer, holds, orphans
+            self, persisted_claims, block_selector, announcer, supply, claimer, holds, orphans
         )
-        foreign_claims = self.foreign_claims = ForeignClaims(
+        peer_claims = self.peer_claims = PeerClaims(
             self,
-            learning,
+            activity,
             sync,
             persisted_claims,
-            keepers,
+            arbitration,
             announcer,
             unreachable,
-            inquirer,
+            claimer,
             holds,
             orphans,
             own_blocks,
             relayed,
         )
-        self.consents = Consents(self, keepers, inquirer, holds, relayed, foreign_claims)
+        self.claim_requests = ClaimRequests(self, learning, sync, announcer, relayed)
+        self.consents = ClaimConsent(self, arbitration, claimer, holds, relayed, peer_claims)
         ownership = self.ownership = Ownership(
-            self, learning, sync, persisted_claims, keepers, announcer, inquirer, holds, orphans, own_blocks, registry
+            self,
+            learning,
+            sync,
+            persisted_claims,
+            arbitration,
+            announcer,
+            claimer,
+            holds,
+            orphans,
+            own_blocks,
+            registry,
         )
         authority = self.authority = Authority(self, learning, announcer, holds, registry)
 
-        # replication: how members exchange and merge lease records
+        # replication: replica selection and the exchange of lease records
         encoder = Encoder(self)
         data_loss = self.data_loss = DataLoss(self)
-        channels = self.channels = Channels(self, encoder, data_loss)
-        publisher = self.publisher = Publisher(self, channels, data_loss)
-        agreement = Agreement(self, publisher)
-        merger = RecordMerger(self, publisher, agreement)
-        self.sync_receiver = SyncReceiver(self, foreign_claims, channels, encoder, data_loss, merger)
-        ack_gate = self.ack_gate = AckGate(self, publisher)
-
-        # failover: replica selection, takeover and address balancing
+        channels = self.channels = Channels(self, detector, encoder, data_loss)
         selector = ReplicaSelector(self, placement, detector, channels)
-        announcement = Announcement(self, announcer, inquirer, own_blocks, registry, channels)
-        takeover = Takeover(self, publisher)
-        balancer = self.balancer = AddressBalancer(self, placement, inquirer, publisher, takeover)
-        self.supervisor = Supervisor(self, holds, channels, agreement, selector, announcement, takeover, balancer)
+
+        # bindings: all changes of lease records
+        publisher = Publisher(self, channels, data_loss)
+        agreement = ExpiryAgreement(self, publisher)
+        merger = RecordMerger(self, publisher, agreement)
+        self.sync_receiver = SyncReceiver(self, peer_claims, channels, encoder, data_loss, merger.merge)
+        ack_gate = self.ack_gate = AckGate(self, publisher)
+        termination = self.termination = Termination(self, authority, publisher, agreement)
+        self.address_space = AddressSpace(self, ownership)
+        granting = Granting(self, authority, publisher, ack_gate, selector, termination, self.usage)
         self.restorer = Restorer(self, own_blocks, publisher)
 
-        # bindings: granting and ending leases
-        termination = self.termination = Termination(self, authority, publisher, agreement)
-        self.address_space = AddressSpace(self)
-        granting = Granting(self, authority, publisher, ack_gate, selector, termination, self.usage)
+        # failover: takeover and address balancing
+        claim_takeover = ClaimTakeover(self, announcer, claimer, own_blocks, registry, channels)
+        takeover = AddressTakeover(self, publisher)
+        balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover)
+        self.supervisor = Supervisor(self, holds, channels, agreement, selector, claim_takeover, takeover, balancer)
 
         # roaming: clients whose address is another node's
         directory = self.directory = ClientDirectory(self, placement)
         forwarding = self.forwarding = Forwarding(self, placement, learning, authority)
         self.renewals = RemoteRenewals(self, ownership, relayed, authority, granting, termination, forwarding)
-        lending = self.lending = Lending(self, authority, granting)
-        lookup = self.lookup = Lookup(self, placement, authority, relayed, directory, lending)
-        surrenders = self.surrenders = Surrenders(self, relayed, termination, forwarding)
+        borrowing = self.borrowing = AddressBorrowing(self, authority, granting)
+        lookup = self.lookup = Lookup(self, placement, authority, relayed, directory, borrowing)
+        release_forwarding = self.release_forwarding = ReleaseForwarding(self, relayed, termination, forwarding)
 
         # clients: classification and subnet selection, replies
         policies = self.policies = PolicyResolver(self)
@@ -193,19 +208,21 @@ class Components(State):
 
         # clients: allocation
         search = AddressSearch(self, granting, termination, conflicts)
-        allocator = Allocator(self, authority, inquirer, granting, conflicts, search)
+        allocator = Allocator(self, authority, claimer, granting, conflicts, search)
         committer = LeaseCommitter(self, authority, granting, allocator, conflicts, replies)
-        self.wait_queue = WaitQueue(self, lending, rate_limits, exchanges, replies)
+        self.wait_queue = WaitQueue(self, borrowing, rate_limits, exchanges, replies)
         offers = self.offers = Offers(self, exchanges, allocator, self.wait_queue, conflicts, committer)
-        reserved = ReservedOffers(self, authority, inquirer, lookup, offers)
-        moves = ReservationMoves(self, inquirer, lookup, allocator, conflicts, replies)
+        reserved = ReservedOffers(self, authority, claimer, lookup, offers)
+        moves = ReservationMoves(self, claimer, lookup, allocator, conflicts, replies)
 
         # clients: message handlers
         discovers = DiscoverHandler(self, lookup, exchanges, allocator, conflicts, offers, reserved)
         ack_nak = AckNakDecider(self, admission, allocator, conflicts, committer, replies)
         remote = RemoteRequests(self, ownership, forwarding, admission, committer, replies)
         requests = self.requests = RequestHandler(self, authority, exchanges, moves, ack_nak, remote)
-        release_decline = ReleaseDeclineHandler(self, authority, termination, surrenders, policies, allocator, replies)
+        release_decline = ReleaseDeclineHandler(
+            self, authority, termination, release_forwarding, policies, allocator, replies
+        )
         queries = LeaseQueryHandler(self, authority)
         self.served_links = ServedLinks(self, self.address_space, directory, policies, conflicts, allocator)
         self.server = Server(
@@ -220,7 +237,7 @@ class Components(State):
             self.supervisor.review_queued(now)
             self._dispatch(now)
         if sets.to_send or sets.to_compare:
-            self.publisher.send_sets(now)
+            self.channels.send_sets(now)
 
     def _dispatch(self, now: float) -> None:
         """Deliver internal events to the higher layers, including those that this causes."""
@@ -239,6 +256,8 @@ class Components(State):
                     self.server.client_located(event, now)
                 elif isinstance(event, BlockSettled):
                     self.server.block_settled(event.index, now)
+                elif isinstance(event, UnknownLeasesExpired):
+                    self.termination.require_probes(event.index)
                 elif isinstance(event, PeerChanged):
                     self._on_peer_changed(event.peer, now)
             if are_addresses_free:

@@ -9,9 +9,9 @@ import ipaddress
 import math
 from dataclasses import dataclass, field
 
-from ..core.ownership.claim_lifetime import CLAIM_MARGIN_S, LOST_REFRESHES_TOLERATED, REFRESH_JITTER
 from ..core.pool import MAX_PREFIX_LEN, MIN_PREFIX_LEN
 from ..core.state.blocks import MAX_TIMEOUT_S
+from ..core.state.claim_lifetime import CLAIM_MARGIN_S, LOST_REFRESHES_TOLERATED, REFRESH_JITTER
 from ..core.state.context import CLAIM_SLACK_S
 from ..swarm import MAX_CLAIMS_PER_PACKET
 

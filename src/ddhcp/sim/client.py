@@ -12,7 +12,7 @@ from typing import Protocol
 from ..dhcp import Message
 from ..dhcp import constants as c
 from ..dhcp_client import ClientState, LeaseClient
-from .behaviour import Behaviour
+from .client_behaviour import Behaviour
 from .engine import Engine, Timer
 from .machine import Host
 from .observer import Observer

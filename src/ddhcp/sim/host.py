@@ -17,7 +17,7 @@ from .engine import Engine, Timer
 from .machine import Host, Realm
 from .network import Network
 from .observer import Observer
-from .older import OlderRelease
+from .older_releases import OlderRelease
 from .outbox import HostOutbox
 from .registry import Registry
 from .setup import DURABLE_STORE, MONOTONIC_TIME, Setup

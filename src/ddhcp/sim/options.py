@@ -12,7 +12,7 @@ from typing import Any
 
 from .families import FAMILIES, ORDINARY
 from .fault import FAULT_KINDS
-from .older import older_release
+from .older_releases import older_release
 from .setup import REMEDY_NAMES
 
 EXIT_GOOD, EXIT_SAFETY, EXIT_USAGE, EXIT_SERVICE, EXIT_EXCEPTION, EXIT_TRACE = 0, 1, 2, 3, 4, 5

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 
 from .checks.ownership import IdleTraffic
 from .fault import Fault
-from .figures import Figures
 from .observer import Violation
+from .service_metrics import Figures
 from .setup import Setup
 
 

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from ..core import NodeConfig, Pool
 from ..core.config import DEFAULT_HEARTBEAT_S, DEFAULT_LEAD_TIME_S, NEVER
 from ..core.policy import Policy
-from ..core.remedies import Remedy
-from .behaviour import Behaviour
+from ..core.safeguards import Safeguard
+from .client_behaviour import Behaviour
 from .fault import FAULT_KINDS, Fault
 from .topology import Lan
 
@@ -18,7 +18,7 @@ from .topology import Lan
 MONOTONIC_TIME = "monotonic-time"  # the node runs on boot time, which never steps
 DURABLE_STORE = "durable-store"  # a lease is committed before its ACK is sent
 DRIVER_REMEDIES = (MONOTONIC_TIME, DURABLE_STORE)
-REMEDY_NAMES = (*(remedy.value for remedy in Remedy), *DRIVER_REMEDIES)
+REMEDY_NAMES = (*(remedy.value for remedy in Safeguard), *DRIVER_REMEDIES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +137,7 @@ class Setup:
             heartbeat_s=self.heartbeat_s,
             peer_down_after_s=NEVER if self.lan and not self.lan.has_peer_down_timer else None,
             policy=self.lan.policy() if self.lan else Policy(),
-            without=frozenset(remedy for remedy in Remedy if remedy.value in self.without),
+            without=frozenset(remedy for remedy in Safeguard if remedy.value in self.without),
         )
 
     def replaced(self, **changes: object) -> Setup:

@@ -13,7 +13,7 @@ from .checks.service import NakChecker, OfferChecker
 from .checks.storms import StormChecker
 from .client import CLIENT_DELAY_S, Client
 from .fault import Fault
-from .injector import FaultInjector
+from .fault_injector import FaultInjector
 from .lan.simulation import LanSimulation
 from .machine import Host
 from .report import Report

@@ -12,23 +12,23 @@ from ..core.pool import dotted
 from ..dhcp import Message
 from ..dhcp_client import ClientState
 from ..swarm import AddressOrder, SwarmCodec
-from .behaviour import Behaviour, draw_behaviour
 from .checks.addresses import AddressChecker
 from .checks.ownership import IdleTraffic
 from .classic import ClassicHost
 from .client import Client
+from .client_behaviour import Behaviour, draw_behaviour
 from .disk import Disk
 from .engine import Engine
 from .fault import Fault
-from .figures import Recorder
 from .host import DdhcpHost
 from .machine import Host
 from .network import Network
 from .observer import Observer
-from .older import older_release
+from .older_releases import older_release
 from .random_faults import draw_faults
 from .registry import Registry
 from .report import Report
+from .service_metrics import Recorder
 from .setup import Setup
 from .trace import Sink
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from ddhcp.control_protocol.classic_responses import parse_blocks, parse_options
 from ddhcp.control_protocol.protocol import SOCKET_NAME, Command, Request
-from ddhcp.core.ownership.claim_lifetime import ABUNDANCE, CLAIM_MARGIN_S, LOST_REFRESHES_TOLERATED, REFRESH_JITTER
+from ddhcp.core.state.claim_lifetime import ABUNDANCE, CLAIM_MARGIN_S, LOST_REFRESHES_TOLERATED, REFRESH_JITTER
 from ddhcp.core.state.context import CLAIM_SLACK_S
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.swarm import MAX_CLAIMS_PER_PACKET, MULTICAST_PORT, UNICAST_PORT

@@ -10,7 +10,7 @@ import pytest
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.remedies import Remedy
+from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
@@ -93,7 +93,7 @@ def test_a_lease_is_on_the_disks_of_k_peers_at_once(count: int, wanted: int) -> 
 
 
 def test_without_replication_nothing_is_sent() -> None:
-    swarm = claimed(3, replace(CONFIG, without=frozenset({Remedy.REPLICATION})))
+    swarm = claimed(3, replace(CONFIG, without=frozenset({Safeguard.REPLICATION})))
     address = lease(swarm, 0)
     swarm.run_for(1)
     assert swarm.storing(address) == [0]

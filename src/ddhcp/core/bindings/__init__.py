@@ -1,1 +1,1 @@
-"""How an address of this node is bound to a client, wherever that is, and how the binding ends."""
+"""The writer of the lease table: grant, merge, restore and end bindings."""

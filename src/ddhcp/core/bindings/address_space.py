@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from ..events import HoldAddress
+from ..ownership.ownership import Ownership
 from ..policy import Network
 from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
@@ -16,8 +17,9 @@ MAX_ON_HOLD: Final = 4096  # addresses on hold; larger exclusions belong in the 
 class AddressSpace(Component):
     """Controls which addresses can be leased. ``held``: the addresses that the operator has excluded."""
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: State, ownership: Ownership) -> None:
         super().__init__(state)
+        self._ownership = ownership
         self.held: dict[int, None] = {}
 
     def replan(self, networks: tuple[Network, ...]) -> bool:
@@ -25,21 +27,13 @@ class AddressSpace(Component):
         context, config = self._context, self._context.config
         own = [each.span for each in networks if not config.policy.serves_prefix or config.pool.prefix not in each]
         context.pool = context.pool.including([*config.pool.spans, *config.policy.spans(), *own])
-        if context.pool != self._table.pool:
-            self._table.grow(context.pool)
+        self._ownership.follow_pool()
         prefix = Network(config.pool.prefix, config.pool.prefix_len)
         return self._leases.replan(AddressPlan(context.pool, config.policy, networks, prefix))
 
     def exclude(self, address: int) -> None:
         """Exclude the address of a server or router from allocation."""
         self._leases.reserve(address)
-
-    def exclude_unusable_blocks(self) -> None:
-        """Prevent claims of blocks that consist of the network or broadcast address alone."""
-        pool = self._context.pool
-        if pool.block_size == 1:
-            for index in (0, pool.home_blocks - 1):
-                self._table.block_out(index)
 
     def on_hold_address(self, event: HoldAddress, now: float) -> None:
         """Exclude an address from allocation at the operator's request, or end that exclusion."""

@@ -8,14 +8,14 @@ from typing import Final
 from ...dhcp import Message
 from ...dhcp.constants import OPT_FQDN, OPT_RELAY_AGENT
 from ..effects import ProlongLease
-from ..failover.replica_selection import ReplicaSelector
 from ..membership.address_usage import AddressUsage
-from ..ownership.authority import Authority
-from ..replication.ack_gate import AckGate, Reply
-from ..replication.publisher import REAFFIRM, REASSIGN, Publisher
+from ..ownership.grant_authority import Authority
+from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
 from ..state.lease import ASSIGNED, HELD, LEASED, OFFERED, SELF, Lease, has_duplicate_id
 from ..state.leases import SHORTEST_GRANT_S
+from .lead_time import AckGate, Reply
+from .record_publisher import REAFFIRM, REASSIGN, Publisher
 from .termination import Termination
 
 # Short first leases return addresses taken with forged identities quickly; real clients renew.
@@ -108,8 +108,8 @@ class Granting(Component):
     def _begin(self, lease: Lease, term_s: int, now: float) -> None:
         """Prepare a new binding for replication."""
         config, replicas = self._context.config, self._replica_sets.at(lease.address)
-        if not replicas.is_staffed and not replicas.peers:
-            self._selector.staff(replicas, now)
+        if not replicas.has_chosen_members and not replicas.peers:
+            self._selector.adjust_members(replicas, now)
         lease.since, lease.place = now, SELF
         is_dynamic = self._leases.plan.reservation(lease.address) is None
         lease.is_pending = (is_dynamic and term_s > config.lead_time_s) or config.replicas_before_ack > 0
@@ -134,7 +134,7 @@ class Granting(Component):
             self._publisher.publish(address, step, now)
             return
         if lease.is_covered(granted_s):
-            claim = self._authority.counts_on(self._context.pool.index_of(address), granted_s, now)
+            claim = self._authority.required_announcement(self._context.pool.index_of(address), granted_s, now)
             self._context.effects.append(ProlongLease(address, claim))
         else:
             lease.cover(granted_s, self._context.config.renewal_slack_s)
@@ -164,12 +164,12 @@ class Granting(Component):
             return lease.granted_s or math.inf if lease.state is OFFERED or is_repeated else math.inf
         if self._leases.plan.reservation(address) is not None:
             return math.inf
-        return FIRST_LEASE_S if self._usage.is_scarce(self._leases.plan.zone_at(address) or 0, now) else math.inf
+        return FIRST_LEASE_S if self._usage.is_scarce(self._leases.plan.scope_at(address) or 0, now) else math.inf
 
-    def is_crowded(self, chaddr: bytes, zone: int) -> bool:
+    def has_max_identities(self, chaddr: bytes, scope: int) -> bool:
         """Return whether this hardware address has reached its limit of client identifiers with an address."""
         most = self._context.config.policy.limits.identities_per_mac
-        return 0 < most <= self._leases.taken_by(chaddr, zone)
+        return 0 < most <= self._leases.taken_by(chaddr, scope)
 
     def _leave(self, other: Lease, now: float) -> None:
         """End a client's binding because it chose another address in the same subnet (RFC 2131 2.1)."""

@@ -1,6 +1,6 @@
 """End bindings: released, declined, expired, or found in use by another device.
 
-The address becomes free once the members of its replica set agree (``replication/agreement.py``).
+The address becomes free once the members of its replica set agree (``bindings/expiry_agreement.py``).
 """
 
 from __future__ import annotations
@@ -10,10 +10,8 @@ from collections import OrderedDict
 from typing import Final
 
 from ..formatting import mac_text
-from ..ownership.authority import Authority
+from ..ownership.grant_authority import Authority
 from ..pool import dotted
-from ..replication.agreement import Agreement
-from ..replication.publisher import REASSIGN, Publisher
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
@@ -30,6 +28,8 @@ from ..state.lease import (
     user_identity,
 )
 from ..state.limits import RateLimiter, remember
+from .expiry_agreement import ExpiryAgreement
+from .record_publisher import REASSIGN, Publisher
 
 MAX_REPORTED: Final = 4096  # address conflicts remembered so that each is logged only once
 _NO_CHADDR: Final = bytes(16)
@@ -40,12 +40,12 @@ DECLINED_WITHIN_S: Final = 30.0
 class Termination(Component):
     """Ends address bindings on release, decline, expiry or conflict."""
 
-    def __init__(self, state: State, authority: Authority, publisher: Publisher, agreement: Agreement) -> None:
+    def __init__(self, state: State, authority: Authority, publisher: Publisher, agreement: ExpiryAgreement) -> None:
         super().__init__(state)
         self._authority = authority
         self._publisher = publisher
         self._agreement = agreement
-        self._told_in_use: OrderedDict[int, bytes] = OrderedDict()  # logged conflicts: MAC by address
+        self._logged_conflicts: OrderedDict[int, bytes] = OrderedDict()  # logged conflicts: MAC by address
         self.configure()
 
     def configure(self) -> None:
@@ -86,7 +86,7 @@ class Termination(Component):
         lease = self._leases.at(address)
         if lease is None or lease.state not in ACTIVE:
             return
-        if not self._decline_rate.allows(lease.chaddr, now) or self._has_declined_enough():
+        if not self._decline_rate.allows(lease.chaddr, now) or self._is_quarantine_full():
             self._context.count("dhcp.drop.too-many-declines")
             self._context.log(logging.WARNING, "too-many-declines", address=dotted(address), mac=mac_text(lease.chaddr))
             self._leases.taint(address)
@@ -97,13 +97,13 @@ class Termination(Component):
         if self._authority.node_for(address, now) != SELF:
             return
         self._publisher.report_end(lease)
-        self._put_on_probation(address, lease.identity, lease.chaddr, now, now)
+        self._quarantine(address, lease.identity, lease.chaddr, now, now)
         self._context.log(
             logging.WARNING, "address-declined", address=dotted(address), mac=mac_text(lease.chaddr),
             seconds=self._conflicts.probation_s,
         )  # fmt: skip
 
-    def take_out(self, address: int, user: bytes, now: float) -> None:
+    def quarantine_conflict(self, address: int, user: bytes, now: float) -> None:
         """Quarantine ``address``, which the device with MAC ``user`` uses without a lease.
 
         The quarantine lasts at least until any lease of the address ends.
@@ -115,24 +115,24 @@ class Termination(Component):
             client = lease.chaddr if lease.state in ACTIVE else client
             until = max(now, lease.expires_at) if lease.state in HELD else now
             self._publisher.report_end(lease)
-        self._put_on_probation(address, user_identity(user), user.ljust(len(_NO_CHADDR), b"\0"), until, now)
+        self._quarantine(address, user_identity(user), user.ljust(len(_NO_CHADDR), b"\0"), until, now)
         self._context.count("dhcp.conflicts")
-        if self._told_in_use.get(address) == user:
+        if self._logged_conflicts.get(address) == user:
             return
-        remember(self._told_in_use, address, user, MAX_REPORTED)
+        remember(self._logged_conflicts, address, user, MAX_REPORTED)
         self._context.log(
             logging.WARNING, "address-in-use", address=dotted(address), mac=mac_text(client), by=mac_text(user),
             seconds=self._conflicts.probation_s,
         )  # fmt: skip
 
-    def _put_on_probation(self, address: int, identity: bytes, chaddr: bytes, until: float, now: float) -> None:
+    def _quarantine(self, address: int, identity: bytes, chaddr: bytes, until: float, now: float) -> None:
         """Withhold an address from other clients for the probation period, and at least until ``until``."""
         probation_ends = max(until, now + self._conflicts.probation_s)
         self._leases.bind(address, identity, chaddr, DECLINED, probation_ends)
         self._publisher.publish(address, REASSIGN, now)
         self._leases.extend_quarantine(address, until)
 
-    def put_back(self, address: int, user: bytes, now: float) -> None:
+    def end_quarantine(self, address: int, user: bytes, now: float) -> None:
         """End the quarantine of ``address``, because the ARP reply from MAC ``user`` proved no conflict."""
         lease = self._leases.at(address)
         if lease is not None and is_used_by(lease, user):
@@ -143,6 +143,11 @@ class Termination(Component):
         if lease.released_at is None:
             self._agreement.suspend(lease, "released")
             self._end_early(lease, now, now)
+
+    def require_probes(self, index: int) -> None:
+        """Have a block's free addresses probed before use, because clients may keep them beyond their leases."""
+        if self._leases.has_block(index):
+            self._leases.taint_block(index)
 
     def note_unused(self, address: int) -> None:
         """Record that a probe found no conflict for an address."""
@@ -156,9 +161,11 @@ class Termination(Component):
         """Keep a declined address from being probed and reclaimed before ``until``."""
         self._leases.extend_quarantine(address, until)
 
-    def _has_declined_enough(self) -> bool:
-        leases, zones = self._leases, range(self._leases.plan.zone_count)
-        stored = leases.offered_count + sum(leases.free_in_zone(zone) + leases.used_in_zone(zone) for zone in zones)
+    def _is_quarantine_full(self) -> bool:
+        leases, scopes = self._leases, range(self._leases.plan.scope_count)
+        stored = leases.offered_count + sum(
+            leases.free_in_scope(scope) + leases.used_in_scope(scope) for scope in scopes
+        )
         return leases.declined_count >= max(1, int(stored * self._conflicts.max_declined_share))
 
     def deadline(self) -> float:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from ...dhcp import Message, identity
-from ..ownership.orphans import Orphans
+from ..ownership.orphaned_blocks import Orphans
 from ..state.component import Component, State
 from ..state.lease import Lease, belongs
 from .renewal_cache import CachedRenewal

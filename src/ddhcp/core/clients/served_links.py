@@ -92,20 +92,20 @@ class ServedLinks(Component):
 
     def ensure_supply(self, now: float) -> None:
         """Keep spare addresses available in the directly attached subnets."""
-        for zone in self._subnets_here:
-            self._allocator.ensure_supply(zone, now)
+        for scope in self._subnets_here:
+            self._allocator.ensure_supply(scope, now)
 
     def _on_links_changed(self) -> None:
         self._follow_networks()
         self._policies.refresh()
         self._reserve_own()
         plan, on_links = self._leases.plan, self._policies.subnets.on_links
-        zones = {zone: network for network in chain(*on_links.values()) for zone in plan.zones_of(network)}
-        self._demand.is_at_home = (plan.zone_count == 1 and plan.size_of(0) > 0) or 0 in zones
-        self._subnets_here = tuple(sorted(zone for zone in zones if zone and plan.size_of(zone)))
+        scopes = {scope: network for network in chain(*on_links.values()) for scope in plan.scopes_of(network)}
+        self._demand.is_at_home = (plan.scope_count == 1 and plan.size_of(0) > 0) or 0 in scopes
+        self._subnets_here = tuple(sorted(scope for scope in scopes if scope and plan.size_of(scope)))
         links = {
-            zone: tuple(name for name, networks in on_links.items() if network in networks)
-            for zone, network in zones.items()
+            scope: tuple(name for name, networks in on_links.items() if network in networks)
+            for scope, network in scopes.items()
         }
         self._conflicts.set_links(links)
 
@@ -128,7 +128,7 @@ class ServedLinks(Component):
         """Exclude the network, broadcast, server and router addresses from allocation."""
         pool = self._context.pool
         plan = self._leases.plan
-        reserved = {x for x in plan.prefix.span if plan.zone_at(x) == 0 and plan.reservation(x) is None}
+        reserved = {x for x in plan.prefix.span if plan.scope_at(x) == 0 and plan.reservation(x) is None}
         reserved.update(address for link in self._policies.links.values() for address, _ in link.addresses)
         for view in self._policies.networks():
             for code in (c.OPT_BROADCAST, c.OPT_ROUTER):

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable
 from typing import Final
 
-from ...swarm import AddressOrder
+from ...swarm import AddressOrder, read_address, write_address
+from ...swarm.constants import CAN_SUBNETS
+from ..peer import HELLO_ATTEMPTS, Peer
 from ..pool import Pool
 
 CLASSIC_NEWCOMER_FACTOR: Final = 2.4  # refreshes per block timeout: a starting classic node listens for only one
@@ -31,16 +34,21 @@ class ClassicPresence:
         self.seen_at = -math.inf
         self._unidentified: dict[bytes, float] = {}  # time of the last message by address, the latest last
 
-    def note_message(self, address: bytes, is_classic: bool, now: float) -> None:
-        """Record a message from a peer that has sent no peer discovery message (HELLO).
-
-        ``is_classic``: it has ignored all requests for one.
-        """
-        self._unidentified.pop(address, None)
-        if is_classic:
+    def note_message(self, peer: Peer, now: float) -> None:
+        """Record a message from a peer that has not identified itself as a ddhcp node."""
+        if peer.partner_address and peer.hello_count <= 2 * HELLO_ATTEMPTS:
+            return  # a partner from the store is not classic, unless it keeps ignoring HELLO
+        self._unidentified.pop(peer.address, None)
+        if is_classic(peer):
             self.seen_at = now
         else:
-            self._unidentified[address] = now
+            self._unidentified[peer.address] = now
+
+    def note_identified(self, peer: Peer, peers: Iterable[Peer]) -> None:
+        """Stop counting ``peer`` as a ddhcpd node, and assume there is none unless one is among ``peers``."""
+        self.forget(peer.address)
+        if self.seen_at > -math.inf and not any(map(is_classic, peers)):
+            self.seen_at = -math.inf
 
     def forget(self, address: bytes) -> None:
         """Stop counting a peer as one that may run the C daemon ddhcpd."""
@@ -52,15 +60,52 @@ class ClassicPresence:
         return now - self.seen_at < CLASSIC_COUNTS_S or now - unidentified_at < UNKNOWN_COUNTS_S
 
 
-def guess_byte_order(address: int, pool: Pool, attempt: int) -> AddressOrder:
-    """Return the byte order in which to send an address to a peer whose host byte order is unknown.
+def is_classic(peer: Peer) -> bool:
+    """Return whether a peer counts as a ddhcpd node, because it has ignored all requests to identify itself."""
+    return not peer.is_ddhcp and peer.hello_count >= HELLO_ATTEMPTS
 
-    Attempts alternate, unless the swapped address is in the pool too and the peer could act on the wrong one.
+
+def classic_refresh_s(timeout_s: int) -> float:
+    """Return the longest interval at which ddhcpd refreshes, and expects, claims that last ``timeout_s``."""
+    return timeout_s / CLASSIC_NEWCOMER_FACTOR
+
+
+def encode_address(address: int, peer: Peer | None, pool: Pool, attempt: int) -> bytes:
+    """Encode the address of a forwarded renewal or release. ddhcpd expects its own host byte order.
+
+    While that is unknown, attempts alternate, unless the swapped address is in the pool too and the peer could act on
+    the wrong one.
     """
+    if (peer is not None and peer.can(CAN_SUBNETS)) or not pool.is_home(pool.index_of(address)):
+        return write_address(address, AddressOrder.LITTLE)
+    if peer is not None and peer.order is not None:
+        return write_address(address, peer.order)
     is_ambiguous = int.from_bytes(address.to_bytes(4, "little"), "big") in pool
-    return AddressOrder.LITTLE if attempt % 2 or is_ambiguous else AddressOrder.BIG
+    return write_address(address, AddressOrder.LITTLE if attempt % 2 or is_ambiguous else AddressOrder.BIG)
 
 
-def classic_lease_s(requested_s: int, default_s: int) -> int:
-    """Return the lease time covered by a ddhcpd peer's renewal approval (LEASEACK), which only echoes the request."""
-    return min(requested_s, default_s, CLASSIC_LEASE_S)
+def decode_address(field: bytes, peer: Peer, pool: Pool) -> int | None:
+    """Decode the address of a forwarded renewal or release in its sender's byte order; None if outside the pool."""
+    reading = read_address(field, pool.prefix, pool.prefix_len, peer.order)
+    if reading is None or peer.can(CAN_SUBNETS):  # these peers always send little-endian, for any subnet
+        little = int.from_bytes(field, "little")
+        if little in pool:
+            reading = (little, AddressOrder.LITTLE, True)
+    if reading is None:
+        return None
+    address, order, is_unambiguous = reading
+    if is_unambiguous:
+        peer.order = order
+    return address
+
+
+def learn_byte_order(echoed: bytes, peer: Peer, pool: Pool) -> None:
+    """Record which byte order a peer understands, from the address field that its reply echoes."""
+    reading = read_address(echoed, pool.prefix, pool.prefix_len, None)
+    if reading is not None and reading[2]:
+        peer.order = reading[1]
+
+
+def approved_lease_s(peer: Peer, requested_s: int, default_s: int) -> int:
+    """Return the lease time that a peer's approval of a renewal covers. ddhcpd merely echoes the request."""
+    return requested_s if peer.is_ddhcp else min(requested_s, default_s, CLASSIC_LEASE_S)

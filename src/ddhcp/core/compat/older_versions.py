@@ -6,24 +6,84 @@ registrars: it needs multicasts on the classic (ddhcpd) group, and must consent 
 
 from __future__ import annotations
 
+import math
+from collections.abc import Callable
 from typing import Final
 
 from ...digests import blake2b
-from ...swarm import CAN_KEEP, CAN_REPLICATE, CAN_SYNC, PLAN_SIZE, HandoverAck, HandoverMessage, Replicate, ReplicateAck
-from ..policy import Policy
+from ...swarm import (
+    CAN_KEEP,
+    CAN_REPLICATE,
+    CAN_SYNC,
+    PLAN_SIZE,
+    HandoverAck,
+    HandoverMessage,
+    Hello,
+    Replicate,
+    ReplicateAck,
+)
+from ...swarm.constants import CAN_HANDOVER, CAN_SUBNETS
+from ..address_set import AddressSet
+from ..peer import Peer
+from ..policy import Policy, network_of
+from ..pool import Pool
 
 RETIRED_MESSAGES: Final[tuple[type, ...]] = (HandoverMessage, HandoverAck, Replicate, ReplicateAck)  # dropped
 STORES_REPLICAS: Final = CAN_SYNC | CAN_REPLICATE  # either capability: the peer stores other nodes' leases
+RESCAN_S: Final = 5.0  # between scans of the peer table
+HANDOVER_PROBE_S: Final = 1.0  # delay of the reply to a handover probe
 
 
-def lacks_keepers(capabilities: int) -> bool:
-    """Return whether a ddhcp peer with these capabilities runs version 0.1."""
-    return not capabilities & CAN_KEEP
+class OlderPeers:
+    """Tracks which peers run ddhcp 0.1 or 0.2. ``running`` returns the ddhcp peers that may be running at a time."""
+
+    def __init__(self, running: Callable[[float], list[Peer]]) -> None:
+        self._running = running
+        self._scanned_at = -math.inf
+        self._are_present = False
+        self._of_version_0_1: list[Peer] = []
+
+    def note_identified(self, peer: Peer) -> None:
+        """Take note of the version of a peer that is new or has restarted."""
+        if self._are_present or not peer.can(CAN_SYNC) or not peer.can(CAN_KEEP):
+            self._scanned_at = -math.inf
+
+    def are_present(self, now: float) -> bool:
+        """Return whether a peer of ddhcp 0.1 or 0.2 may be running."""
+        self._scan(now)
+        return self._are_present
+
+    def of_version_0_1(self, now: float) -> list[Peer]:
+        """Return the peers of ddhcp 0.1 that may be running."""
+        self._scan(now)
+        return self._of_version_0_1
+
+    def _scan(self, now: float) -> None:
+        if not 0.0 <= now - self._scanned_at <= RESCAN_S:
+            self._scanned_at, running = now, self._running(now)
+            self._of_version_0_1 = [peer for peer in running if not peer.can(CAN_KEEP)]
+            self._are_present = not all(peer.can(CAN_SYNC) for peer in running)
 
 
-def lacks_replica_sets(capabilities: int) -> bool:
-    """Return whether a ddhcp peer with these capabilities runs version 0.1 or 0.2."""
-    return not capabilities & CAN_SYNC
+def is_handover_probe(message: Hello, peer: Peer) -> bool:
+    """Return whether a unicast HELLO may come from a stopping ddhcp 0.1 node that seeks a peer to take its leases.
+
+    It hands them to any peer that answers within 0.4 s, going by the capabilities that the peer had before its upgrade,
+    and then deletes them. This version takes no HANDOVER, so it answers later.
+    """
+    return not message.blocks and peer.can(CAN_HANDOVER) and not peer.can(CAN_KEEP)
+
+
+def implied_subnets(message: Hello, pool: Pool) -> tuple[AddressSet, AddressSet]:
+    """Return the pool and the served networks of an older peer, which sends no subnet list."""
+    served = [network_of(link.address, link.prefix_len).span for link in message.served]
+    return AddressSet(pool.spans[:1]), AddressSet(served)
+
+
+def note_plan_digests(peer: Peer, ours: bytes, theirs: bytes) -> bool:
+    """Record two nodes' configuration digests. Returns whether they reveal a new mismatch with an older peer."""
+    before, peer.plans = peer.plans, (ours, theirs)
+    return not peer.can(CAN_SUBNETS) and peer.plan_differs and peer.plans != before
 
 
 def plan_digest(policy: Policy) -> bytes:

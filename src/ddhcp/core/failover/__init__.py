@@ -1,1 +1,1 @@
-"""Failover: who belongs to a replica set, who announces its block, and who allocates its free addresses."""
+"""Failover: take over the claims and free addresses of failed replicas, and balance free addresses."""

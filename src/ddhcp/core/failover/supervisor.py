@@ -7,19 +7,19 @@ import math
 from itertools import islice
 from typing import Final
 
-from ..ownership.holds import Holds
-from ..replication.agreement import Agreement
-from ..replication.channels import Channels
+from ..bindings.expiry_agreement import ExpiryAgreement
+from ..ownership.allocation_holds import AllocationHolds
+from ..peer import Peer
+from ..replication.lease_sync import Channels
+from ..replication.replica_selection import ReplicaSelector
 from ..state.blocks import BlockState
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree, BlockSettled
-from ..state.peers import Peer
-from ..state.replica_sets import SYNC_WAIT_S, ReplicaSet
+from ..state.replica_sets import ReplicaSet
 from ..state.timers import Timers
-from .announcement import Announcement
-from .balancing import AddressBalancer
-from .replica_selection import ReplicaSelector
-from .takeover import Takeover
+from .address_balancing import AddressBalancer
+from .address_takeover import AddressTakeover
+from .claim_takeover import ClaimTakeover
 
 REVIEWS_AT_ONCE: Final = 256  # more would keep clients waiting
 GATHER_S: Final = 0.2  # peers that appear together cause one review
@@ -32,15 +32,15 @@ class Supervisor(Component):
     """Runs the failover rules. Each depends on the present state alone, so a review can be repeated at any time."""
 
     def __init__(
-        self, state: State, holds: Holds, channels: Channels, agreement: Agreement, selector: ReplicaSelector,
-        announcement: Announcement, takeover: Takeover, balancer: AddressBalancer,
+        self, state: State, holds: AllocationHolds, channels: Channels, agreement: ExpiryAgreement,
+        selector: ReplicaSelector, claim_takeover: ClaimTakeover, takeover: AddressTakeover, balancer: AddressBalancer,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._holds = holds
         self._channels = channels
         self._agreement = agreement
         self._selector = selector
-        self._announcement = announcement
+        self._claim_takeover = claim_takeover
         self._takeover = takeover
         self._balancer = balancer
         self._review_at: Timers[int] = Timers()
@@ -52,15 +52,12 @@ class Supervisor(Component):
         if peer.partner_address:
             self._channels.to(peer, now)
         for replicas in self._replica_sets.shared_with(peer.address):
-            self._leases.close_proposals(replicas.index)
-            self._replica_sets.compare(replicas)
+            self._replica_sets.restart_agreement(replicas)
         self.on_candidate(peer, now)
 
     def on_candidate(self, peer: Peer, now: float) -> None:
         """Consider a peer that is new, or whose subnets changed, for all replica sets."""
-        for replicas in self._replica_sets.all():
-            if peer.address in replicas.refused:
-                replicas.refused = tuple(node for node in replicas.refused if node != peer.address)
+        self._replica_sets.forget_refusals(peer.address)
         self._review_all_at = min(self._review_all_at, now + GATHER_S)
 
     def review_all(self) -> None:
@@ -80,7 +77,7 @@ class Supervisor(Component):
         for replicas in self._replica_sets.all():
             for node in [x for x in replicas.members if x in self._context.nodes and not replicas.has_live(x)]:
                 self._replica_sets.join(replicas, node)
-            replicas.is_fenced = bool(replicas.peers)
+            self._replica_sets.fence(replicas)
         self.resynchronise(now)
 
     def catch_up(self, now: float) -> None:
@@ -145,21 +142,23 @@ class Supervisor(Component):
             next_at = math.inf if replicas is None else self._review(replicas, now)
             if next_at < math.inf:
                 self._review_at.set(index, next_at)
-        self._announcement.flush(now)
+        self._claim_takeover.flush(now)
 
     def _review(self, replicas: ReplicaSet, now: float) -> float:
         """Apply all failover rules to one address block. Returns when to review it again."""
-        due = [self._selector.remove_down(replicas, now), self._finish_sync(replicas, now)]
-        abandoned_at = self._announcement.abandoned_at(replicas)
+        due = [self._selector.remove_down(replicas, now), self._replica_sets.finish_sync(replicas, now)]
+        if self._replica_sets.settle_dispute(replicas):
+            self._holds.lift(replicas.index, now)
+        abandoned_at = self._claim_takeover.abandoned_at(replicas)
         if abandoned_at <= now:
-            self._announcement.drop(replicas)
+            self._claim_takeover.drop(replicas)
             return math.inf
         self._selector.admit_rival(replicas)
-        due += (abandoned_at, self._takeover.activate(replicas, now), self._announcement.review(replicas, now))
+        due += (abandoned_at, self._takeover.activate(replicas, now), self._claim_takeover.review(replicas, now))
         due.append(self._takeover.cover_losses(replicas, now))
         if self._is_announced(replicas) or not replicas.epoch:
             if replicas.syncing_since is None and self._replica_sets.is_leader(replicas):
-                due.append(self._selector.staff(replicas, now))
+                due.append(self._selector.adjust_members(replicas, now))
             if not replicas.is_settling(now):
                 self._context.internal_events += (BlockSettled(replicas.index), AddressesFree())
         self._agreement.review(replicas.index, now)
@@ -167,18 +166,6 @@ class Supervisor(Component):
         if replicas.peers:
             self._compare_at = min(self._compare_at, now + COMPARE_EVERY_S)
         return min(due)
-
-    def _finish_sync(self, replicas: ReplicaSet, now: float) -> float:
-        if replicas.has_active(replicas.contender) and replicas.contender and not replicas.uncompared:
-            replicas.contender = b""
-            self._holds.lift(replicas.index, now)
-        replicas.is_fenced = replicas.is_fenced and bool(replicas.uncompared)
-        if replicas.syncing_since is None or replicas.is_fenced:
-            return math.inf
-        if all(peer.is_unreachable or peer.address not in replicas.uncompared for peer in replicas.peers):
-            replicas.syncing_since = None
-            return math.inf
-        return replicas.syncing_since + SYNC_WAIT_S if replicas.is_settling(now) else math.inf
 
     def _is_announced(self, replicas: ReplicaSet) -> bool:
         block = self._table.get(replicas.index)
@@ -188,10 +175,10 @@ class Supervisor(Component):
 
     def _review_allocation(self, replicas: ReplicaSet, now: float) -> float:
         allowed_at = self._takeover.allocates_from(replicas) if self._is_announced(replicas) else math.inf
-        self._leases.allow_allocation(replicas.index, allowed_at <= now)
+        self._replica_sets.allow_allocation(replicas.index, allowed_at <= now)
         if allowed_at > now:
             return allowed_at
-        self._leases.changed_zones.update(dict.fromkeys(self._leases.plan.zones_in(replicas.index)))
+        self._leases.changed_scopes.update(dict.fromkeys(self._leases.plan.scopes_in(replicas.index)))
         due = [self._takeover.inherit(replicas, now)]
         self._balancer.return_unneeded(replicas, now)
         due += (self._takeover.allocates_from(replicas, peer.address) for peer in replicas.peers)

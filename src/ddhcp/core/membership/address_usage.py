@@ -1,4 +1,4 @@
-"""Count the used and free addresses of each zone (group of address ranges) in the whole swarm.
+"""Count the used and free addresses of each scope in the whole swarm.
 
 In a small swarm every node stores every lease. In a larger one each node multicasts the counts of the blocks that it
 announces. Classic (ddhcpd) and older nodes report nothing, so no address in their blocks counts as free.
@@ -10,9 +10,9 @@ import math
 from typing import Final
 
 from ...swarm import CAN_SUBNETS, USAGES_PER_MESSAGE, Subnets
+from ..peer import Peer
 from ..state.blocks import BlockState
 from ..state.component import Component, State
-from ..state.peers import Peer
 
 FEW_FREE: Final = 4  # addresses are scarce when fewer than one in so many is free
 REPORT_GAP_S: Final = 1.0  # between a node's reports, for each peer: the swarm sends about one a second at most
@@ -28,28 +28,28 @@ class AddressUsage(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._plan = self._leases.plan
-        self._reports: dict[bytes, dict[int, int]] = {}  # by peer, then by an address of the zone
+        self._reports: dict[bytes, dict[int, int]] = {}  # by peer, then by an address of the scope
         self._report_size = 0
-        self._remote: dict[int, int] = {}  # by zone: the sum of the reports
-        self._opaque: dict[int, int] = {}  # by zone: addresses in blocks of nodes that do not report
-        self._blocked: dict[int, int] = {}  # by zone: addresses of servers and routers
+        self._remote: dict[int, int] = {}  # by scope: the sum of the reports
+        self._opaque: dict[int, int] = {}  # by scope: addresses in blocks of nodes that do not report
+        self._blocked: dict[int, int] = {}  # by scope: addresses of servers and routers
         self._counted_at = self._sent_at = self._full_at = -math.inf
         self._sent: dict[int, int] = {}
         self._sent_version = 0
 
-    def count(self, zone: int, now: float) -> tuple[int, int, int]:
-        """Return the size of a zone (group of address ranges), and how many of its addresses are used and free."""
+    def count(self, scope: int, now: float) -> tuple[int, int, int]:
+        """Return the size of a scope, and how many of its addresses are used and free."""
         leases = self._leases
         if self._plan is not leases.plan or now >= self._counted_at + RECOUNT_S:
             self._recount(now)
-        size = self._plan.size_of(zone) - self._blocked.get(zone, 0)
-        used = min(size, max(leases.used_in_zone(zone), leases.own_in_zone(zone) + self._remote.get(zone, 0)))
-        return size, used, max(leases.free_in_zone(zone), size - used - self._opaque.get(zone, 0))
+        size = self._plan.size_of(scope) - self._blocked.get(scope, 0)
+        used = min(size, max(leases.used_in_scope(scope), leases.own_in_scope(scope) + self._remote.get(scope, 0)))
+        return size, used, max(leases.free_in_scope(scope), size - used - self._opaque.get(scope, 0))
 
-    def is_scarce(self, zone: int, now: float) -> bool:
-        """Return whether few addresses of a zone (group of address ranges) are neither used nor offered."""
-        size, _, free = self.count(zone, now)
-        return (free - self._leases.offered_in_zone(zone)) * FEW_FREE < size
+    def is_scarce(self, scope: int, now: float) -> bool:
+        """Return whether few addresses of a scope are neither used nor offered."""
+        size, _, free = self.count(scope, now)
+        return (free - self._leases.offered_in_scope(scope)) * FEW_FREE < size
 
     def _recount(self, now: float) -> None:
         plan = self._plan = self._leases.plan
@@ -69,21 +69,21 @@ class AddressUsage(Component):
         pool, claims = self._context.pool, self._table.claims_of
         silent = {node for node in claims if (peer := self._peers.get(node)) is None or not peer.can(CAN_SUBNETS)}
         silent = {node for node in silent if not self._replica_sets.shared_with(node)}
-        if self._plan.zone_count == 1:
+        if self._plan.scope_count == 1:
             self._opaque[0] = sum(claims[node] for node in silent) * pool.block_size
         elif silent:
             for index, block in self._table.known.items():
                 if block.state is BlockState.CLAIMED and block.owner_address in silent:
                     first = pool.first_address(index)
-                    for zone in self._plan.zones_in(index):
-                        for low, high in self._plan.dynamic_spans(zone):
+                    for scope in self._plan.scopes_in(index):
+                        for low, high in self._plan.dynamic_spans(scope):
                             overlap = min(high + 1, first + pool.block_size) - max(low, first)
                             self._add(self._opaque, low, max(0, overlap))
 
     def _add(self, counts: dict[int, int], address: int, count: int) -> None:
-        zone = self._plan.zone_at(address)
-        if zone is not None:
-            counts[zone] = counts.get(zone, 0) + count
+        scope = self._plan.scope_at(address)
+        if scope is not None:
+            counts[scope] = counts.get(scope, 0) + count
 
     def on_report(self, message: Subnets, peer: Peer) -> None:
         """Store a peer's address usage counts. ``total`` is set in the first message of a full report."""
@@ -117,8 +117,8 @@ class AddressUsage(Component):
         if now < self.deadline():
             return
         leases, is_full = self._leases, now >= self._full_at
-        zones = filter(leases.own_in_zone, range(leases.plan.zone_count))
-        counts = {leases.plan.address_in(zone): leases.own_in_zone(zone) for zone in zones}
+        scopes = filter(leases.own_in_scope, range(leases.plan.scope_count))
+        counts = {leases.plan.address_in(scope): leases.own_in_scope(scope) for scope in scopes}
         usage = [(address, used) for address, used in counts.items() if is_full or self._sent.get(address) != used]
         usage += [(address, 0) for address in self._sent if address not in counts]
         self._sent, self._sent_at, self._sent_version = counts, now, leases.usage_version

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import math
 
-from ..remedies import Remedy
+from ..peer import Peer
+from ..safeguards import Safeguard
 from ..state.component import Component, State
-from ..state.peers import Peer
 from .reply_jitter import spread_s
 
 REQUESTS_PER_ROUND = 3  # requests per round; at 10 % loss, 99 % of the replies arrive
@@ -44,7 +44,7 @@ class ClaimSync(Component):
 
     def ask(self, now: float) -> None:
         """Start a round of requests for the peers' address block claims, unless one is running or has just ended."""
-        if self._requests_left or now - self._asked_at < ASK_PAUSE_S or not self._context.has(Remedy.SYNC):
+        if self._requests_left or now - self._asked_at < ASK_PAUSE_S or not self._context.has(Safeguard.SYNC):
             return
         self._requests_left = REQUESTS_PER_ROUND
         self._wait_s = ASK_AGAIN_AFTER_S
@@ -68,7 +68,7 @@ class ClaimSync(Component):
         """Send the next request for the peers' address block claims if it is due. The server link must be up."""
         if now >= self._ask_at:
             # Version 0.1 joins only the classic group, and at startup the peers' versions are unknown.
-            for_ddhcp = not self._is_first and not self._peers.without_keepers(now)
+            for_ddhcp = not self._is_first and not self._peers.older.of_version_0_1(now)
             self._context.multicast(self._context.codec.inquire(()), "sync", for_ddhcp=for_ddhcp)
             self._is_first = False
             self._asked(now)

@@ -15,7 +15,6 @@ from itertools import islice
 
 from ...swarm import (
     CAN_CONSENT,
-    CAN_HANDOVER,
     CAN_HEARSAY,
     CAN_KEEP,
     CAN_LOOKUP,
@@ -28,20 +27,18 @@ from ...swarm import (
     VERSION,
     Hello,
 )
+from ..compat.older_versions import HANDOVER_PROBE_S, is_handover_probe, note_plan_digests
+from ..peer import HELLO_ATTEMPTS, Peer
 from ..state.component import Component, State
-from ..state.peers import HELLO_ATTEMPTS, Peer
 from .reply_jitter import MAX_SPREAD_S, spread_s
 
 HELLO_INTERVAL_S = 30.0  # initial interval between HELLOs to an unidentified peer
-MOST_DOUBLINGS = 7  # back off to an hour but never stop, since a partition may have dropped all attempts
+MAX_DOUBLINGS = 7  # back off to an hour but never stop, since a partition may have dropped all attempts
 FEW_PEERS = 16  # up to this many, a new peer is answered without the following pause
 ANSWER_PAUSE_S = 5.0  # minimum interval between replies to multicast HELLOs
 ANSWERED_WITHIN_S = ANSWER_PAUSE_S + MAX_SPREAD_S  # the longest wait for replies to a multicast HELLO
 TOGETHER_S = 1.0  # queries for peers seen within this time are batched
 ALL_FROM = 3  # from this many requesters on, the reply is multicast
-# A stopping 0.1 node hands its leases to any peer that answers its HELLO within 0.4 s, going by the capabilities that
-# the peer had before its upgrade, and then deletes them. This version takes no HANDOVER, so it answers later.
-HANDOVER_PROBE_S = 1.0
 CAPABILITIES = (
     CAN_LOOKUP | CAN_SYNC | CAN_REDIRECT | CAN_SURRENDER | CAN_HEARSAY | CAN_CONSENT | CAN_KEEP | CAN_TELL | CAN_SUBNETS
 )
@@ -69,7 +66,7 @@ class PeerDiscovery(Component):
         )  # fmt: skip
 
     def _multicast(self, hello: Hello, now: float) -> None:
-        self._context.multicast_extension(hello, for_ddhcp=not self._peers.without_keepers(now))
+        self._context.multicast_extension(hello, for_ddhcp=not self._peers.older.of_version_0_1(now))
 
     def discover_peers(self, now: float) -> None:
         """Multicast a peer discovery message (HELLO) that asks all ddhcp peers to reply."""
@@ -108,7 +105,7 @@ class PeerDiscovery(Component):
         """Return when a peer may next be asked to identify itself (HELLO); infinity once it is identified."""
         if peer.is_ddhcp:
             return math.inf
-        doublings = min(max(0, peer.hello_count - HELLO_ATTEMPTS + 1), MOST_DOUBLINGS)
+        doublings = min(max(0, peer.hello_count - HELLO_ATTEMPTS + 1), MAX_DOUBLINGS)
         return peer.hello_at + HELLO_INTERVAL_S * 2.0**doublings
 
     def identify_by_unicast(self, peer: Peer, now: float) -> None:
@@ -196,7 +193,7 @@ class PeerDiscovery(Component):
                 if not was_identified and len(self._peers) <= FEW_PEERS:
                     # Until it has the reply, the peer claims blocks of this node's share without asking.
                     self._answer_at = min(self._answer_at, now + spread_s(self._peers))
-        elif message.wants_answer and not message.blocks and peer.can(CAN_HANDOVER) and not peer.can(CAN_KEEP):
+        elif message.wants_answer and is_handover_probe(message, peer):
             self._answer_later(peer, now + HANDOVER_PROBE_S)
         elif message.wants_answer:
             answer = replace(self._hello(wants_answer=False), blocks=consents, are_doubted=message.are_doubted)
@@ -218,7 +215,6 @@ class PeerDiscovery(Component):
 
     def _compare(self, plan: bytes, peer: Peer) -> None:
         """Warn, once per change, if an older peer has different subnets or reservations."""
-        before, peer.plans = peer.plans, (self._leases.plan.digest, plan)
-        if not peer.can(CAN_SUBNETS) and peer.plan_differs and peer.plans != before:
+        if note_plan_digests(peer, self._leases.plan.digest, plan):
             self._context.count("swarm.plans_differ")
             self._context.log(logging.WARNING, "peer-plan-differs", **peer.log_fields())

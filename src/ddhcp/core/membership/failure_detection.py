@@ -1,7 +1,7 @@
 """Failure detection: which peers are failover partners, and when a peer counts as down.
 
-A peer is *unreachable* when it stops acknowledging (``replication/channels.py``). That never frees an address: silence
-does not prove death. It is *down* once the operator, the timer or the registry declares it so.
+A peer is *unreachable* when it stops acknowledging (``replication/lease_sync.py``). That never frees an address:
+silence does not prove death. It is *down* once the operator, the timer or the registry declares it so.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from ...dhcp.constants import SERVER_PORT
 from ...swarm import CAN_SYNC, ServedLink
 from ..effects import SendDhcp
 from ..events import ClientLink
+from ..peer import Peer
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
 from ..state.internal_events import PeerChanged
-from ..state.peers import Peer
 from ..views import ReplicaPeerView
 
 MAX_PARTNERS: Final = 7  # further servers of a link are treated as mesh nodes
@@ -92,6 +92,28 @@ class FailureDetector(Component):
                 if not (address ^ own) >> (32 - prefix_len):
                     return link.name, own
         return None
+
+    # --- reachability -----------------------------------------------------------------------------
+
+    def on_unacknowledged(self, peer: Peer) -> None:
+        """Mark a peer as unreachable, because it has stopped or does not acknowledge replication messages."""
+        if not peer.is_unreachable:
+            peer.is_unreachable = True
+            if not peer.has_left:
+                self._context.count("swarm.replicas_lost")
+                self._context.log(logging.WARNING, "peer-unreachable", **peer.log_fields())
+            self._context.internal_events.append(PeerChanged(peer))
+
+    def on_acknowledged(self, peer: Peer) -> None:
+        """Mark a peer as reachable, because it has acknowledged a replication message."""
+        if peer.is_unreachable:
+            peer.is_unreachable = False
+            self._context.log(logging.INFO, "peer-reachable", **peer.log_fields())
+            self._context.internal_events.append(PeerChanged(peer))
+
+    def assume_reachable(self, peer: Peer) -> None:
+        """Count a peer as reachable until it is probed again, because the fault may have been this node's."""
+        peer.is_unreachable = False
 
     # --- down -------------------------------------------------------------------------------------
 

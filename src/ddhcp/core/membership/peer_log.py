@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import logging
 
+from ..peer import Peer
 from ..pool import Pool
 from ..state.component import Component, State
-from ..state.peers import Peer
 
 MAX_OTHERS = 16  # foreign swarms tracked
 OTHERS_COUNT_S = 300.0  # a foreign swarm is reported for this long after its last message
@@ -19,7 +19,7 @@ class PeerLog(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._present: dict[bytes, None] = {}
-        self._look_at = 0.0
+        self._check_at = 0.0
         self._others: dict[str, float] = {}  # time of the last message, by swarm parameters
 
     def on_peer_up(self, peer: Peer) -> None:
@@ -46,19 +46,19 @@ class PeerLog(Component):
 
     def run(self, now: float) -> None:
         """Log peer-down for silent peers, checking at most once per block timeout."""
-        if now < self._look_at:
+        if now < self._check_at:
             return
-        self._look_at = now + self._context.config.block_timeout_s
+        self._check_at = now + self._context.config.block_timeout_s
         for address in list(self._present):
             peer = self._peers.get(address)
-            if peer is not None and now - peer.heard_at <= self._patience_s(peer):
+            if peer is not None and now - peer.heard_at <= self._silence_limit_s(peer):
                 continue
             del self._present[address]
             if peer is not None:  # otherwise it was evicted from the peer table
                 peer.is_up = False
                 self._log("peer-down", peer)
 
-    def _patience_s(self, peer: Peer) -> float:
+    def _silence_limit_s(self, peer: Peer) -> float:
         return SILENT_PERIODS * max(self._context.config.block_timeout_s, peer.expected_s)
 
     def _log(self, event: str, peer: Peer) -> None:

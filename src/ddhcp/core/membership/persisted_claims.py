@@ -11,13 +11,13 @@ from itertools import islice
 
 from ..effects import ForgetClaim, SaveClaim
 from ..records import StoredClaim
-from ..remedies import Remedy
+from ..safeguards import Safeguard
 from ..state.blocks import Block, BlockState
 from ..state.component import Component, State
 
 SAVE_AFTER_S = 1.0  # delay for batching writes
 SAVE_PAUSE_S = 5.0  # minimum interval between commits, to spare flash memory
-MOST_SLACK = 1.25  # a row that exceeds its intended slack by this factor is rewritten
+MAX_SLACK = 1.25  # a row that exceeds its intended slack by this factor is rewritten
 MAX_ROWS_AT_ONCE = 4096  # per commit
 MAX_REMEMBERED = 65536  # rows in the store, about 5 MB; further claims are not persisted
 
@@ -57,7 +57,10 @@ class PersistedClaims(Component):
 
     def save_possible_owner(self, claim: StoredClaim) -> None:
         """Persist at once that a peer may own an address block, by this node's consent or as its former owner."""
-        if self._context.has(Remedy.CLAIM_MEMORY) and self._rows.get(claim.index) != (claim.owner, claim.closed_until):
+        if self._context.has(Safeguard.CLAIM_MEMORY) and self._rows.get(claim.index) != (
+            claim.owner,
+            claim.closed_until,
+        ):
             self._stale.pop(claim.index, None)
             self.restored(claim)
             self._context.effects.append(SaveClaim(claim))
@@ -70,7 +73,7 @@ class PersistedClaims(Component):
         """Schedule a write if the persisted row no longer matches a peer's claim of ``block``."""
         owner, until = self._rows.get(block.index, (b"", -math.inf))
         slack_s = self._slack_s(block)
-        is_too_long = until > block.expires_at + MOST_SLACK * slack_s and not block.is_relayed
+        is_too_long = until > block.expires_at + MAX_SLACK * slack_s and not block.is_relayed
         if block.owner_address == owner and block.expires_at + slack_s / 2 <= until and not is_too_long:
             return
         self._stale[block.index] = None
@@ -101,7 +104,7 @@ class PersistedClaims(Component):
             self._save(index)
 
     def _save(self, index: int) -> None:
-        if not self._context.has(Remedy.CLAIM_MEMORY):
+        if not self._context.has(Safeguard.CLAIM_MEMORY):
             return
         block = self._table.get(index)
         if block is not None and block.state is BlockState.ORPHAN:

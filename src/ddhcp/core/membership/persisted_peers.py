@@ -9,10 +9,10 @@ from __future__ import annotations
 import math
 
 from ..effects import ForgetPeer, SavePeer
+from ..peer import Peer
 from ..records import StoredPeer
-from ..remedies import Remedy
+from ..safeguards import Safeguard
 from ..state.component import Component, State
-from ..state.peers import Peer
 from .persisted_claims import SAVE_AFTER_S, SAVE_PAUSE_S
 
 WRITTEN_EVERY = 0.5  # refresh interval, as a fraction of the time for which a silent peer counts as active
@@ -71,7 +71,11 @@ class PersistedPeers(Component):
 
     def on_hello(self, peer: Peer, now: float) -> None:
         """Schedule a new peer to be persisted, even a stopping one, which may restart beyond a partition."""
-        if peer.address not in self._rows and peer.address not in self._new and self._context.has(Remedy.CLAIM_MEMORY):
+        if (
+            peer.address not in self._rows
+            and peer.address not in self._new
+            and self._context.has(Safeguard.CLAIM_MEMORY)
+        ):
             self._new[peer.address] = None
             self._save_new_at = min(self._save_new_at, max(now + SAVE_AFTER_S, self._saved_at + SAVE_PAUSE_S))
 

@@ -13,11 +13,10 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ...swarm import CAN_SUBNETS, SUBNETS_PER_MESSAGE, Hello, SubnetEntry, Subnets
-from ..address_set import AddressSet
-from ..policy import network_of
+from ..compat.older_versions import implied_subnets
+from ..peer import Peer
 from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
-from ..state.peers import Peer
 from .subnet_list import SubnetList, differences, summarise
 
 RETRY_S: Final = 1.0  # before a request is repeated; doubles each time
@@ -72,8 +71,8 @@ class SubnetExchange(Component):
     def on_hello(self, message: Hello, peer: Peer, now: float) -> None:
         """Take note of the subnets that a peer discovery message (HELLO) implies."""
         if not peer.can(CAN_SUBNETS):
-            peer.pool, peer.subnets_digest, peer.differences = AddressSet(self._context.pool.spans[:1]), b"", ()
-            peer.served = AddressSet([network_of(link.address, link.prefix_len).span for link in message.served])
+            peer.pool, peer.served = implied_subnets(message, self._context.pool)
+            peer.subnets_digest, peer.differences = b"", ()
         if not peer.can(CAN_SUBNETS) or peer.has_left:
             self._requests.pop(peer.address, None)
             self._peers.set_confirmed(peer, None)

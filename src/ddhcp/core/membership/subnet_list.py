@@ -36,14 +36,14 @@ class SubnetList:
 def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_time_s: int) -> SubnetList:
     """List the subnets of an address plan.
 
-    ``served``: the zones of those with clients. ``lease_time_s``: the default.
+    ``served``: the scopes of those with clients. ``lease_time_s``: the default.
     """
     entries: dict[int, SubnetEntry] = {}
-    for number in plan.subnet_zones():
+    for number in plan.subnet_scopes():
         network, subnet = plan.network_of(number), plan.subnet(number)
         entry = entries[number] = SubnetEntry(network.prefix, network.prefix_len, number in served, not number)
         entry.is_configured = 0 < number <= len(policy.subnets)
-        ranges = sorted(plan.configured_spans(zone) for zone in plan.zones_of(number))
+        ranges = sorted(plan.configured_spans(scope) for scope in plan.scopes_of(number))
         entry.ranges = zlib.crc32(repr(ranges).encode())
         if spans := AddressSet([span for each in ranges for span in each]).spans:
             entry.first, entry.last = spans[0][0], spans[-1][1]

@@ -11,12 +11,12 @@ from collections import OrderedDict
 from collections.abc import Iterator
 from itertools import islice
 
-from ..membership.placement import Placement
-from ..remedies import Remedy
+from ..membership.ring_placement import Placement
+from ..safeguards import Safeguard
 from ..state.blocks import BlockState
 from ..state.component import Component, State
 from ..state.limits import remember
-from .keepers import Keepers
+from .claim_arbitration import ClaimArbitration
 
 CANDIDATES = 16  # blocks drawn for each block wanted, of those that may be free
 MAX_CANDIDATES = 4096  # and no more than this, so that a choice costs milliseconds in the largest pool
@@ -26,33 +26,33 @@ MAX_FORMER = 1024  # blocks remembered as once ours
 class BlockSelector(Component):
     """Chooses free address blocks to claim."""
 
-    def __init__(self, state: State, placement: Placement, keepers: Keepers) -> None:
+    def __init__(self, state: State, placement: Placement, arbitration: ClaimArbitration) -> None:
         super().__init__(state)
         self._placement = placement
-        self._keepers = keepers
+        self._arbitration = arbitration
         self._former: OrderedDict[int, None] = OrderedDict()  # the most recent last
 
-    def let_go(self, index: int) -> None:
+    def note_former_block(self, index: int) -> None:
         """Remember an address block that this node no longer owns."""
         remember(self._former, index, None, MAX_FORMER)
 
-    def choose(self, wanted: int, now: float, zone: int = 0) -> list[int]:
-        """Return up to ``wanted`` FREE blocks of a zone (group of address ranges), the best first."""
+    def choose(self, wanted: int, now: float, scope: int = 0) -> list[int]:
+        """Return up to ``wanted`` FREE blocks of a scope, the best first."""
         self._placement.refresh(now)
         chosen: dict[int, None] = {}
-        for index in self._candidates(zone, CANDIDATES * (wanted + 3), now):
+        for index in self._candidates(scope, CANDIDATES * (wanted + 3), now):
             if len(chosen) == wanted:
                 break
-            is_free = self._table.state(index) is BlockState.FREE and self._leases.plan.is_useful(index, zone)
-            if is_free and index not in chosen and self._keepers.may_choose(index, now):
+            is_free = self._table.state(index) is BlockState.FREE and self._leases.plan.is_useful(index, scope)
+            if is_free and index not in chosen and self._arbitration.may_choose(index, now):
                 chosen[index] = None
         return list(chosen)
 
-    def _candidates(self, zone: int, count: int, now: float) -> Iterator[int]:
-        """Yield candidate address blocks to claim, the best first. Some are repeated, taken or outside the zone."""
+    def _candidates(self, scope: int, count: int, now: float) -> Iterator[int]:
+        """Yield candidate address blocks to claim, the best first. Some are repeated, taken or outside the scope."""
         table, rng, count = self._table, self._context.rng, min(count, MAX_CANDIDATES)
-        blocks = self._leases.plan.blocks_of(zone)
-        if not self._context.has(Remedy.BLOCK_CHOICE):  # as classic nodes do that start within one second
+        blocks = self._leases.plan.blocks_of(scope)
+        if not self._context.has(Safeguard.BLOCK_CHOICE):  # as classic nodes do that start within one second
             yield from table.free.sample(random.Random(0), MAX_CANDIDATES, blocks)
             return
         yield from reversed(self._former)

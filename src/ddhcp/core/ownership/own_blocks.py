@@ -1,6 +1,6 @@
 """Acquire, suspend and release this node's address blocks.
 
-``inquirer.py`` decides when to claim a block, and ``announcer.py`` for how long.
+``block_claiming.py`` decides when to claim a block, and ``claim_announcements.py`` for how long.
 """
 
 from __future__ import annotations
@@ -10,18 +10,18 @@ import math
 
 from ..effects import ForgetBlock
 from ..membership.persisted_claims import PersistedClaims
+from ..peer import Peer
 from ..records import StoredBlock, StoredClaim
-from ..remedies import Remedy
+from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockEvent
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
 from ..state.lease import SELF
-from ..state.peers import Peer
-from .announcer import Announcer
+from .allocation_holds import AllocationHolds
+from .block_claiming import SOON_GAP_S, BlockClaimer
 from .block_selection import BlockSelector
-from .holds import Holds
-from .inquirer import SOON_GAP_S, Inquirer
-from .orphans import Orphans
+from .claim_announcements import Announcer
+from .orphaned_blocks import Orphans
 from .spare_addresses import SpareAddresses
 
 
@@ -32,19 +32,19 @@ class OwnBlocks(Component):
         self,
         state: State,
         persisted_claims: PersistedClaims,
-        choice: BlockSelector,
+        block_selector: BlockSelector,
         announcer: Announcer,
         supply: SpareAddresses,
-        inquirer: Inquirer,
-        holds: Holds,
+        claimer: BlockClaimer,
+        holds: AllocationHolds,
         orphans: Orphans,
     ) -> None:
         super().__init__(state)
         self._persisted_claims = persisted_claims
-        self._choice = choice
+        self._selector = block_selector
         self._announcer = announcer
         self._supply = supply
-        self._inquirer = inquirer
+        self._claimer = claimer
         self._holds = holds
         self._orphans = orphans
 
@@ -111,7 +111,7 @@ class OwnBlocks(Component):
         self._leases.set_own(block.index, False)
         self._leases.resume_block(block.index)
         self._holds.forget(block.index)
-        self._choice.let_go(block.index)
+        self._selector.note_former_block(block.index)
         block.is_saved = False
         self._context.effects.append(ForgetBlock(block.index))
 
@@ -121,9 +121,9 @@ class OwnBlocks(Component):
         self._disown(block)
         if replicas is not None and winner.address in replicas.members:
             return
-        self._leases.allow_allocation(block.index, False)
+        self._replica_sets.allow_allocation(block.index, False)
         if was_owned:
-            self._supply.note_in_vain(now)
+            self._supply.note_failed_claim(now)
             context.count("swarm.blocks_lost")
             context.log(logging.WARNING, "block-lost", block=block.index)
         if active := self._leases.usage(block.index)[1]:
@@ -131,19 +131,19 @@ class OwnBlocks(Component):
 
     def fence(self, blocks: list[Block], now: float) -> None:
         """Stop serving own address blocks whose claims have expired, keep their leases, and claim them again."""
-        if not self._context.has(Remedy.FENCING):
+        if not self._context.has(Safeguard.FENCING):
             for block in blocks:
                 self._table.set_expiry(block, now + self._announcer.timeout_s(block))
             return
         for block in blocks:
             self._table.apply(block.index, BlockEvent.TIMED_OUT)
             self._leases.suspend_block(block.index)
-            self._choice.let_go(block.index)
+            self._selector.note_former_block(block.index)
             if (replicas := self._replica_sets.get(block.index)) is not None:
                 self._replica_sets.resynchronise(replicas, now)  # this node may have been declared down
             self._context.count("swarm.blocks_fenced")
             self._context.log(logging.WARNING, "promise-lapsed", block=block.index)
-        self._inquirer.begin(blocks, now, SOON_GAP_S if self._context.has_partner else math.inf)
+        self._claimer.begin(blocks, now, SOON_GAP_S if self._context.has_partner else math.inf)
 
     def release_unused(self, now: float) -> None:
         """Release blocks that were unused for ``needless-timeout``, newest first, keeping enough spare addresses."""
@@ -153,7 +153,10 @@ class OwnBlocks(Component):
         for block in reversed(list(self._table.ours.values())):
             if block.index in self._holds or not self._may_give_up(block.index) or self._has_hosts(block.index):
                 block.empty_since = now
-            elif now - block.empty_since >= config.needless_timeout_s and self._leases.free_beside(block.index) >= keep:
+            elif (
+                now - block.empty_since >= config.needless_timeout_s
+                and self._leases.free_without_block(block.index) >= keep
+            ):
                 given_up.append(block.index)
                 self._drop(block)
         self._announce_released(given_up)

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from ..membership.claim_sync import ClaimSync
-from ..membership.learning import Learning
 from ..membership.persisted_claims import PersistedClaims
+from ..membership.startup_learning import Learning
 from ..state.blocks import BlockState
+from ..state.claim_lifetime import full_timeout_s
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
-from .announcer import Announcer
-from .claim_lifetime import full_timeout_s
-from .holds import Holds
-from .inquirer import Inquirer
-from .keepers import Keepers
-from .orphans import Orphans
+from .allocation_holds import AllocationHolds
+from .block_claiming import BlockClaimer
+from .claim_announcements import Announcer
+from .claim_arbitration import ClaimArbitration
+from .etcd_claims import Registry
+from .orphaned_blocks import Orphans
 from .own_blocks import OwnBlocks
-from .registry import Registry
 
 MAX_REGISTERED_S = 366 * 86400  # the longest TTL in a registry, which also bounds infinite leases there
 
@@ -29,10 +29,10 @@ class Ownership(Component):
         learning: Learning,
         sync: ClaimSync,
         persisted_claims: PersistedClaims,
-        keepers: Keepers,
+        arbitration: ClaimArbitration,
         announcer: Announcer,
-        inquirer: Inquirer,
-        holds: Holds,
+        claimer: BlockClaimer,
+        holds: AllocationHolds,
         orphans: Orphans,
         own_blocks: OwnBlocks,
         registry: Registry,
@@ -41,13 +41,25 @@ class Ownership(Component):
         self._learning = learning
         self._sync = sync
         self._persisted_claims = persisted_claims
-        self._keepers = keepers
+        self._arbitration = arbitration
         self._announcer = announcer
-        self._inquirer = inquirer
+        self._claimer = claimer
         self._holds = holds
         self._orphans = orphans
         self._own_blocks = own_blocks
         self._registry = registry
+
+    def exclude_unusable_blocks(self) -> None:
+        """Prevent claims of blocks that consist of the network or broadcast address alone."""
+        pool = self._context.pool
+        if pool.block_size == 1:
+            for index in (0, pool.home_blocks - 1):
+                self._table.mark_blocked(index)
+
+    def follow_pool(self) -> None:
+        """Make the address blocks of added subnets available for claiming."""
+        if self._context.pool != self._table.pool:
+            self._table.grow(self._context.pool)
 
     # --- queries ----------------------------------------------------------------------------------
 
@@ -59,7 +71,7 @@ class Ownership(Component):
     def find_owner(self, index: int, now: float, *, is_needed: bool) -> None:
         """Ask for objections to claiming a block, to reveal its owner; without etcd only if it ``is_needed`` here."""
         if is_needed or self._registry.is_used:
-            self._inquirer.want(index, now)
+            self._claimer.want(index, now)
 
     @property
     def is_learning(self) -> bool:
@@ -80,7 +92,7 @@ class Ownership(Component):
         at = min(at, self._learning.deadline())
         if self._context.link_up:
             at = min(at, self._announcer.refresh_at)
-            at = min(at, self._inquirer.deadline())
+            at = min(at, self._claimer.deadline())
             at = min(at, self._sync.deadline())
             at = min(at, self._orphans.deadline())
             at = min(at, self._registry.deadline())
@@ -95,7 +107,7 @@ class Ownership(Component):
                 continue
             self._orphans.on_timed_out(block, now)
             if block.state is BlockState.FREE:
-                self._keepers.forget_owner(block.index, now)
+                self._arbitration.forget_owner(block.index, now)
         if fenced:
             self._own_blocks.fence(fenced, now)
 
@@ -114,10 +126,10 @@ class Ownership(Component):
             if now >= self._announcer.refresh_at:
                 self._own_blocks.release_unused(now)
                 self._announcer.announce_all(now)
-        self._inquirer.ensure_supply(now)
+        self._claimer.ensure_supply(now)
 
     def _claim(self, now: float) -> None:
-        uncontested = self._inquirer.run(now)
+        uncontested = self._claimer.run(now)
         if uncontested:
             self._own_blocks.own_inquired(uncontested, now)
 
@@ -128,24 +140,24 @@ class Ownership(Component):
         self._learning.link_up(now)
         for block in self._table.ours.values():  # this node's address may have changed
             self._table.set_owner(block, self._context.node_id, self._context.address)
-        self._inquirer.restart(now)
+        self._claimer.restart(now)
         self._registry.ask_soon(now)
         self._announcer.link_up(now)
         if self._table.ours:
             self._context.internal_events.append(AddressesFree())
         self._sync.restart(now)
-        self._inquirer.ensure_supply(now)
+        self._claimer.ensure_supply(now)
 
-    def clock_stood_still(self, seconds: float, now: float) -> None:
+    def on_clock_stop(self, seconds: float, now: float) -> None:
         """Shorten this node's address block claims by the time that its clock was stopped.
 
         Expired claims are inquired again before their blocks are served; the others are announced.
         """
-        self._context.stood_still_at = now
+        self._context.clock_resumed_at = now
         if seconds > self._context.claim_lifetime_s / 2:  # its last message may be much older than the pause
-            self._context.counted_out_until = now + self._context.claim_lifetime_s
+            self._context.bypassed_until = now + self._context.claim_lifetime_s
         self._announcer.forget_extensions()
-        self._registry.clock_stood_still(seconds)
+        self._registry.on_clock_stop(seconds)
         for block in self._table.known.values():
             block.missed_s += seconds
         for block in self._table.ours.values():
@@ -157,12 +169,12 @@ class Ownership(Component):
 
     def send_failed(self, left: int, now: float) -> None:
         """Roll back and retry the announcements and claim inquiries after the first ``left`` block claim multicasts."""
-        self._inquirer.restart(now + self._announcer.send_failed(left, now))
+        self._claimer.restart(now + self._announcer.send_failed(left, now))
 
     def registered(self, now: float) -> None:
         """Continue claiming address blocks after a reply from the etcd registry."""
         self._claim(now)
-        self._inquirer.ensure_supply(now)
+        self._claimer.ensure_supply(now)
 
     # --- announcing -----------------------------------------------------------------------------
 

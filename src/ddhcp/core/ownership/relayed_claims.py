@@ -10,12 +10,12 @@ from collections.abc import Iterable
 from itertools import islice
 
 from ...swarm import CAN_REDIRECT, HeardClaim, Redirect
-from ..remedies import Remedy
+from ..peer import Peer
+from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, ZERO_ID, Block, BlockState
 from ..state.component import Component, State
-from ..state.peers import Peer
-from .announcer import CLAIMS_PER_MESSAGE, send_claims
-from .keepers import Keepers
+from .claim_announcements import CLAIMS_PER_MESSAGE, send_claims
+from .claim_arbitration import ClaimArbitration
 from .unreachable_owners import UnreachableOwners
 
 MAX_REPORTED = 8 * CLAIMS_PER_MESSAGE  # claims per reply; the others are relayed when they are inquired
@@ -25,9 +25,9 @@ REPLY_PAUSE_S = 1.0  # minimum interval between full replies to one peer
 class RelayedClaims(Component):
     """Informs peers about address blocks that third nodes own."""
 
-    def __init__(self, state: State, keepers: Keepers, unreachable: UnreachableOwners) -> None:
+    def __init__(self, state: State, arbitration: ClaimArbitration, unreachable: UnreachableOwners) -> None:
         super().__init__(state)
-        self._keepers = keepers
+        self._arbitration = arbitration
         self._unreachable = unreachable
         self._replied_at: dict[bytes, float] = {}
 
@@ -45,8 +45,8 @@ class RelayedClaims(Component):
 
         def is_new(block: Block) -> bool:
             is_its_own = has_forgotten and block.owner_address == peer.address and block.state is BlockState.CLAIMED
-            is_unsaid = is_its_own or self._unreachable.is_silent(block, now)
-            return is_unsaid and self._keepers.is_relay_for(block.index, peer, now)
+            is_unannounced = is_its_own or self._unreachable.is_silent(block, now)
+            return is_unannounced and self._arbitration.is_relay_for(block.index, peer, now)
 
         self.send(list(islice(filter(is_new, self._table.known.values()), MAX_REPORTED)), peer, now)
 
@@ -58,7 +58,7 @@ class RelayedClaims(Component):
     def _must_relay(self, peer: Peer, block: Block, now: float) -> bool:
         """Return whether this node is responsible for relaying an address block's claim to a peer."""
         is_owned = block.state is BlockState.CLAIMED and self._unreachable.may_still_own(block)
-        return is_owned and self._keepers.is_relay_for(block.index, peer, now)
+        return is_owned and self._arbitration.is_relay_for(block.index, peer, now)
 
     def on_rival(self, block: Block, peer: Peer, now: float) -> None:
         """Send the existing claim of an address block to a second claimant, since the two may not reach each other."""
@@ -88,7 +88,7 @@ class RelayedClaims(Component):
 
     def send(self, blocks: Iterable[Block], peer: Peer, now: float) -> None:
         """Send a peer the owners and remaining claim lifetimes of these address blocks."""
-        if self._context.has(Remedy.GUARDIAN):
+        if self._context.has(Safeguard.GUARDIAN):
             send_claims(self._context, peer, [self._claim(block, peer, now) for block in blocks])
 
     def _claim(self, block: Block, peer: Peer, now: float) -> HeardClaim:

@@ -7,29 +7,29 @@ from typing import Final
 
 from ..state.component import Component, State
 from ..state.demand import BurstDetector, DecayingCount
-from .keepers import is_late
+from .claim_arbitration import is_late
 
 MAX_CLAIMING: Final = 255  # blocks inquired at a time for new clients: as many as one INQUIRE names
-FORECAST_SHARE: Final = 1 / 8  # of a zone at most, or one block, is claimed for clients that have yet to come
+FORECAST_SHARE: Final = 1 / 8  # of a scope at most, or one block, is claimed for clients that have yet to come
 SECONDS_PER_MINUTE: Final = 60.0
 BATCH_S: Final = 0.05  # between two rounds of claims; clients that come within it share the inquiries
-LOOK_AGAIN_AFTER_S: Final = 1.0  # between searches for free blocks that found too few
-FORGIVEN_AFTER_S: Final = 600.0  # without a failure, after which the back-off starts over
+RESCAN_AFTER_S: Final = 1.0  # between searches for free blocks that found too few
+BACKOFF_RESET_S: Final = 600.0  # without a failure, after which the back-off starts over
 MAX_WAIT_S: Final = 60.0  # the longest back-off
 
 
 class SpareAddresses(Component):
-    """Forecasts the address demand in one zone (group of address ranges), and limits the rate of block claims.
+    """Forecasts the address demand in one scope, and limits the rate of block claims.
 
     A claim takes up to the tentative timeout, so the forecast is the number of clients that came in about that time. It
     decays, and blocks that stay unused are given up. ``retry_at``: when to call :meth:`missing_blocks` again, infinity
     if nothing was postponed.
     """
 
-    def __init__(self, state: State, zone: int = 0) -> None:
+    def __init__(self, state: State, scope: int = 0) -> None:
         super().__init__(state)
-        self._zone = zone
-        self._arrived = self._leases.allocated_in_zone(zone)
+        self._scope = scope
+        self._arrived = self._leases.allocated_in_scope(scope)
         self._recent = DecayingCount(self._context.config.tentative_timeout_s)
         self._burst = BurstDetector()
         self._tokens = float(self._context.config.max_new_blocks_per_min)
@@ -49,7 +49,7 @@ class SpareAddresses(Component):
 
     def needed(self, waiting: int, now: float) -> int:
         """Return how many free addresses this node should have while ``waiting`` clients have none."""
-        arrived = self._leases.allocated_in_zone(self._zone) + waiting
+        arrived = self._leases.allocated_in_scope(self._scope) + waiting
         if arrived > self._arrived:
             self._recent.add(arrived - self._arrived, now)
             self._burst.add(arrived - self._arrived, now)
@@ -57,37 +57,37 @@ class SpareAddresses(Component):
         forecast = int(self._recent.value(now))
         if self.is_lan_burst(now):
             forecast = max(forecast, self._burst.expected(now))
-        block_size, share = self._context.pool.block_size, int(FORECAST_SHARE * self._leases.plan.size_of(self._zone))
+        block_size, share = self._context.pool.block_size, int(FORECAST_SHARE * self._leases.plan.size_of(self._scope))
         most = min(max(share, block_size), MAX_CLAIMING * block_size)
         return self._context.config.spare_leases + waiting + min(most, forecast)
 
     def missing_blocks(self, waiting: int, now: float) -> int:
         """Return how many address blocks to begin claiming now."""
-        missing = self.needed(waiting, now) - self._leases.free_in_zone(self._zone)
+        missing = self.needed(waiting, now) - self._leases.free_in_scope(self._scope)
         self.retry_at = math.inf
         if missing <= 0:
             return 0
         if now < self._next_try_at(waiting):
             self.retry_at = self._next_try_at(waiting)
             return 0
-        wanted = -(-missing // self._context.pool.block_size) - self._under_way(waiting, now)
+        wanted = -(-missing // self._context.pool.block_size) - self._in_progress(waiting, now)
         room = MAX_CLAIMING - len(self._table.claiming)
         if wanted > 0 >= room:
-            self.retry_at = now + LOOK_AGAIN_AFTER_S
+            self.retry_at = now + RESCAN_AFTER_S
         if wanted > 0 and room > 0:
-            return min(wanted, room, self._ration(now))
+            return min(wanted, room, self._claims_allowed(now))
         if self._burst.expected(now):
             self._not_before = now + BATCH_S  # counting the claims for every client would be slow
         return 0
 
-    def _under_way(self, waiting: int, now: float) -> int:
-        """Count a range group's blocks that are being claimed, except those that waiting clients cannot count on."""
+    def _in_progress(self, waiting: int, now: float) -> int:
+        """Count a scope's blocks that are being claimed, except those that waiting clients cannot count on."""
         return sum(
-            self._leases.plan.is_useful(block.index, self._zone) and not (waiting > 0 and is_late(block, now))
+            self._leases.plan.is_useful(block.index, self._scope) and not (waiting > 0 and is_late(block, now))
             for block in self._table.claiming.values()
         )
 
-    def _ration(self, now: float) -> int:
+    def _claims_allowed(self, now: float) -> int:
         """Return how many block claims the token bucket allows: one node's demand must not empty the pool at once."""
         most = float(self._context.config.max_new_blocks_per_min)
         self._tokens = min(most, self._tokens + (now - self._tokens_at) * most / SECONDS_PER_MINUTE)
@@ -100,20 +100,20 @@ class SpareAddresses(Component):
     def note_begun(self, blocks: int, wanted: int, waiting: int, now: float) -> None:
         """Record how many of the wanted address block claims have begun, and back off if they are too few."""
         self._tokens -= blocks
-        self._not_before = max(self._not_before, now + (BATCH_S if blocks == wanted else LOOK_AGAIN_AFTER_S))
+        self._not_before = max(self._not_before, now + (BATCH_S if blocks == wanted else RESCAN_AFTER_S))
         if blocks < wanted:
             if not waiting and now >= self._spares_not_before:
-                self.note_in_vain(now)
+                self.note_failed_claim(now)
             self.retry_at = self._next_try_at(waiting)
 
     def _next_try_at(self, waiting: int) -> float:
         return self._not_before if waiting else max(self._not_before, self._spares_not_before)
 
-    def note_in_vain(self, now: float) -> None:
+    def note_failed_claim(self, now: float) -> None:
         """Back off exponentially after a failed or lost address block claim. Claims for waiting clients are exempt."""
         if now == self._failed_at:
             return  # several blocks at once count as one
-        self._failures = min(self._failures + 1, 16) if now - self._failed_at < FORGIVEN_AFTER_S else 0
+        self._failures = min(self._failures + 1, 16) if now - self._failed_at < BACKOFF_RESET_S else 0
         self._failed_at = now
-        wait_s = min(MAX_WAIT_S, LOOK_AGAIN_AFTER_S * 2.0**self._failures)
+        wait_s = min(MAX_WAIT_S, RESCAN_AFTER_S * 2.0**self._failures)
         self._spares_not_before = now + wait_s * (0.5 + self._context.rng.random())

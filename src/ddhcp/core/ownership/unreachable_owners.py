@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import math
 
-from ..compat.classic import CLASSIC_NEWCOMER_FACTOR
-from ..remedies import Remedy
+from ..compat.classic import classic_refresh_s
+from ..safeguards import Safeguard
 from ..state.blocks import Block, BlockState
+from ..state.claim_lifetime import CLAIM_MARGIN_S
 from ..state.component import Component
 from ..state.peers import MISSING_AFTER, Peers
-from .claim_lifetime import CLAIM_MARGIN_S
 
 
 class UnreachableOwners(Component):
@@ -41,9 +41,9 @@ class UnreachableOwners(Component):
 
         A classic owner may have granted one just before its next refresh was due, so this can be after claim expiry.
         """
-        refresh_s = block.timeout_s / CLASSIC_NEWCOMER_FACTOR
+        refresh_s = classic_refresh_s(block.timeout_s)
         left_s = self._context.longest_lease_s + refresh_s + CLAIM_MARGIN_S - block.timeout_s
-        return block.promised_until + (max(0.0, left_s) if self._context.has(Remedy.QUARANTINE) else 0.0)
+        return block.claim_expires_at + (max(0.0, left_s) if self._context.has(Safeguard.QUARANTINE) else 0.0)
 
     def active_until(self, block: Block, now: float) -> float:
         """Return until when an address block's owner may allocate from it beyond a partition; 0 if it cannot."""
@@ -52,7 +52,7 @@ class UnreachableOwners(Component):
             return 0.0
         if not self.may_still_own(block):
             return 0.0
-        claim_lifetime_s = self._context.keep_off_s(
+        claim_lifetime_s = self._context.exclusion_s(
             max(self._context.longest_lease_s, self._times.longest_s(block.index))
         )
         until = Peers.active_until(owner, claim_lifetime_s)

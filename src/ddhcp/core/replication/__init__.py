@@ -1,1 +1,1 @@
-"""Lease replication: how the members of a replica set exchange and merge their records."""
+"""Lease replication: choose the replicas of each address block, and exchange lease records with them."""

@@ -64,6 +64,5 @@ class DataLoss(Component):
         self._detected_at = now
         self._context.log(logging.WARNING, "store-outdated")
         for replicas in self._replica_sets.all():
-            self._leases.allow_allocation(replicas.index, False)
             self._replica_sets.join(replicas, SELF, now)
             self._replica_sets.resynchronise(replicas, now)

@@ -14,12 +14,13 @@ from typing import Final
 
 from ...swarm import CAN_KEEP, LookupMessage
 from ..effects import Effect, ProlongLease, SaveLease
-from ..membership.placement import Placement
-from ..remedies import Remedy
+from ..membership.ring_placement import Placement
+from ..peer import Peer
+from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.lease import LEASED, Lease
 from ..state.limits import remember
-from ..state.peers import Peer, Peers
+from ..state.peers import Peers
 
 REGISTRARS: Final = 2  # per client
 REGISTRATIONS: Final = 2  # how often a lease is registered with each
@@ -34,11 +35,13 @@ class ClientDirectory(Component):
     def __init__(self, state: State, placement: Placement) -> None:
         super().__init__(state)
         self._placement = placement
-        # By zone and MAC: a client's address, and the first node that queried an unknown client.
+        # By scope and MAC: a client's address, and the first node that queried an unknown client.
         self._registry: OrderedDict[tuple[int, bytes], int] = OrderedDict()
         self._asking: OrderedDict[tuple[int, bytes], bytes] = OrderedDict()
         # By MAC: the registrar that already knows from a query that this node serves the client.
         self._informed: OrderedDict[bytes, bytes] = OrderedDict()
+        # By leased address: the version of the hash ring and of the record when it was registered, and how often.
+        self._sent: OrderedDict[int, tuple[int, int]] = OrderedDict()
         self._restarts = 0  # peer restarts seen
 
     def is_needed(self) -> bool:
@@ -66,16 +69,16 @@ class ClientDirectory(Component):
         best = min(registrars, key=lambda address: max(informed_at, joined_at[address]), default=b"")
         return [peer for peer in peers if peer.address == best]
 
-    def address_of(self, zone: int, chaddr: bytes) -> int | None:
-        """Return the client directory's address for a client in a zone (group of address ranges), if any."""
-        return self._registry.get((zone, chaddr))
+    def address_of(self, scope: int, chaddr: bytes) -> int | None:
+        """Return the client directory's address for a client in a scope, if any."""
+        return self._registry.get((scope, chaddr))
 
-    def served_by(self, zone: int, chaddr: bytes, asking: bytes) -> bytes:
+    def served_by(self, scope: int, chaddr: bytes, asking: bytes) -> bytes:
         """Return the first node that looked up a client missing from the directory; if none did, record ``asking``."""
-        if not self._context.has(Remedy.REGISTRARS):
+        if not self._context.has(Safeguard.REGISTRARS):
             return asking
-        server = self._asking.get((zone, chaddr), asking)
-        remember(self._asking, (zone, chaddr), server, MAX_REGISTERED)
+        server = self._asking.get((scope, chaddr), asking)
+        remember(self._asking, (scope, chaddr), server, MAX_REGISTERED)
         return server
 
     def note_informed(self, chaddr: bytes, registrar: bytes) -> None:
@@ -83,20 +86,20 @@ class ClientDirectory(Component):
         remember(self._informed, chaddr, registrar, MAX_REGISTERED)
 
     def replan(self) -> None:
-        """Re-index the client directory after the zones (groups of address ranges) have changed."""
+        """Re-index the client directory after the scopes have changed."""
         plan = self._leases.plan
-        registered = (((plan.zone_at(at) or 0, chaddr), at) for (_, chaddr), at in self._registry.items())
+        registered = (((plan.scope_at(at) or 0, chaddr), at) for (_, chaddr), at in self._registry.items())
         self._registry = OrderedDict(registered)
 
     def register(self, chaddr: bytes, address: int) -> None:
         """Store a client's address in the directory."""
-        key = self._leases.plan.zone_at(address) or 0, chaddr
+        key = self._leases.plan.scope_at(address) or 0, chaddr
         remember(self._registry, key, address, MAX_REGISTERED)
         self._asking.pop(key, None)
 
     def note(self, effects: Sequence[Effect], now: float) -> None:
         """Register in the client directory the leases that these I/O actions grant or renew."""
-        if not self.is_needed() or not self._context.has(Remedy.REGISTRARS):
+        if not self.is_needed() or not self._context.has(Safeguard.REGISTRARS):
             return
         for effect in list(effects):
             if isinstance(effect, (SaveLease, ProlongLease)):
@@ -109,12 +112,13 @@ class ClientDirectory(Component):
         self._restarts += 1
 
     def _register_lease(self, lease: Lease, now: float) -> None:
-        version = self._placement.version + self._restarts
-        if lease.registered_at != version:
-            lease.registered_at, lease.registrations = version, 0
-        if lease.registrations >= REGISTRATIONS:
+        version = self._placement.version + self._restarts + self._leases.generation(lease.address)
+        sent_version, count = self._sent.get(lease.address, (version, 0))
+        if sent_version != version or lease.since == now:
+            count = 0
+        if count >= REGISTRATIONS:
             return
-        lease.registrations += 1
+        remember(self._sent, lease.address, (version, count + 1), MAX_REGISTERED)
         informed = self._informed.pop(lease.chaddr, b"")
         for registrar in self.of(lease.chaddr, now):
             if registrar == self._context.address:

@@ -8,26 +8,24 @@ from ...dhcp import hardware_identity
 from ...dhcp.constants import HTYPE_ETHERNET
 from ...swarm import (
     CAN_REDIRECT,
-    CAN_SUBNETS,
     LEASEACK,
     LEASENAK,
     RENEWLEASE,
-    AddressOrder,
     LeaseMessage,
     Redirect,
-    read_address,
 )
 from ..bindings.granting import Granting
 from ..bindings.termination import Termination
-from ..ownership.authority import Authority
+from ..compat.classic import decode_address, is_classic
+from ..ownership.grant_authority import Authority
 from ..ownership.ownership import Ownership
 from ..ownership.relayed_claims import RelayedClaims
-from ..remedies import Remedy
+from ..peer import Peer
+from ..safeguards import Safeguard
 from ..state.blocks import BlockState
 from ..state.component import Component, State
 from ..state.lease import DECLINED, LEASED, SELF, TAKEN
-from ..state.peers import HELLO_ATTEMPTS, Peer
-from .forwarding import NAMES, Forwarding
+from .request_forwarding import NAMES, Forwarding
 
 _ETHERNET_ADDRESS_SIZE = 6
 
@@ -59,19 +57,10 @@ class RemoteRenewals(Component):
         if message.command in (LEASEACK, LEASENAK):
             self._forwarding.on_answer(message, peer, now)
             return
-        pool = self._context.pool
-        reading = read_address(message.address_field, pool.prefix, pool.prefix_len, peer.order)
-        if reading is None or peer.can(CAN_SUBNETS):  # these peers always send little-endian, for any subnet
-            little = int.from_bytes(message.address_field, "little")
-            if little in pool:
-                reading = (little, AddressOrder.LITTLE, True)
-        if reading is None:
+        address = decode_address(message.address_field, peer, self._context.pool)
+        if address is None:
             self._context.count("swarm.drop.outside-pool")
-            return
-        address, order, is_unambiguous = reading
-        if is_unambiguous:
-            peer.order = order
-        if message.command == RENEWLEASE:
+        elif message.command == RENEWLEASE:
             self._on_renew(message, address, peer, now)
         else:
             self._on_release(message, address, now)
@@ -92,7 +81,7 @@ class RemoteRenewals(Component):
             self._context.send_extension(peer.address, Redirect(address, message.xid, message.chaddr, node))
             return
         # After a restart this node may have lost a block, and has not identified its peers yet.
-        may_be_ddhcp = peer.is_ddhcp or (now < self._context.past_until and peer.hello_count < HELLO_ATTEMPTS)
+        may_be_ddhcp = peer.is_ddhcp or (now < self._context.previous_claims_until and not is_classic(peer))
         has_no_owner = self._table.state(index) in (BlockState.FREE, BlockState.BLOCKED)
         if has_no_owner and not may_be_ddhcp and not self._ownership.is_syncing:
             self._refuse(message, address, "no-owner", peer, now)  # as classic nodes do
@@ -128,7 +117,7 @@ class RemoteRenewals(Component):
         lease = self._leases.at(address)
         key = hardware_identity(HTYPE_ETHERNET, chaddr[:_ETHERNET_ADDRESS_SIZE])
         if lease is not None and lease.state in TAKEN:
-            is_holder = lease.chaddr == chaddr or not self._context.has(Remedy.CORRECT_OWNER)
+            is_holder = lease.chaddr == chaddr or not self._context.has(Safeguard.CORRECT_OWNER)
             # A replica that had not yet received the DECLINE may have offered the address again.
             is_declined = lease.state is DECLINED and not (peer.is_ddhcp and self._replica_sets.at(address).peers)
             is_reservation_holder = peer.is_ddhcp and self._leases.is_reservation_holder(lease, chaddr)

@@ -18,12 +18,12 @@ _HOST: Final = 32  # prefix length of a single address
 
 
 @dataclass(frozen=True, slots=True)
-class Zone:
+class Scope:
     """Addresses that serve the same clients: a subnet, or a class's ranges in a subnet.
 
-    ``network``: the number of its subnet's zone. ``subnet``: None outside the subnets. ``ranges``: as configured; empty
-    for all addresses. ``only``: the classes that get dynamic addresses; empty for all. ``is_dynamic``: false if it
-    serves only reservations.
+    ``network``: the number of its subnet's scope. ``subnet``: None outside the subnets. ``ranges``: as configured;
+    empty for all addresses. ``only``: the classes that get dynamic addresses; empty for all. ``is_dynamic``: false if
+    it serves only reservations.
     """
 
     network: int
@@ -34,11 +34,11 @@ class Zone:
 
 
 class AddressPlan:
-    """Answers which zone (group of address ranges) an address is in and who may lease it.
+    """Answers which scope an address is in and who may lease it.
 
-    Zones are numbered: the policy's subnets from 1, then ``networks`` (of client links), then class ranges. Zone 0 is
+    Scopes are numbered: the policy's subnets from 1, then ``networks`` (of client links), then class ranges. Scope 0 is
     the rest of ``prefix``, which is the pool's home prefix unless a reload changed ``network``. A link network around
-    ``prefix`` is no subnet; its reserved addresses belong to zone 0.
+    ``prefix`` is no subnet; its reserved addresses belong to scope 0.
     """
 
     def __init__(
@@ -55,11 +55,11 @@ class AddressPlan:
         for address in sorted({*self._reserved, *self._infrastructure}):
             self._excepted.setdefault(pool.index_of(address), []).append(address)
         ranges = self._common_ranges(self.prefix)
-        self.zones = [Zone(0, None, ranges, (), bool(ranges) or not policy.ranges)]
-        self._class_zones: dict[int, list[int]] = {}  # by network
-        self._add_zones()
-        self.zone_count = len(self.zones)
-        self._segments = sorted(self._make_segments())  # first address, last address, zone
+        self.scopes = [Scope(0, None, ranges, (), bool(ranges) or not policy.ranges)]
+        self._class_scopes: dict[int, list[int]] = {}  # by network
+        self._add_scopes()
+        self.scope_count = len(self.scopes)
+        self._segments = sorted(self._make_segments())  # first address, last address, scope
         self._firsts = [first for first, _, _ in self._segments]
         self._dynamic_spans = self._make_dynamic_spans()
         self._dynamic = AddressSet([span for spans in self._dynamic_spans for span in spans])
@@ -74,15 +74,15 @@ class AddressPlan:
     def _common_ranges(self, network: Network) -> tuple[AddressRange, ...]:
         return tuple(each for each in self._policy.ranges if each.first <= network.last and network.prefix <= each.last)
 
-    def _add_zones(self) -> None:
+    def _add_scopes(self) -> None:
         subnets = [*self._policy.subnets, *(Subnet(each) for each in self.networks if not self._encloses_prefix(each))]
         for subnet in subnets:
             ranges = subnet.ranges or self._common_ranges(subnet.network)
-            is_configured = len(self.zones) <= len(self._policy.subnets)
+            is_configured = len(self.scopes) <= len(self._policy.subnets)
             is_dynamic = subnet.is_dynamic and (is_configured or bool(ranges) or not self._policy.ranges)
             if not ranges and self._encloses_prefix(subnet.network):
                 ranges = (AddressRange(self.prefix.prefix + 1, self.prefix.last - 1),)
-            self.zones.append(Zone(len(self.zones), subnet, ranges, subnet.only, is_dynamic))
+            self.scopes.append(Scope(len(self.scopes), subnet, ranges, subnet.only, is_dynamic))
         subnet_at = finder([subnet.network for subnet in subnets])
         for client_class in self._policy.classes:
             by_network: dict[int, list[AddressRange]] = {}
@@ -93,19 +93,19 @@ class AddressPlan:
                 elif self._policy.serves_prefix and addresses.first in self.prefix:
                     by_network.setdefault(0, []).append(addresses)
             for network, found in by_network.items():
-                self._class_zones.setdefault(network, []).append(len(self.zones))
-                self.zones.append(Zone(network, self.zones[network].subnet, tuple(found), (client_class.name,)))
+                self._class_scopes.setdefault(network, []).append(len(self.scopes))
+                self.scopes.append(Scope(network, self.scopes[network].subnet, tuple(found), (client_class.name,)))
 
     def _make_segments(self) -> list[tuple[int, int, int]]:
-        """Assign each address to one range group: a class's ranges first, then a subnet, then the rest of the pool."""
+        """Assign each address to one scope: a class's ranges first, then a subnet, then the rest of the pool."""
         segments: list[tuple[int, int, int]] = []
-        for number, zone in enumerate(self.zones):
-            if zone.network != number:
-                segments += [(first, last, number) for first, last in _as_set(zone.ranges).spans]
+        for number, scope in enumerate(self.scopes):
+            if scope.network != number:
+                segments += [(first, last, number) for first, last in _as_set(scope.ranges).spans]
         taken = AddressSet([(first, last) for first, last, _ in segments])
-        for number, zone in enumerate(self.zones):
-            if zone.network == number and zone.subnet is not None:
-                network = zone.subnet.network
+        for number, scope in enumerate(self.scopes):
+            if scope.network == number and scope.subnet is not None:
+                network = scope.subnet.network
                 segments += [(first, last, number) for first, last in taken.gaps(network.prefix, network.last)]
         if self._policy.serves_prefix:
             taken = AddressSet([(first, last) for first, last, _ in segments])
@@ -116,41 +116,41 @@ class AddressPlan:
         return segments
 
     def _make_dynamic_spans(self) -> list[list[Span]]:
-        allowed = [self._allowed(zone) for zone in range(self.zone_count)]
-        spans: list[list[Span]] = [[] for _ in self.zones]
+        allowed = [self._allowed(scope) for scope in range(self.scope_count)]
+        spans: list[list[Span]] = [[] for _ in self.scopes]
         for first, last, number in self._segments:
             spans[number] += allowed[number].within(first, last)
         return spans
 
-    def _allowed(self, zone: int) -> AddressSet:
-        subnet = self.subnet(zone)
+    def _allowed(self, scope: int) -> AddressSet:
+        subnet = self.subnet(scope)
         routers = AddressSet([(address, address) for address in (subnet.routers if subnet is not None else ())])
-        return AddressSet([gap for first, last in self.configured_spans(zone) for gap in routers.gaps(first, last)])
+        return AddressSet([gap for first, last in self.configured_spans(scope) for gap in routers.gaps(first, last)])
 
-    def configured_spans(self, zone: int) -> list[Span]:
+    def configured_spans(self, scope: int) -> list[Span]:
         """Return the configured address ranges of a subnet or class, without the network and broadcast addresses."""
-        network, ranges = self.network_of(zone), self.zones[zone].ranges
-        if not self.zones[zone].is_dynamic or network.prefix + 1 >= network.last:
+        network, ranges = self.network_of(scope), self.scopes[scope].ranges
+        if not self.scopes[scope].is_dynamic or network.prefix + 1 >= network.last:
             return []
         return (_as_set(ranges) if ranges else AddressSet([network.span])).within(network.prefix + 1, network.last - 1)
 
-    def network_of(self, zone: int) -> Network:
-        """Return the network that a zone (group of address ranges) is in."""
-        subnet = self.zones[zone].subnet
+    def network_of(self, scope: int) -> Network:
+        """Return the network that a scope is in."""
+        subnet = self.scopes[scope].subnet
         return subnet.network if subnet is not None else self.prefix
 
-    def subnet_zones(self) -> list[int]:
-        """Return the zones (groups of address ranges) that are subnets, and zone 0, the pool's rest, if not empty."""
-        return sorted({self.zones[zone].network for _, _, zone in self._segments})
+    def subnet_scopes(self) -> list[int]:
+        """Return the scopes that are subnets, and scope 0, the pool's rest, if not empty."""
+        return sorted({self.scopes[scope].network for _, _, scope in self._segments})
 
-    def longest_lease_s(self, zone: int, default_s: int) -> int:
-        """Return the longest lease that a client can get in a range group's subnet, given the default lease time."""
-        subnet = self.subnet(zone)
+    def longest_lease_s(self, scope: int, default_s: int) -> int:
+        """Return the longest lease that a client can get in a scope's subnet, given the default lease time."""
+        subnet = self.subnet(scope)
         profile = subnet.profile if subnet is not None else self._policy.everyone
         longest_s = max(
             profile.lease_time_s or default_s, profile.max_lease_s or self._policy.everyone.max_lease_s or 0
         )
-        return max(longest_s, self._longer.get(None, 0), self._longer.get(self.zones[zone].network, 0))
+        return max(longest_s, self._longer.get(None, 0), self._longer.get(self.scopes[scope].network, 0))
 
     def _longer_leases(self) -> dict[int | None, int]:
         """Return the longest dynamic lease of any class or host, by subnet; None for every subnet."""
@@ -159,80 +159,80 @@ class AddressPlan:
         found: dict[int | None, int] = {}
         for profile, networks in groups:
             # A network that is no subnet here may enclose several.
-            zones = [self.network_at(network.prefix) for network in networks]
-            is_exact = all(self.network_of(zone or 0) == each for zone, each in zip(zones, networks, strict=True))
-            for zone in zones if zones and is_exact else [None]:
-                found[zone] = max(found.get(zone, 0), profile.lease_time_s or 0, profile.max_lease_s or 0)
+            scopes = [self.network_at(network.prefix) for network in networks]
+            is_exact = all(self.network_of(scope or 0) == each for scope, each in zip(scopes, networks, strict=True))
+            for scope in scopes if scopes and is_exact else [None]:
+                found[scope] = max(found.get(scope, 0), profile.lease_time_s or 0, profile.max_lease_s or 0)
         return found
 
     def _count_sizes(self) -> list[int]:
-        sizes = [0] * self.zone_count
-        for zone, spans in enumerate(self._dynamic_spans):
+        sizes = [0] * self.scope_count
+        for scope, spans in enumerate(self._dynamic_spans):
             for first, last in spans:
                 edges = (last >> 8) - ((first - 1) >> 8) + ((last + 1) >> 8) - (first >> 8)
-                sizes[zone] += last - first + 1 - (edges if self._skips_edges else 0)
+                sizes[scope] += last - first + 1 - (edges if self._skips_edges else 0)
         for addresses in self._excepted.values():
             for address in addresses:
                 if address in self._dynamic and not self._is_edge(address):
-                    sizes[self.zone_at(address) or 0] -= 1
+                    sizes[self.scope_at(address) or 0] -= 1
         return sizes
 
     def changed_reservations(self, before: AddressPlan) -> set[int] | None:
         """Return the addresses that only one of the two address plans reserves; None if they differ in more."""
-        if self.zones != before.zones or self._segments != before._segments or self.prefix != before.prefix:
+        if self.scopes != before.scopes or self._segments != before._segments or self.prefix != before.prefix:
             return None
         return (self._reserved.keys() ^ before._reserved.keys()) | (self._infrastructure ^ before._infrastructure)
 
-    def zone_at(self, address: int) -> int | None:
-        """Return the zone (group of address ranges) of an address; None if it is in none."""
+    def scope_at(self, address: int) -> int | None:
+        """Return the scope of an address; None if it is in none."""
         at = bisect_right(self._firsts, address) - 1
         if at < 0:
             return None
-        _, last, zone = self._segments[at]
-        return zone if address <= last else None
+        _, last, scope = self._segments[at]
+        return scope if address <= last else None
 
-    def zones_in(self, index: int) -> tuple[int, ...]:
-        """Return the zones (groups of address ranges) that have addresses in block ``index``."""
+    def scopes_in(self, index: int) -> tuple[int, ...]:
+        """Return the scopes that have addresses in block ``index``."""
         first = self.pool.first_address(index)
         start = max(0, bisect_right(self._firsts, first) - 1)
         near = self._segments[start : bisect_right(self._firsts, first + self.pool.block_size - 1)]
-        return tuple({zone: None for _, last, zone in near if last >= first})
+        return tuple({scope: None for _, last, scope in near if last >= first})
 
-    def dynamic_spans(self, zone: int) -> list[Span]:
-        """Return the dynamic address ranges of a zone (a subnet, or a class's part of it), ascending."""
-        return self._dynamic_spans[zone]
+    def dynamic_spans(self, scope: int) -> list[Span]:
+        """Return the dynamic address ranges of a scope (a subnet, or a class's part of it), ascending."""
+        return self._dynamic_spans[scope]
 
-    def size_of(self, zone: int) -> int:
-        """Return the number of dynamically leasable addresses in a zone (group of address ranges)."""
-        return self._sizes[zone]
+    def size_of(self, scope: int) -> int:
+        """Return the number of dynamically leasable addresses in a scope."""
+        return self._sizes[scope]
 
-    def blocks_of(self, zone: int) -> list[range]:
-        """Return the indices of the blocks with dynamic addresses of a zone (group of address ranges)."""
-        return self.pool.blocks_in(self._dynamic_spans[zone])
+    def blocks_of(self, scope: int) -> list[range]:
+        """Return the indices of the blocks with dynamic addresses of a scope."""
+        return self.pool.blocks_in(self._dynamic_spans[scope])
 
-    def address_in(self, zone: int) -> int:
-        """Return an address that identifies a zone (group of address ranges) to peers, whose zone numbers differ."""
-        spans = self._dynamic_spans[zone]
-        return spans[0][0] if spans else self.network_of(zone).prefix
+    def address_in(self, scope: int) -> int:
+        """Return an address that identifies a scope to peers, whose scope numbers differ."""
+        spans = self._dynamic_spans[scope]
+        return spans[0][0] if spans else self.network_of(scope).prefix
 
-    def is_useful(self, index: int, zone: int) -> bool:
-        """Return whether block ``index`` overlaps the dynamic ranges of a zone (group of address ranges)."""
+    def is_useful(self, index: int, scope: int) -> bool:
+        """Return whether block ``index`` overlaps the dynamic ranges of a scope."""
         first = self.pool.first_address(index)
         last = first + self.pool.block_size - 1
-        return any(low <= last and first <= high for low, high in self._dynamic_spans[zone])
+        return any(low <= last and first <= high for low, high in self._dynamic_spans[scope])
 
-    def subnet(self, zone: int) -> Subnet | None:
-        """Return the subnet that a zone (group of address ranges) is in, if any."""
-        return self.zones[zone].subnet
+    def subnet(self, scope: int) -> Subnet | None:
+        """Return the subnet that a scope is in, if any."""
+        return self.scopes[scope].subnet
 
     def network_at(self, address: int) -> int | None:
-        """Return the zone (group of address ranges) of the subnet that an address is in; None if it is in no zone."""
-        zone = self.zone_at(address)
-        return self.zones[zone].network if zone is not None else None
+        """Return the scope of the subnet that an address is in; None if it is in no scope."""
+        scope = self.scope_at(address)
+        return self.scopes[scope].network if scope is not None else None
 
-    def zones_of(self, network: int) -> list[int]:
-        """Return the zones (groups of address ranges) of one subnet, class ranges first."""
-        return [*self._class_zones.get(network, ()), network]
+    def scopes_of(self, network: int) -> list[int]:
+        """Return the scopes of one subnet, class ranges first."""
+        return [*self._class_scopes.get(network, ()), network]
 
     def reservation(self, address: int) -> Reservation | None:
         """Return the reservation of an address, if any."""

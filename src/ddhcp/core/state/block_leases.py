@@ -11,7 +11,7 @@ class BlockLeases:
 
     By offset from address ``first``: ``bindings``, ``generations`` (0 without a record) and ``allocators``.
     ``free``: the addresses that this node may allocate, least recently used first; ``free_elsewhere``: those of other
-    nodes, with their allocators. ``subnet``: None if the block spans several zones.
+    nodes, with their allocators. ``subnet``: None if the block spans several scopes.
 
     ``is_own``: this node announces the block. It allocates (``is_open``) if the replica set allows that
     (``is_allowed``) and the claim is not in doubt (``is_suspended``).

@@ -138,7 +138,7 @@ class Block:
 
     ``expires_at``: when the state times out; for an own block, the claim expiry.
     ``owner_id``, ``owner_address``: zeros if unknown.
-    ``announced_at``, ``timeout_s``, ``promised_until``: time, lifetime and expiry of the last announcement.
+    ``announced_at``, ``timeout_s``, ``claim_expires_at``: time, lifetime and expiry of the last announcement.
     ``is_relayed``: the claim was relayed or restored from the store.
     ``missed_s``: how long the local clock has been stopped since the announcement.
     ``orphan_until``: when the last lease of an unreachable owner can end, else 0.
@@ -166,7 +166,7 @@ class Block:
     timeout_s: int = 0
     is_relayed: bool = False
     announced_at: float = -math.inf
-    promised_until: float = 0.0
+    claim_expires_at: float = 0.0
     missed_s: float = 0.0
     orphan_until: float = 0.0
 
@@ -192,17 +192,17 @@ class Block:
     @property
     def is_overdue(self) -> bool:
         """Whether the block stays CLAIMED past its claim expiry, because the owner may be beyond a partition."""
-        return self.state is BlockState.CLAIMED and self.expires_at > self.promised_until
+        return self.state is BlockState.CLAIMED and self.expires_at > self.claim_expires_at
 
     @property
     def certain_until(self) -> float:
         """The earliest time at which a peer's block claim can expire, allowing for message delay and clock drift."""
         transits = 2 if self.is_relayed else 1
         return (
-            self.promised_until
+            self.claim_expires_at
             - self.missed_s
             - transits * TRANSIT_S
-            - DRIFT * (self.promised_until - self.announced_at)
+            - DRIFT * (self.claim_expires_at - self.announced_at)
         )
 
 
@@ -288,7 +288,7 @@ class BlockTable:
         block = self.known.get(index)
         return block.state if block is not None else BlockState.FREE
 
-    def block_out(self, index: int) -> None:
+    def mark_blocked(self, index: int) -> None:
         """Mark an address block of the pool as never to be used (state BLOCKED)."""
         block = Block(index)
         self._enter(block, BlockState.BLOCKED)
@@ -327,8 +327,8 @@ class BlockTable:
         # A relayed time includes quarantine; the maximum timeout prevents adding it again.
         block.timeout_s = MAX_TIMEOUT_S if is_relayed else timeout_s
         block.is_relayed, block.announced_at, block.missed_s = is_relayed, now, 0.0
-        block.promised_until = now + timeout_s
-        self.set_expiry(block, block.promised_until)
+        block.claim_expires_at = now + timeout_s
+        self.set_expiry(block, block.claim_expires_at)
 
     def _count_claim(self, address: bytes, change: int) -> None:
         count = self.claims_of.get(address, 0) + change

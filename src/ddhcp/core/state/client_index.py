@@ -1,4 +1,4 @@
-"""Index the bindings of a zone (group of address ranges) by client identity and hardware address."""
+"""Index the bindings of a scope by client identity and hardware address."""
 
 from __future__ import annotations
 

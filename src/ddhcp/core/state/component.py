@@ -8,7 +8,7 @@ from ..config import NodeConfig
 from .address_plan import AddressPlan
 from .blocks import BlockTable
 from .context import Context
-from .decisions import Decisions
+from .decision_log import Decisions
 from .demand import Demand
 from .failover_times import FailoverTimes
 from .leases import LeaseTable

@@ -19,9 +19,9 @@ from ..compat.classic import CLASSIC_COUNTERS
 from ..config import NEVER, NodeConfig
 from ..effects import Effect, Log, SendMulticast, SendUnicast
 from ..policy import LONGEST_GRANT_S
-from ..remedies import Remedy
-from .authentication import Authenticator
+from ..safeguards import Safeguard
 from .blocks import UNKNOWN_ADDRESS, ZERO_ID
+from .peer_authentication import Authenticator
 
 CLAIM_SLACK_S = 100  # a block with leases is claimed for twice the lease time plus this
 
@@ -66,8 +66,8 @@ class Context:
     ``nodes``: the peers to reach by unicast instead of multicast; ``has_node_list``: the registry's list is current.
     ``lease_time_s``: the current default lease time.
     ``longest_term_s``: the longest lease that may be running; ``longest_lease_s``: the same, capped to fit a claim.
-    ``past_until``: when claims from before the last restart expire at the latest.
-    ``stood_still_at``: when the last clock stop ended; ``counted_out_until``: until when peers may ignore this node
+    ``previous_claims_until``: when claims from before the last restart expire at the latest.
+    ``clock_resumed_at``: when the last clock stop ended; ``bypassed_until``: until when peers may ignore this node
         because of it.
     ``counters``: by name, without the values in ``tally``; see :meth:`statistics`.
     """
@@ -79,7 +79,7 @@ class Context:
         self.incarnation = rng.randbytes(INCARNATION_SIZE)
         self.node_id = ZERO_ID
         self.address = UNKNOWN_ADDRESS
-        self.is_replicated = config.replicas > 0 and self.has(Remedy.REPLICATION)
+        self.is_replicated = config.replicas > 0 and self.has(Safeguard.REPLICATION)
         self.nodes = frozenset[bytes]()
         self.link_up = False
         self.link_up_at = -math.inf
@@ -93,8 +93,8 @@ class Context:
         self.has_carrier = self.has_partner = self.has_node_list = False
         self.can_commit = True
         self.started_at = 0.0
-        self.past_until = -math.inf
-        self.stood_still_at = self.counted_out_until = -math.inf
+        self.previous_claims_until = -math.inf
+        self.clock_resumed_at = self.bypassed_until = -math.inf
         self.codec = self._make_codec()
         self.effects: list[Effect] = []
         self.internal_events: list[object] = []
@@ -114,7 +114,7 @@ class Context:
         if config.keys is not None:
             self.authenticator.renew(config.keys)
         self.config = config
-        self.is_replicated = config.replicas > 0 and self.has(Remedy.REPLICATION)
+        self.is_replicated = config.replicas > 0 and self.has(Safeguard.REPLICATION)
 
     def identify(self, mac: bytes, address: bytes) -> None:
         """Set this node's address and id from the inter-server link. The id is the MAC followed by two zero bytes."""
@@ -130,10 +130,10 @@ class Context:
         effects, self.effects = self.effects, []
         return effects
 
-    def has(self, remedy: Remedy) -> bool:
+    def has(self, safeguard: Safeguard) -> bool:
         """Return whether a safety mechanism is enabled; always true outside the simulator."""
         without = self.config.without
-        return not without or remedy not in without
+        return not without or safeguard not in without
 
     @property
     def claim_lifetime_s(self) -> int:
@@ -143,8 +143,8 @@ class Context:
     @property
     def assumes_partition(self) -> bool:
         """Whether silent peers are assumed to be partitioned rather than dead."""
-        is_told = self.config.has_registry  # the registry arbitrates claims even in a partition
-        return self.has(Remedy.MISSING_PEERS) and not self.config.prefer_availability and not is_told
+        is_arbitrated = self.config.has_registry  # the registry arbitrates claims even in a partition
+        return self.has(Safeguard.MISSING_PEERS) and not self.config.prefer_availability and not is_arbitrated
 
     def outranks_us(self, node_id: bytes, source: bytes, *, is_claim: bool = False) -> bool:
         """Return whether a peer wins a block dispute with this node: by higher node id, then higher address.
@@ -153,7 +153,7 @@ class Context:
         """
         if self.config.has_registry or self.authenticator.is_unauthenticated(source):
             return False
-        if not self.has(Remedy.TIE_BREAK):
+        if not self.has(Safeguard.TIE_BREAK):
             return node_id > self.node_id or (is_claim and node_id == self.node_id)
         return (node_id, source) > (self.node_id, self.address)
 
@@ -167,14 +167,14 @@ class Context:
         configured_s = self.config.peer_down_after_s
         return 2 * lease_s + CLAIM_SLACK_S if configured_s is None else configured_s
 
-    def keep_off_s(self, lease_s: int) -> int:
+    def exclusion_s(self, lease_s: int) -> int:
         """Return for how long a node that does not store a silent peer's leases stays out of its address blocks."""
         return min(NEVER, max(2 * lease_s + CLAIM_SLACK_S, (self.config.peer_down_after_s or 0) + lease_s))
 
     @property
     def silence_s(self) -> int:
         """For how long a silent peer may have leases in any subnet."""
-        return self.keep_off_s(self.longest_term_s)
+        return self.exclusion_s(self.longest_term_s)
 
     @property
     def down_remembered_s(self) -> int:

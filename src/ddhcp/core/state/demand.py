@@ -50,25 +50,25 @@ class BurstDetector(DecayingCount):
 class Demand:
     """Counts the clients that wait for an address.
 
-    ``total``: in all zones. ``at_home``: in zone 0, outside the subnets. ``is_at_home``: whether this node's own links
-    serve that zone (address range group). ``full``: zones that had too few free blocks when some were last needed.
+    ``total``: in all scopes. ``at_home``: in scope 0, outside the subnets. ``is_at_home``: whether this node's own
+    links serve that scope. ``full``: scopes that had too few free blocks when some were last needed.
     """
 
-    __slots__ = ("_by_zone", "at_home", "full", "is_at_home", "total")
+    __slots__ = ("_by_scope", "at_home", "full", "is_at_home", "total")
 
     def __init__(self) -> None:
-        self._by_zone: dict[int, int] = {}
+        self._by_scope: dict[int, int] = {}
         self.total = self.at_home = 0
         self.is_at_home = True
         self.full: set[int] = set()
 
-    def change(self, zone: int, change: int) -> None:
-        """Adjust the number of waiting clients of a zone (group of address ranges)."""
-        self._by_zone[zone] = self._by_zone.get(zone, 0) + change
+    def change(self, scope: int, change: int) -> None:
+        """Adjust the number of waiting clients of a scope."""
+        self._by_scope[scope] = self._by_scope.get(scope, 0) + change
         self.total += change
-        if not zone:
+        if not scope:
             self.at_home += change
 
-    def in_zone(self, zone: int) -> int:
-        """Return how many clients wait for an address of ``zone``."""
-        return self._by_zone.get(zone, 0)
+    def in_scope(self, scope: int) -> int:
+        """Return how many clients wait for an address of ``scope``."""
+        return self._by_scope.get(scope, 0)

@@ -28,15 +28,15 @@ class FailoverTimes:
         """Return the default lease time in an address block."""
         plan, default_s = self._leases.plan, self._context.lease_time_s
         longest_s = 0
-        for zone in plan.zones_in(index):
-            subnet = plan.subnet(zone)
+        for scope in plan.scopes_in(index):
+            subnet = plan.subnet(scope)
             longest_s = max(longest_s, (subnet.profile.lease_time_s if subnet is not None else 0) or default_s)
         return longest_s or default_s
 
     def longest_s(self, index: int) -> int:
         """Return the longest lease that a client without a reserved address can get in a block."""
         plan, default_s = self._leases.plan, self._context.lease_time_s
-        return max(plan.longest_lease_s(zone, default_s) for zone in plan.zones_in(index) or (0,))
+        return max(plan.longest_lease_s(scope, default_s) for scope in plan.scopes_in(index) or (0,))
 
     def takeover_at(self, replicas: ReplicaSet) -> float:
         """Return when the last lease ends that lost members of a replica set can have granted unseen."""

@@ -1,4 +1,4 @@
-"""The index of free addresses, by address range group, block and the node that may assign them."""
+"""The index of free addresses, by scope, block and the node that may assign them."""
 
 from __future__ import annotations
 
@@ -18,20 +18,21 @@ class FreeAddresses:
     """Base class of the lease table that holds its blocks and indexes their free dynamic addresses.
 
     Blocked addresses (network, broadcast, server, router) and reserved ones are never free. A tainted one may be in
-    use without a lease, and is probed before it is offered. ``changed_zones``: those whose free addresses have changed.
+    use without a lease, and is probed before it is offered. ``changed_scopes``: those whose free addresses have
+    changed.
     """
 
     def __init__(self, plan: AddressPlan) -> None:
         self.plan = plan
         self._pool = plan.pool
-        self._subnets = [SubnetLeases(zone) for zone in range(plan.zone_count)]
+        self._subnets = [SubnetLeases(scope) for scope in range(plan.scope_count)]
         self._blocks: dict[int, BlockLeases] = {}
         self._blocked: set[int] = set()
         self._tainted: set[int] = set()
-        self.changed_zones: dict[int, None] = {}
+        self.changed_scopes: dict[int, None] = {}
 
     def _subnet_of(self, block: BlockLeases, address: int) -> SubnetLeases:
-        return block.subnet if block.subnet is not None else self._subnets[self.plan.zone_at(address) or 0]
+        return block.subnet if block.subnet is not None else self._subnets[self.plan.scope_at(address) or 0]
 
     def _block_at(self, address: int) -> BlockLeases:
         return self._blocks[self._pool.index_of(address)]
@@ -40,38 +41,38 @@ class FreeAddresses:
         return self._subnet_of(self._block_at(address), address)
 
     def _assign_subnet(self, block: BlockLeases) -> None:
-        zones = self.plan.zones_in(block.index)
-        block.subnet = self._subnets[zones[0]] if len(zones) == 1 else None
+        scopes = self.plan.scopes_in(block.index)
+        block.subnet = self._subnets[scopes[0]] if len(scopes) == 1 else None
 
     # --- maintenance ------------------------------------------------------------------------------
 
-    def _file_block(self, block: BlockLeases) -> None:
+    def _index_block(self, block: BlockLeases) -> None:
         """Index the free addresses of a block that has none indexed."""
         if block.taken == len(block.bindings):
             return
         for address in self.plan.dynamic_addresses(block.index):
             lease = block.bindings[address - block.first]
             if address not in self._blocked and (lease is None or not is_taken(lease.state)):
-                self._file(block, address)
+                self._index_free(block, address)
 
-    def _unfile_block(self, block: BlockLeases) -> None:
+    def _unindex_block(self, block: BlockLeases) -> None:
         for address in [*block.free, *block.free_elsewhere]:
-            self._unfile(block, address)
+            self._unindex_free(block, address)
 
-    def _refile(self, address: int) -> None:
+    def _reindex_free(self, address: int) -> None:
         """Bring the index of free addresses up to date for one address."""
         block = self._blocks.get(self._pool.index_of(address))
         if block is None:
             return
-        self._unfile(block, address)
+        self._unindex_free(block, address)
         lease = block.bindings[address - block.first]
         is_unbound = lease is None or not is_taken(lease.state)
         if is_unbound and address not in self._blocked and self.plan.is_dynamic(address):
-            self._file(block, address)
+            self._index_free(block, address)
 
-    def _file(self, block: BlockLeases, address: int) -> None:
+    def _index_free(self, block: BlockLeases, address: int) -> None:
         allocator, subnet = block.allocators[address - block.first], self._subnet_of(block, address)
-        self.changed_zones[subnet.zone] = None
+        self.changed_scopes[subnet.scope] = None
         if allocator != SELF:
             block.free_elsewhere[address] = allocator
             subnet.count_free_at(allocator, 1)
@@ -80,7 +81,7 @@ class FreeAddresses:
         if block.is_open:
             subnet.count_free(block.index, 1)
 
-    def _unfile(self, block: BlockLeases, address: int) -> None:
+    def _unindex_free(self, block: BlockLeases, address: int) -> None:
         subnet = self._subnet_of(block, address)
         if address in block.free:
             del block.free[address]
@@ -90,7 +91,7 @@ class FreeAddresses:
         elif address in block.free_elsewhere:
             subnet.count_free_at(block.free_elsewhere.pop(address), -1)
             block.free_elsewhere = block.free_elsewhere or {}
-        self.changed_zones[subnet.zone] = None
+        self.changed_scopes[subnet.scope] = None
 
     def _update_open(self, block: BlockLeases) -> None:
         is_open = block.is_allowed and not block.is_suspended
@@ -117,12 +118,12 @@ class FreeAddresses:
     def reserve(self, address: int) -> None:
         """Exclude an address from allocation. A running lease of it expires by itself."""
         self._blocked.add(address)
-        self._refile(address)
+        self._reindex_free(address)
 
     def unreserve(self, address: int) -> None:
         """Allow allocation of an address again that :meth:`reserve` excluded."""
         self._blocked.discard(address)
-        self._refile(address)
+        self._reindex_free(address)
 
     def taint(self, address: int) -> None:
         """Have an address probed before it is offered again."""
@@ -168,39 +169,39 @@ class FreeAddresses:
         """The number of addresses outside the subnets that this node can allocate."""
         return self._subnets[0].free_count
 
-    def free_in_zone(self, zone: int) -> int:
-        """Return how many addresses of a zone (group of address ranges) this node can allocate."""
-        return self._subnets[zone].free_count
+    def free_in_scope(self, scope: int) -> int:
+        """Return how many addresses of a scope this node can allocate."""
+        return self._subnets[scope].free_count
 
-    def free_at(self, zone: int, node: bytes) -> int:
-        """Return how many free addresses of an address range group another node holds in the stored blocks."""
-        return self._subnets[zone].free_elsewhere.get(node, 0)
+    def free_at(self, scope: int, node: bytes) -> int:
+        """Return how many free addresses of a scope another node holds in the stored blocks."""
+        return self._subnets[scope].free_elsewhere.get(node, 0)
 
-    def free_beside(self, index: int) -> int:
-        """Return how many free addresses would remain without a block, in the range group that depends on it most."""
+    def free_without_block(self, index: int) -> int:
+        """Return how many free addresses would remain without a block, in the scope that depends on it most."""
         block = self._blocks[index]
         subnets = [self._subnet_of(block, address) for address in block.free]
         return min(
             (subnet.free_count - subnet.with_free.get(index, 0) for subnet in subnets), default=self._pool.address_count
         )
 
-    def blocks_with_free(self, zone: int) -> list[int]:
-        """Return the blocks in which this node can allocate addresses of a range group, in the order of use."""
-        return list(self._subnets[zone].with_free)
+    def blocks_with_free(self, scope: int) -> list[int]:
+        """Return the blocks in which this node can allocate addresses of a scope, in the order of use."""
+        return list(self._subnets[scope].with_free)
 
-    def free_in_block(self, index: int, zone: int) -> Collection[int]:
-        """Return this node's free addresses of a zone (group of address ranges) in one block, in the order of use."""
+    def free_in_block(self, index: int, scope: int) -> Collection[int]:
+        """Return this node's free addresses of a scope in one block, in the order of use."""
         block = self._blocks[index]
-        return block.free if block.subnet is not None else [x for x in block.free if self.plan.zone_at(x) == zone]
+        return block.free if block.subnet is not None else [x for x in block.free if self.plan.scope_at(x) == scope]
 
-    def pick_free(self, identity: bytes, zone: int = 0) -> int | None:
+    def pick_free(self, identity: bytes, scope: int = 0) -> int | None:
         """Choose a free address from the first block that has one.
 
         A hash of the client's identity selects it if it was never used, so that a server without its store is likely
         to choose the same again. Otherwise it is the least recently used.
         """
-        for index in self._subnets[zone].with_free:
-            block, free = self._blocks[index], self.free_in_block(index, zone)
+        for index in self._subnets[scope].with_free:
+            block, free = self._blocks[index], self.free_in_block(index, scope)
             offset = _crc32(identity) % self._pool.block_size
             wanted = block.first + offset
             if wanted in free and block.bindings[offset] is None and wanted not in self._tainted:
@@ -208,11 +209,11 @@ class FreeAddresses:
             return next(iter(free))
         return None
 
-    def some_free(self, zone: int, count: int, known: Set[int]) -> list[int]:
+    def some_free(self, scope: int, count: int, known: Set[int]) -> list[int]:
         """Return up to ``count`` free addresses that are not ``known``, in the order of use."""
         found: list[int] = []
-        for index in self._subnets[zone].with_free:
-            for address in self.free_in_block(index, zone):
+        for index in self._subnets[scope].with_free:
+            for address in self.free_in_block(index, scope):
                 if len(found) >= count:
                     return found
                 if address not in known:

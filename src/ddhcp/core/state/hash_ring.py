@@ -1,7 +1,7 @@
 """Consistent hashing of nodes.
 
 Each node has several points on a ring, derived from its address. A position belongs to the nodes whose points precede
-it most closely. ``placement.py`` maps blocks and clients to positions.
+it most closely. ``ring_placement.py`` maps blocks and clients to positions.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from itertools import chain
 from typing import Final
 
 from ...digests import blake2b
-from .peers import MAX_PEERS
+from ..peer import MAX_PEERS
 
 POINTS: Final = 8  # per node; keeps most shares within a third of the mean
 RING_BITS: Final = 32

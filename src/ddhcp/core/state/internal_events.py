@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from ...dhcp import Message
 from ...swarm.sync import BlockSection
-from .peers import Peer
+from ..peer import Peer
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
@@ -20,6 +20,13 @@ class AddressesFree:
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class BlockSettled:
     """The wait for address block ``index`` is over: it has an owner again, or will not get one soon."""
+
+    index: int
+
+
+@dataclass(slots=True)
+class UnknownLeasesExpired:
+    """Any lease that a former owner granted in address block ``index`` has expired."""
 
     index: int
 

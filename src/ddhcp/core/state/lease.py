@@ -53,7 +53,6 @@ class Lease:
         limits the first lease, unless it is 0.
     ``since``: when the binding began, None if unknown.
     ``renewed_at``, ``granted_at``: the last grant by any member, and by this process.
-    ``registered_at``, ``registrations``: the ring version and count of its client directory registrations.
     ``place``, ``moved_at``: the node at which the client last renewed (b"" for this one), and since when.
     ``released_at``: grants before this time are void.
     ``agreed_by``: the members that accepted this node's proposal to end the binding; None without a proposal.
@@ -61,7 +60,7 @@ class Lease:
 
     __slots__ = (
         "address", "agreed_by", "chaddr", "expires_at", "fqdn_flags", "granted_at", "granted_s", "has_agreed",
-        "held_until", "hostname", "identity", "is_pending", "moved_at", "place", "registered_at", "registrations",
+        "held_until", "hostname", "identity", "is_pending", "moved_at", "place",
         "relay_info", "released_at", "renewed_at", "scheduled_at", "since", "state", "term_s",
     )  # fmt: skip
 
@@ -83,7 +82,6 @@ class Lease:
         self.since: float | None = None
         self.renewed_at = self.granted_at = self.moved_at = -math.inf
         self.place = b""
-        self.registered_at = self.registrations = 0
         self.scheduled_at = 0.0  # instant of this lease's entry in the expiry heap, 0 if it has none
 
     def was_renewed(self) -> bool:

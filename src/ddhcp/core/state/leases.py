@@ -36,7 +36,7 @@ SHORTEST_GRANT_S: Final = 10  # a shorter lease would keep the client renewing c
 
 
 class LeaseTable(FreeAddresses):
-    """Bindings by address, and by zone (group of address ranges) and client.
+    """Bindings by address, and by scope and client.
 
     Operations take constant time, but for the expiry heap.
 
@@ -46,7 +46,7 @@ class LeaseTable(FreeAddresses):
     def __init__(self, plan: AddressPlan) -> None:
         super().__init__(plan)
         self._size = 0
-        self.usage_version = 0  # changes whenever own_in_zone() may have
+        self.usage_version = 0  # changes whenever own_in_scope() may have
         # MACs of established clients whose address was reassigned
         self._former: OrderedDict[bytes, None] = OrderedDict()
         self._expiries = ExpiryQueue(self.at)
@@ -76,16 +76,18 @@ class LeaseTable(FreeAddresses):
             for block in blocks:
                 self._tally_block(block, 1)
             for address in changed_reservations:
-                self._refile(address)
+                self._reindex_free(address)
             return False
-        probation = {x.address: self._subnet_at(x.address).put_back(x.address) for x in self if x.state is DECLINED}
+        probation = {
+            x.address: self._subnet_at(x.address).end_quarantine(x.address) for x in self if x.state is DECLINED
+        }
         self.plan, self._pool = plan, plan.pool
-        self._subnets = [SubnetLeases(zone) for zone in range(plan.zone_count)]
+        self._subnets = [SubnetLeases(scope) for scope in range(plan.scope_count)]
         self.offered_count = self.leased_count = self.replica_count = self.declined_count = 0
         for block in self._blocks.values():
             block.free, block.free_elsewhere = {}, {}
             self._assign_subnet(block)
-            self._file_block(block)
+            self._index_block(block)
             block.offered = block.leased = block.taken = 0
             self._tally_block(block, 1)
         for lease in sorted(self, key=attrgetter("expires_at")):
@@ -107,14 +109,14 @@ class LeaseTable(FreeAddresses):
         self.replica_indices.add(index)
         self._assign_subnet(block)
         if not self._is_restoring:
-            self._file_block(block)
+            self._index_block(block)
 
     def drop_block(self, index: int) -> list[int]:
         """Forget an address block. Returns the addresses that had a record."""
         block = self._blocks[index]
         for lease in block.leases():
             self.forget(lease)
-        self._unfile_block(block)
+        self._unindex_block(block)
         self._tainted.difference_update(block.addresses())
         (self.own_indices if block.is_own else self.replica_indices).remove(index)
         del self._blocks[index]
@@ -152,21 +154,21 @@ class LeaseTable(FreeAddresses):
         """Return the addresses of a stored block that have a lease record."""
         return self._blocks[index].recorded()
 
-    def used_in_zone(self, zone: int) -> int:
-        """Return how many dynamic addresses of a zone (group of address ranges) are bound in the stored blocks."""
-        return self._subnets[zone].used
+    def used_in_scope(self, scope: int) -> int:
+        """Return how many dynamic addresses of a scope are bound in the stored blocks."""
+        return self._subnets[scope].used
 
-    def own_in_zone(self, zone: int) -> int:
-        """Return how many dynamic addresses of a range group are bound in the blocks that this node announces."""
-        return self._subnets[zone].own
+    def own_in_scope(self, scope: int) -> int:
+        """Return how many dynamic addresses of a scope are bound in the blocks that this node announces."""
+        return self._subnets[scope].own
 
-    def allocated_in_zone(self, zone: int) -> int:
-        """Return how many free addresses of a range group this node has offered or bound since the ranges changed."""
-        return self._subnets[zone].allocated
+    def allocated_in_scope(self, scope: int) -> int:
+        """Return how many free addresses of a scope this node has offered or bound since the ranges changed."""
+        return self._subnets[scope].allocated
 
-    def offered_in_zone(self, zone: int) -> int:
-        """Return how many addresses of a zone (group of address ranges) this node has offered."""
-        return len(self._subnets[zone].offers)
+    def offered_in_scope(self, scope: int) -> int:
+        """Return how many addresses of a scope this node has offered."""
+        return len(self._subnets[scope].offers)
 
     def usage(self, index: int) -> tuple[int, int]:
         """Return the numbers of offered and leased addresses in a stored block."""
@@ -221,7 +223,7 @@ class LeaseTable(FreeAddresses):
         block.bindings[address - block.first] = lease
 
     def of(self, identity: bytes, chaddr: bytes) -> Lease | None:
-        """Return a client's binding in any zone (group of address ranges), preferring a current lease."""
+        """Return a client's binding in any scope, preferring a current lease."""
         found = self.all_of(identity, chaddr)
         return next((lease for lease in found if lease.state in HELD), found[0] if found else None)
 
@@ -239,12 +241,12 @@ class LeaseTable(FreeAddresses):
         found = [lease for subnet in self._subnets for lease in subnet.clients.all_of(identity, chaddr).values()]
         return sorted((x for x in found if x.state is LEASED), key=attrgetter("renewed_at", "expires_at"), reverse=True)
 
-    def in_zone(self, zone: int, identity: bytes, chaddr: bytes) -> Lease | None:
+    def in_scope(self, scope: int, identity: bytes, chaddr: bytes) -> Lease | None:
         """Return this client's binding in one subnet (RFC 2131 2.1: an address is bound to a client in a subnet)."""
-        return self._subnets[zone].clients.of(identity, chaddr)
+        return self._subnets[scope].clients.of(identity, chaddr)
 
     def other_binding(self, address: int, identity: bytes) -> Lease | None:
-        """Return a client's other binding in the address range group of ``address``, preferring leases to offers."""
+        """Return a client's other binding in the scope of ``address``, preferring leases to offers."""
         return self._subnet_at(address).clients.other_binding(address, identity)
 
     @staticmethod
@@ -264,7 +266,7 @@ class LeaseTable(FreeAddresses):
         return lease.chaddr == chaddr or reservation.lists(lease.identity, lease.chaddr)
 
     def has_other_lease(self, address: int, identity: bytes, chaddr: bytes) -> bool:
-        """Return whether a client already leases a different address in the address range group of ``address``."""
+        """Return whether a client already leases a different address in the scope of ``address``."""
         other = self._subnet_at(address).clients.of(identity, chaddr)
         return other is not None and other.state is LEASED and other.address != address
 
@@ -297,23 +299,23 @@ class LeaseTable(FreeAddresses):
             and (is_matched_by_peer or reservation.recognises(identity, chaddr))
         )
 
-    def oldest_offer(self, zone: int) -> Lease | None:
+    def oldest_offer(self, scope: int) -> Lease | None:
         """Return the offer in a subnet that has waited longest for its REQUEST."""
-        for address in self._subnets[zone].offers:
+        for address in self._subnets[scope].offers:
             return self.at(address)
         return None
 
-    def taken_by(self, chaddr: bytes, zone: int = 0) -> int:
+    def taken_by(self, chaddr: bytes, scope: int = 0) -> int:
         """Return how many addresses of a subnet are offered to, leased to or retained for this hardware address."""
-        return self._subnets[zone].clients.count(chaddr)
+        return self._subnets[scope].clients.count(chaddr)
 
-    def has_served(self, chaddr: bytes, zone: int) -> bool:
+    def has_served(self, chaddr: bytes, scope: int) -> bool:
         """Return whether a hardware address has or had a lease."""
-        return self._subnets[zone].clients.has_served(chaddr) or chaddr in self._former
+        return self._subnets[scope].clients.has_served(chaddr) or chaddr in self._former
 
-    def eviction_candidate(self, zone: int, chaddr: bytes = b"") -> Lease | None:
+    def eviction_candidate(self, scope: int, chaddr: bytes = b"") -> Lease | None:
         """Return the least recently used binding of a MAC with several; without ``chaddr``, of any MAC with many."""
-        clients = self._subnets[zone].clients
+        clients = self._subnets[scope].clients
         crowd = chaddr or clients.crowded_mac()
         return clients.least_recently_used(crowd) if crowd is not None else None
 
@@ -321,9 +323,9 @@ class LeaseTable(FreeAddresses):
         """Mark a lease as recently used, because its address answered a probe."""
         self._subnet_at(lease.address).clients.bound(lease)
 
-    def oldest_quarantined(self, zone: int, now: float) -> Lease | None:
-        """Return the oldest quarantined binding of a zone (group of address ranges) that may be probed again."""
-        address = self._subnets[zone].oldest_quarantined(now)
+    def oldest_quarantined(self, scope: int, now: float) -> Lease | None:
+        """Return the oldest quarantined binding of a scope that may be probed again."""
+        address = self._subnets[scope].oldest_quarantined(now)
         return self.at(address) if address is not None else None
 
     def extend_quarantine(self, address: int, until: float) -> None:
@@ -380,7 +382,7 @@ class LeaseTable(FreeAddresses):
         if block.allocators[offset] != allocator:
             block.allocators[offset] = allocator
             if not self._is_restoring:
-                self._refile(address)
+                self._reindex_free(address)
 
     def begin_restoring(self) -> None:
         """Postpone indexing free addresses until :meth:`end_restoring`: most stored blocks have none."""
@@ -414,8 +416,8 @@ class LeaseTable(FreeAddresses):
         """Index the free addresses of all restored blocks."""
         self._is_restoring = False
         for block in self._blocks.values():
-            self._unfile_block(block)
-            self._file_block(block)
+            self._unindex_block(block)
+            self._index_block(block)
 
     def remember(self, former: Lease) -> None:
         """Record the last client of a free address."""
@@ -473,7 +475,7 @@ class LeaseTable(FreeAddresses):
         elif new is OFFERED:
             subnet.offers[address] = None
         if old is DECLINED:
-            subnet.put_back(address)
+            subnet.end_quarantine(address)
         elif new is DECLINED:
             subnet.quarantine(address)
         was_taken, is_bound = is_taken(old), is_taken(new)
@@ -481,9 +483,9 @@ class LeaseTable(FreeAddresses):
             subnet.clients.ended(lease)
         if is_bound and not was_taken:
             subnet.allocated += new is not DECLINED and block.is_open and address in block.free
-            self._unfile(block, address)
+            self._unindex_free(block, address)
         elif was_taken and not is_bound and address not in self._blocked and self.plan.is_dynamic(address):
-            self._file(block, address)
+            self._index_free(block, address)
 
     def _tally_block(self, block: BlockLeases, change: int) -> None:
         for lease in block.leases():

@@ -8,12 +8,13 @@ from typing import Final
 
 from ...swarm.sync import MAX_MEMBERS
 from ..effects import ForgetLease, ForgetReplicaSet, SaveReplicaSet
+from ..peer import Peer
 from ..records import StoredMember, StoredReplicaSet
 from .blocks import TRANSIT_S
 from .context import Context
 from .lease import MAX_UINT32, SELF
 from .leases import LeaseTable
-from .peers import Peer, Peers
+from .peers import Peers
 
 # States of a member. Within one rank they only increase, so that two versions of a set merge by their maximum.
 JOINING: Final = 0  # may lack records: it renews those it has, but does not allocate
@@ -31,15 +32,26 @@ class ReplicaSet:
     ``peers``: the other members that are not down. ``lost_at``: the latest instant at which a member was declared down
     or lost its disk. ``uncompared``: the peers that have not completed comparison ``round``. ``syncing_since``: since
     when this node's records may be stale, None if they are not. ``refused``: nodes that declined to join.
-    ``contender``: a non-member that announced the block while this node did. ``is_staffed``: replicas were chosen.
-    ``intact``: members that were declared down while they were active, and rejoin with their records.
+    ``contender``: a non-member that announced the block while this node did. ``has_chosen_members``: replicas were
+    chosen. ``intact``: members that were declared down while they were active, and rejoin with their records.
     ``is_fenced``: this node must compare with all live members, reachable or not, before it serves the block.
     """
 
     __slots__ = (
-        "contender", "epoch", "founder", "index", "intact", "is_fenced",
-        "is_staffed", "lost_at", "members", "peers", "refused", "round",
-        "syncing_since", "uncompared",
+        "contender",
+        "epoch",
+        "founder",
+        "has_chosen_members",
+        "index",
+        "intact",
+        "is_fenced",
+        "lost_at",
+        "members",
+        "peers",
+        "refused",
+        "round",
+        "syncing_since",
+        "uncompared",
     )  # fmt: skip
 
     def __init__(self, index: int, epoch: int, founder: bytes) -> None:
@@ -55,7 +67,7 @@ class ReplicaSet:
         self.refused: tuple[bytes, ...] = ()
         self.intact: tuple[bytes, ...] = ()
         self.contender = b""
-        self.is_staffed = self.is_fenced = False
+        self.has_chosen_members = self.is_fenced = False
 
     def has_live(self, node: bytes) -> bool:
         """Return whether ``node`` is a replica set member that is not down."""
@@ -196,6 +208,8 @@ class ReplicaSets:
         """Add or readmit ``node`` to a replica set as its newest member."""
         if lost_at is not None:
             self.note_intact(replicas, node, False)
+            if node == SELF:
+                self.allow_allocation(replicas.index, False)
         rank = min(MAX_UINT32, 1 + max(member.rank for member in replicas.members.values()))
         self.update(replicas, StoredMember(node, rank, JOINING, lost_at))
 
@@ -226,8 +240,38 @@ class ReplicaSets:
             _trim(replicas)
             self.save(replicas)
         if needs_comparison:
-            self._leases.close_proposals(replicas.index)
-            self.compare(replicas)
+            self.restart_agreement(replicas)
+
+    def restart_agreement(self, replicas: ReplicaSet) -> None:
+        """Compare lease records again and void the agreements to end bindings, because the replicas have changed."""
+        self._leases.close_proposals(replicas.index)
+        self.compare(replicas)
+
+    def note_members_chosen(self, replicas: ReplicaSet) -> None:
+        """Record that replicas have been selected for an address block, even if there was no candidate."""
+        replicas.has_chosen_members = True
+
+    def note_refusal(self, replicas: ReplicaSet, node: bytes, now: float) -> None:
+        """Remove a node that has left a replica set or refuses to join it, and do not invite it again."""
+        replicas.refused = (*replicas.refused, node)
+        self.set_state(replicas, node, DOWN, now)
+
+    def forget_refusals(self, node: bytes) -> None:
+        """Allow inviting a node again to the replica sets that it refused."""
+        for replicas in self._sets.values():
+            if node in replicas.refused:
+                replicas.refused = tuple(other for other in replicas.refused if other != node)
+
+    def change_own_address(self, replicas: ReplicaSet, former: bytes, now: float) -> None:
+        """Rejoin a replica set under a new server link address; the ``former`` one counts as down."""
+        self.refound(replicas, replicas.epoch, replicas.founder or former)
+        replicas.members.pop(self._context.address, None)
+        self.update(replicas, StoredMember(former, replicas.members[SELF].rank, DOWN, now))
+        self.join(replicas, SELF)
+
+    def allow_allocation(self, index: int, is_allowed: bool) -> None:
+        """Set whether this node may allocate its free addresses in a stored address block."""
+        self._leases.allow_allocation(index, is_allowed)
 
     def note_intact(self, replicas: ReplicaSet, node: bytes, is_intact: bool) -> None:
         """Record whether a replica set member rejoins with all its lease records."""
@@ -245,6 +289,13 @@ class ReplicaSets:
         """Record that a node outside the replica set claims an address block that this node claims."""
         replicas.contender = node
         self.to_review[replicas.index] = None
+
+    def settle_dispute(self, replicas: ReplicaSet) -> bool:
+        """End a dispute over an address block if the other claimant's leases are merged; return whether it ended."""
+        is_merged = bool(replicas.contender) and replicas.has_active(replicas.contender) and not replicas.uncompared
+        if is_merged:
+            replicas.contender = b""
+        return is_merged
 
     def prune(self, replicas: ReplicaSet, before: float) -> None:
         """Forget the replica set members that were declared down before that instant."""
@@ -285,6 +336,20 @@ class ReplicaSets:
             replicas.syncing_since = now
             self._leases.allow_allocation(replicas.index, False)
             self.compare(replicas)
+
+    def fence(self, replicas: ReplicaSet) -> None:
+        """Stop serving an address block until its leases are compared with all live replicas, reachable or not."""
+        replicas.is_fenced = bool(replicas.peers)
+
+    def finish_sync(self, replicas: ReplicaSet, now: float) -> float:
+        """End a block's resynchronisation if the required replicas have answered. Returns when to check again."""
+        replicas.is_fenced = replicas.is_fenced and bool(replicas.uncompared)
+        if replicas.syncing_since is None or replicas.is_fenced:
+            return math.inf
+        if all(peer.is_unreachable or peer.address not in replicas.uncompared for peer in replicas.peers):
+            replicas.syncing_since = None
+            return math.inf
+        return replicas.syncing_since + SYNC_WAIT_S if replicas.is_settling(now) else math.inf
 
     def note_compared(self, replicas: ReplicaSet, node: bytes, number: int) -> None:
         """Record that ``node`` has completed lease record comparison ``number``."""

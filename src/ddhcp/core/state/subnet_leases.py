@@ -1,4 +1,4 @@
-"""Lease indices per address range group: clients, and free, offered and quarantined addresses."""
+"""Lease indices per scope: clients, and free, offered and quarantined addresses."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ MAX_TRIED: Final = 16  # candidates examined per attempt to reclaim an address
 
 
 class SubnetLeases:
-    """The lease indices of one zone (group of address ranges).
+    """The lease indices of one scope.
 
     ``free_count``: addresses that this node can allocate; ``with_free``: their number by block; ``free_elsewhere``:
     those of other nodes, by allocator. ``used``: bound addresses; ``own``: those of them in blocks that this node
@@ -27,13 +27,13 @@ class SubnetLeases:
         "free_elsewhere",
         "offers",
         "own",
+        "scope",
         "used",
         "with_free",
-        "zone",
     )
 
-    def __init__(self, zone: int) -> None:
-        self.zone = zone
+    def __init__(self, scope: int) -> None:
+        self.scope = scope
         self.clients = ClientIndex()
         self.free_count = self.used = self.own = self.allocated = 0
         self.with_free: dict[int, int] = {}
@@ -60,7 +60,7 @@ class SubnetLeases:
         self._quarantined.pop(address, None)
         self._quarantined[address] = until
 
-    def put_back(self, address: int) -> float:
+    def end_quarantine(self, address: int) -> float:
         """Remove an address from quarantine. Returns the time from which it could have been probed."""
         return self._quarantined.pop(address, -math.inf)
 

@@ -9,7 +9,7 @@ from typing import Final, Generic, TypeVar
 
 K = TypeVar("K", bound=Hashable)
 
-_MOST_MOVED: Final = 64  # obsolete heap entries tolerated beyond one per key
+_MAX_OBSOLETE: Final = 64  # obsolete heap entries tolerated beyond one per key
 
 
 class Timers(Generic[K]):
@@ -38,7 +38,7 @@ class Timers(Generic[K]):
         self._number += 1
         entry = self._entries[key] = (at, self._number, key)
         heapq.heappush(self._queue, entry)
-        if len(self._queue) > 2 * len(self._entries) + _MOST_MOVED:
+        if len(self._queue) > 2 * len(self._entries) + _MAX_OBSOLETE:
             self._queue = list(self._entries.values())
             heapq.heapify(self._queue)
 

@@ -9,7 +9,7 @@ from ...core import Node, Pool, dotted
 from ...core.inspection import Inspection
 from ...core.records import StoredLease
 from ...core.state.blocks import BlockState
-from ...core.state.decisions import Decision
+from ...core.state.decision_log import Decision
 from ...core.state.lease import is_used_by
 from ...core.views import BlockView, Totals
 from ...durations import duration

@@ -5,11 +5,10 @@ from __future__ import annotations
 import math
 
 from ...control_protocol.classic_responses import STATE_NAMES
-from ...core import Pool, dotted
+from ...core import Pool, dotted, peer
 from ...core.inspection import Inspection
 from ...core.policy import Reservation
 from ...core.records import StoredLease
-from ...core.state import peers
 from ...core.views import BlockView, PeerView, Sighting
 from ...settings.addresses import read_mac
 
@@ -19,7 +18,7 @@ ETHERNET_SIZE = 6
 
 def address_text(address: bytes) -> str | None:
     """Format a node's IP address; return None if it is all zeros (unknown)."""
-    return None if address == UNKNOWN or not address else peers.address_text(address)
+    return None if address == UNKNOWN or not address else peer.address_text(address)
 
 
 def node_text(name: str, address: bytes) -> str:

@@ -16,7 +16,7 @@ from ...clock import boot_time
 from ...core import effects as f
 from ...core import events as e
 from ...core.events import Surroundings
-from ...core.state.peers import address_text
+from ...core.peer import address_text
 from ...dhcp.constants import BROADCAST_ADDRESS
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import Callback

@@ -9,8 +9,8 @@ from collections.abc import Container
 from dataclasses import dataclass
 from typing import Final
 
+from ...core.peer import address_text
 from ...core.pool import Pool
-from ...core.state.peers import address_text
 from ..links.routed_link import mac_for
 from . import keys
 from .endpoint import EtcdError

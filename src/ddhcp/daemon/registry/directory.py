@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from ...core.peer import address_text
 from ...core.pool import Pool
-from ...core.state.peers import address_text
 from . import keys
 from .claims import block_size_error
 from .endpoint import EtcdError

@@ -6,7 +6,7 @@ import random
 from dataclasses import dataclass
 
 from ...core.config import DEFAULT_LEAD_TIME_S
-from ..behaviour import Behaviour
+from ..client_behaviour import Behaviour
 from ..setup import Setup
 from ..topology import FIRST_SERVER, Lan, Segment
 from .family import Fixed, chosen

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from ..behaviour import FORGETFUL
+from ..client_behaviour import FORGETFUL
 from ..fault import FREEZE, LEAVE, MOVE, PERMANENT, RUSH, UPGRADE, Fault
 from ..setup import Setup
 from .family import Fixed, chosen, prefix_len_for

@@ -10,7 +10,7 @@ from ...dhcp import constants as c
 from ...dhcp_client import ClientState
 from ..client import CLIENT_DELAY_S, Client
 from ..fault import Fault
-from ..injector import FaultInjector
+from ..fault_injector import FaultInjector
 from ..machine import Host
 from ..setup import Setup
 from ..trace import Sink

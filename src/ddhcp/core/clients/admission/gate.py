@@ -48,8 +48,8 @@ class Admission(Component):
         giaddr = int.from_bytes(data[CHADDR_AT - 4 : CHADDR_AT], "big")
         if giaddr and not self._policies.subnets.accepts_relay(giaddr):
             return False
-        zones = self._policies.subnets.zones_near(event.link, giaddr)
-        return any(self._rate_limits.is_known(chaddr, zone) for zone in zones)
+        scopes = self._policies.subnets.scopes_near(event.link, giaddr)
+        return any(self._rate_limits.is_known(chaddr, scope) for scope in scopes)
 
     def admit(self, request: Message, key: bytes, link: ClientLink, event: DhcpReceived, now: float) -> Exchange | None:
         """Return a client message with its resolved policy, or None if its relay, client or subnet is not served."""
@@ -77,7 +77,7 @@ class Admission(Component):
         """Return whether an INFORM from ``address`` is answered."""
         if not address or not (address in exchange.policy.network or is_on_link(address, exchange.policy.link)):
             reason = "inform-from-elsewhere"
-        elif not self._rate_limits.may_be_informed(exchange, now):
+        elif not self._rate_limits.admits_inform(exchange, now):
             reason = "inform-rate"
         else:
             return True
@@ -98,7 +98,7 @@ class Admission(Component):
 
     def check_rate(self, exchange: Exchange, reason: str, now: float, address: int = 0) -> bool:
         """Return whether a client is within the allocation rate limit. If not, record a drop, given a ``reason``."""
-        is_allowed = self._rate_limits.may_ask(exchange, now)
+        is_allowed = self._rate_limits.admits_request(exchange, now)
         if reason and not is_allowed:
             self._replies.ignore(exchange.request, exchange.link, reason, now, address)
         return is_allowed

@@ -17,9 +17,9 @@ from ....digests import blake2b
 from ....swarm import ServedLink
 from ...bindings.address_space import AddressSpace
 from ...events import ClientLink
+from ...peer import Peer
 from ...pool import dotted
 from ...state.component import Component, State
-from ...state.peers import Peer
 from ..exchange import Exchange
 from ..subnets.client_policy import PolicyResolver
 

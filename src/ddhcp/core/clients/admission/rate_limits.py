@@ -27,9 +27,9 @@ class RateLimits(Component):
         self._asking = RateLimiter(per_s, burst, limits.total_discover_per_s, limits.total_discover_burst)
         self._informed = RateLimiter(per_s, burst, INFORMS_PER_S, INFORMS_AT_ONCE)
 
-    def is_known(self, chaddr: bytes, zone: int) -> bool:
-        """Return whether a hardware address has or had a lease in a zone (group of address ranges)."""
-        return self._leases.has_served(chaddr, zone)
+    def is_known(self, chaddr: bytes, scope: int) -> bool:
+        """Return whether a hardware address has or had a lease in a scope."""
+        return self._leases.has_served(chaddr, scope)
 
     def has_address(self, chaddr: bytes, address: int) -> bool:
         """Return whether ``address`` is bound to this hardware address in the lease table."""
@@ -38,14 +38,14 @@ class RateLimits(Component):
         lease = self._leases.at(address)
         return lease is not None and lease.chaddr == chaddr
 
-    def may_ask(self, exchange: Exchange, now: float) -> bool:
+    def admits_request(self, exchange: Exchange, now: float) -> bool:
         """Return whether to answer a DISCOVER, or a REQUEST for an address that the client does not hold."""
         return self._asking.allows(
-            exchange.chaddr, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.zone)
+            exchange.chaddr, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.scope)
         )
 
-    def may_be_informed(self, exchange: Exchange, now: float) -> bool:
+    def admits_inform(self, exchange: Exchange, now: float) -> bool:
         """Return whether the rate limit admits an INFORM."""
         return self._informed.allows(
-            exchange.chaddr, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.zone)
+            exchange.chaddr, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.scope)
         )

@@ -9,7 +9,7 @@ from ...bindings.termination import Termination
 from ...state.component import Component, State
 from ...state.lease import OFFERED, Lease
 from ...state.subnet_leases import MAX_TRIED
-from ..conflicts.arp_probe import NOBODY, Then
+from ..conflicts.arp_probe import NOBODY, Callback
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
 
@@ -17,7 +17,7 @@ from ..exchange import Exchange
 # 4.1).
 OFFER_GRACE_S: Final = 4.0
 REPROBE_S: Final = 60.0  # interval between probes of a quarantined address that is still in use
-ALIVE_ENOUGH: Final = 3  # stop reclaiming once this many leases of one MAC have proved to be in use
+MAX_LIVE_PROBED: Final = 3  # stop reclaiming once this many leases of one MAC have proved to be in use
 PROBE_PENDING: Final = 0  # in place of an address: a probe is pending
 
 
@@ -30,25 +30,25 @@ class AddressSearch(Component):
         self._termination = termination
         self._conflicts = conflicts
 
-    def find(self, exchange: Exchange, now: float, then: Then) -> int | None:
+    def find(self, exchange: Exchange, now: float, then: Callback) -> int | None:
         """Return an address, None if there is none, or ``PROBE_PENDING`` if ``then`` will be called after a probe."""
-        zone = exchange.policy.zone
-        if self._granting.is_crowded(exchange.chaddr, zone) and exchange.live_leases_seen < ALIVE_ENOUGH:
+        scope = exchange.policy.scope
+        if self._granting.has_max_identities(exchange.chaddr, scope) and exchange.live_leases_seen < MAX_LIVE_PROBED:
             address = self._reclaim_idle(exchange, exchange.chaddr, now, then)
-            if address is not None or exchange.live_leases_seen < ALIVE_ENOUGH:
+            if address is not None or exchange.live_leases_seen < MAX_LIVE_PROBED:
                 return address
         address = self._conflicts.take_probed(exchange, now)
         if address is None:
-            address = self._leases.pick_free(exchange.key, zone)
+            address = self._leases.pick_free(exchange.key, scope)
         if address is None:
-            address = self._recycle(zone, now)
+            address = self._recycle(scope, now)
         if address is None:
             address = self._reclaim_idle(exchange, b"", now, then)
         return address if address is not None else self._reclaim_quarantined(exchange, now, then)
 
-    def _recycle(self, zone: int, now: float) -> int | None:
+    def _recycle(self, scope: int, now: float) -> int | None:
         """Reclaim the oldest offer if it is stale, so that a DISCOVER flood cannot exhaust the pool."""
-        oldest = self._leases.oldest_offer(zone)
+        oldest = self._leases.oldest_offer(scope)
         if oldest is None or not self._is_stale(oldest, now) or self._conflicts.is_awaited(oldest.address):
             return None
         self._context.count("dhcp.offers_recycled")
@@ -66,13 +66,13 @@ class AddressSearch(Component):
         self._termination.abandon(lease, now)
         return lease.address if self._leases.is_free(lease.address) else None
 
-    def _reclaim_idle(self, exchange: Exchange, chaddr: bytes, now: float, then: Then) -> int | None:
+    def _reclaim_idle(self, exchange: Exchange, chaddr: bytes, now: float, then: Callback) -> int | None:
         """Reclaim the least recently used lease of a MAC with many client identifiers, unless it is in use.
 
         Some machines send a new identifier at each boot. An empty ``chaddr`` selects any such MAC.
         """
         for _ in range(MAX_TRIED):
-            lease = self._leases.eviction_candidate(exchange.policy.zone, chaddr)
+            lease = self._leases.eviction_candidate(exchange.policy.scope, chaddr)
             if lease is None:
                 return None
             if lease.state is OFFERED:
@@ -90,7 +90,7 @@ class AddressSearch(Component):
                 return None
             self._termination.note_alive(lease)
             exchange.live_leases_seen += 1
-            if exchange.live_leases_seen >= ALIVE_ENOUGH:
+            if exchange.live_leases_seen >= MAX_LIVE_PROBED:
                 return None
         return None
 
@@ -99,10 +99,10 @@ class AddressSearch(Component):
         """Return whether a lease is well past T1 without a renewal (RFC 2131 4.4.5)."""
         return lease.granted_s > 0 and lease.expires_at - now < lease.granted_s / 4
 
-    def _reclaim_quarantined(self, exchange: Exchange, now: float, then: Then) -> int | None:
+    def _reclaim_quarantined(self, exchange: Exchange, now: float, then: Callback) -> int | None:
         """Reclaim the address that has been quarantined longest, if a conflict probe finds it unused."""
         for _ in range(MAX_TRIED):
-            lease = self._leases.oldest_quarantined(exchange.policy.zone, now)
+            lease = self._leases.oldest_quarantined(exchange.policy.scope, now)
             if lease is None:
                 return None
             user = self._conflicts.responder(lease.address, now)
@@ -113,6 +113,6 @@ class AddressSearch(Component):
             self._termination.postpone_reclaim(lease.address, now + REPROBE_S)
         return None
 
-    def _ask(self, exchange: Exchange, address: int, now: float, then: Then) -> int:
+    def _ask(self, exchange: Exchange, address: int, now: float, then: Callback) -> int:
         self._conflicts.probe(exchange, address, now, then)
         return PROBE_PENDING

@@ -5,19 +5,19 @@ from __future__ import annotations
 from typing import Final
 
 from ...bindings.granting import Granting
-from ...ownership.authority import Authority
-from ...ownership.inquirer import Inquirer
-from ...ownership.keepers import is_late
-from ...remedies import Remedy
+from ...ownership.block_claiming import BlockClaimer
+from ...ownership.claim_arbitration import is_late
+from ...ownership.grant_authority import Authority
+from ...safeguards import Safeguard
 from ...state.component import Component, State
 from ...state.lease import ASSIGNED, DECLINED, KEPT, OFFERED, SELF, Lease, is_used_by
 from ...state.leases import SHORTEST_GRANT_S
-from ..conflicts.arp_probe import Then
+from ..conflicts.arp_probe import Callback
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
 from .address_search import PROBE_PENDING, AddressSearch
 
-_ONE_ADDRESS: Final = Remedy.ONE_ADDRESS  # enum attribute access is slow in Python 3.11
+_ONE_ADDRESS: Final = Safeguard.ONE_ADDRESS  # enum attribute access is slow in Python 3.11
 
 
 class Allocator(Component):
@@ -27,19 +27,19 @@ class Allocator(Component):
         self,
         state: State,
         authority: Authority,
-        inquirer: Inquirer,
+        claimer: BlockClaimer,
         granting: Granting,
         conflicts: ConflictDetector,
         search: AddressSearch,
     ) -> None:
         super().__init__(state)
         self._authority = authority
-        self._inquirer = inquirer
+        self._claimer = claimer
         self._granting = granting
         self._conflicts = conflicts
         self._search = search
 
-    def choose(self, exchange: Exchange, now: float, then: Then) -> int | None:
+    def choose(self, exchange: Exchange, now: float, then: Callback) -> int | None:
         """Return the client's current, previous or requested address, else a new one; None if there is none.
 
         ``PROBE_PENDING`` means that a probe is running and ``then`` will be called.
@@ -67,7 +67,7 @@ class Allocator(Component):
         It cannot if the configuration no longer allows the address, if it belongs to another machine with the same
         identity, or if its block is unavailable.
         """
-        lease = self._leases.in_zone(exchange.policy.zone, exchange.key, exchange.chaddr)
+        lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         if lease is None or not self._context.has(_ONE_ADDRESS):
             return None
         if lease.state is KEPT and self._leases.is_reserved(lease.address):
@@ -110,22 +110,22 @@ class Allocator(Component):
         return self._context.can_commit and self._authority.may_grant(address, shortest_s, now)
 
     def is_valid_for(self, address: int, exchange: Exchange) -> bool:
-        """Return whether ``address`` is in the client's address range group, and either dynamic or reserved for it."""
+        """Return whether ``address`` is in the client's scope, and either dynamic or reserved for it."""
         plan = self._leases.plan
-        if plan.zone_count == 1:
+        if plan.scope_count == 1:
             return True
-        return plan.zone_at(address) == exchange.policy.zone and (
+        return plan.scope_at(address) == exchange.policy.scope and (
             address == exchange.policy.reserved or plan.is_in_ranges(address)
         )
 
-    def ensure_supply(self, zone: int, now: float) -> None:
-        """Probe an address range group's free addresses in advance, and claim more blocks if they run short."""
-        self._conflicts.probe_ahead(zone, now)
-        self._inquirer.ensure_supply(now, zone)
+    def ensure_supply(self, scope: int, now: float) -> None:
+        """Probe a scope's free addresses in advance, and claim more blocks if they run short."""
+        self._conflicts.probe_ahead(scope, now)
+        self._claimer.ensure_supply(now, scope)
 
     def refusal(self, exchange: Exchange, address: int, holder: Lease | None, is_selecting: bool) -> str:
         """Return why a client cannot have an unbound address that it requests, "" if it can."""
-        if self._granting.is_crowded(exchange.chaddr, exchange.policy.zone):
+        if self._granting.has_max_identities(exchange.chaddr, exchange.policy.scope):
             return "too-many-identities"  # its next DISCOVER reclaims one of the others
         if not is_selecting and self._authority.is_renewable(address):
             return ""

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Final
 
 from ...bindings.granting import Granting
-from ...ownership.authority import Authority
+from ...ownership.grant_authority import Authority
 from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ...state.lease import OFFERED
@@ -43,7 +43,7 @@ class LeaseCommitter(Component):
 
     def withdraw_offer(self, exchange: Exchange) -> None:
         """Free the address offered to a client that has chosen another server."""
-        lease = self._leases.in_zone(exchange.policy.zone, exchange.key, exchange.chaddr)
+        lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         if lease is not None and lease.state is OFFERED:
             self._granting.withdraw_offer(lease)
 
@@ -90,7 +90,7 @@ class LeaseCommitter(Component):
         """Acknowledge a lease that this node or a peer has granted."""
         self._replies.ack(exchange, address, lease_s, now, is_rapid=is_rapid)
         if not is_rapid:
-            self._allocator.ensure_supply(exchange.policy.zone, now)
+            self._allocator.ensure_supply(exchange.policy.scope, now)
 
     def lease_time_s(self, exchange: Exchange, address: int) -> int:
         """Return the lease time, in seconds, to grant a client for ``address``."""

@@ -76,7 +76,7 @@ class Offers(Component):
             )
         else:
             self._committer.send_offer(exchange, address, now)
-        self._allocator.ensure_supply(exchange.policy.zone, now)
+        self._allocator.ensure_supply(exchange.policy.scope, now)
 
     def _on_probed(self, address: int, exchange: Exchange, now: float) -> None:
         lease = self._leases.at(address)
@@ -91,7 +91,7 @@ class Offers(Component):
     def wait(self, exchange: Exchange, now: float) -> None:
         """Queue a client until an address is available for it."""
         if self._wait_queue.add(exchange, now):
-            self._allocator.ensure_supply(exchange.policy.zone, now)
+            self._allocator.ensure_supply(exchange.policy.scope, now)
 
     def serve_waiting(self, now: float) -> None:
         """Offer newly freed addresses to queued clients, and probe the rest in advance."""

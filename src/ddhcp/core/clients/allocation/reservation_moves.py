@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from ...ownership.inquirer import Inquirer
-from ...roaming.lookup import Lookup
+from ...ownership.block_claiming import BlockClaimer
+from ...roaming.lease_lookup import Lookup
 from ...state.component import Component, State
 from ...state.lease import HELD
 from ...state.limits import RateLimiter
-from ..conflicts.arp_probe import Then
+from ..conflicts.arp_probe import Callback
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
 from ..replies import ReplySender
@@ -26,21 +26,21 @@ class ReservationMoves(Component):
     def __init__(
         self,
         state: State,
-        inquirer: Inquirer,
+        claimer: BlockClaimer,
         lookup: Lookup,
         allocator: Allocator,
         conflicts: ConflictDetector,
         replies: ReplySender,
     ) -> None:
         super().__init__(state)
-        self._inquirer = inquirer
+        self._claimer = claimer
         self._lookup = lookup
         self._allocator = allocator
         self._conflicts = conflicts
         self._replies = replies
         self._rate = RateLimiter(1 / MOVED_EVERY_S, 2)
 
-    def start(self, exchange: Exchange, address: int, reserved: int, then: Then, now: float) -> bool:
+    def start(self, exchange: Exchange, address: int, reserved: int, then: Callback, now: float) -> bool:
         """Start moving a client from ``address`` to ``reserved``. Returns False if its REQUEST proceeds as usual.
 
         ``then`` is called if the REQUEST has to be handled again after a probe.
@@ -60,7 +60,7 @@ class ReservationMoves(Component):
         """Query the owner of a reserved address and return True, or else try to claim its block."""
         if self._lookup.ask_for(exchange.request, exchange.link, exchange.key, address, now):
             return True
-        self._inquirer.want(self._context.pool.index_of(address), now)
+        self._claimer.want(self._context.pool.index_of(address), now)
         return False
 
     def move(self, exchange: Exchange, address: int, now: float) -> bool:

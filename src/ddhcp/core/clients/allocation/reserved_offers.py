@@ -5,10 +5,10 @@ from __future__ import annotations
 import logging
 
 from ...formatting import mac_text
-from ...ownership.authority import Authority
-from ...ownership.inquirer import Inquirer
+from ...ownership.block_claiming import BlockClaimer
+from ...ownership.grant_authority import Authority
 from ...pool import dotted
-from ...roaming.lookup import Lookup
+from ...roaming.lease_lookup import Lookup
 from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ...state.lease import SELF
@@ -19,10 +19,12 @@ from .offers import Offers
 class ReservedOffers(Component):
     """Obtains a reserved address locally, from its owner, or by claiming its block."""
 
-    def __init__(self, state: State, authority: Authority, inquirer: Inquirer, lookup: Lookup, offers: Offers) -> None:
+    def __init__(
+        self, state: State, authority: Authority, claimer: BlockClaimer, lookup: Lookup, offers: Offers
+    ) -> None:
         super().__init__(state)
         self._authority = authority
-        self._inquirer = inquirer
+        self._claimer = claimer
         self._lookup = lookup
         self._offers = offers
 
@@ -48,7 +50,7 @@ class ReservedOffers(Component):
             reason = "blocked"
         else:
             self._offers.wait(exchange, now)
-            self._inquirer.want(index, now)
+            self._claimer.want(index, now)
             return True
         self.log_unavailable(exchange, address, reason)
         return False

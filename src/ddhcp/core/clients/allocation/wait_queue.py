@@ -10,7 +10,7 @@ from operator import itemgetter
 from typing import Final
 
 from ...formatting import mac_text
-from ...roaming.lending import Lending
+from ...roaming.address_borrowing import AddressBorrowing
 from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ..admission.rate_limits import RateLimits
@@ -30,38 +30,40 @@ class _Client:
 
 
 class WaitQueue(Component):
-    """FIFO queues of clients that wait for an address, by range group; known clients precede new ones."""
+    """FIFO queues of clients that wait for an address, by scope; known clients precede new ones."""
 
     def __init__(
         self,
         state: State,
-        lending: Lending,
+        borrowing: AddressBorrowing,
         rate_limits: RateLimits,
         exchanges: Exchanges,
         replies: ReplySender,
     ) -> None:
         super().__init__(state)
         self._rate_limits = rate_limits
-        self._lending = lending
+        self._borrowing = borrowing
         self._exchanges = exchanges
         self._replies = replies
-        self._queues: dict[tuple[int, bool], dict[bytes, _Client]] = {}  # by zone and whether they are new; by identity
+        self._queues: dict[
+            tuple[int, bool], dict[bytes, _Client]
+        ] = {}  # by scope and whether they are new; by identity
         self._borrow_at = math.inf
         self._borrow_every_s = BORROW_EVERY_S
 
     def add(self, exchange: Exchange, now: float) -> bool:
         """Queue a client until an address is free. Returns False if the queue is full."""
         self._context.count("dhcp.no_address")
-        zone = exchange.policy.zone
-        is_new = not self._rate_limits.is_known(exchange.chaddr, zone)
-        clients = self._queues.setdefault((zone, is_new), {})
+        scope = exchange.policy.scope
+        is_new = not self._rate_limits.is_known(exchange.chaddr, scope)
+        clients = self._queues.setdefault((scope, is_new), {})
         if exchange.key in clients:
             del clients[exchange.key]
         elif is_new and self._demand.total >= MAX_WAITING:
             self._replies.ignore(exchange.request, exchange.link, "too-many-waiting", now)
             return False
         else:
-            self._demand.change(zone, 1)
+            self._demand.change(scope, 1)
             self._context.log(
                 logging.INFO, "client-waiting", mac=mac_text(exchange.chaddr), network=str(exchange.policy.network),
                 link=exchange.link, **relayed(exchange.request),
@@ -76,8 +78,8 @@ class WaitQueue(Component):
         if not self._demand.total:
             return
         for is_new in (False, True):
-            if self._queues.get((exchange.policy.zone, is_new), {}).pop(exchange.key, None) is not None:
-                self._demand.change(exchange.policy.zone, -1)
+            if self._queues.get((exchange.policy.scope, is_new), {}).pop(exchange.key, None) is not None:
+                self._demand.change(exchange.policy.scope, -1)
 
     def served_elsewhere(self, exchange: Exchange, now: float) -> None:
         """Dequeue a client that got an address from a peer, and borrow one for the next waiting client at once."""
@@ -88,12 +90,12 @@ class WaitQueue(Component):
         """Call ``offer`` for the waiting clients in order. It returns whether it found an address."""
         if not self._demand.total:
             return
-        for (zone, _), clients in sorted(self._queues.items(), key=itemgetter(0)):
+        for (scope, _), clients in sorted(self._queues.items(), key=itemgetter(0)):
             for client in list(clients.values()):
                 exchange = self._exchanges.refreshed(client.exchange) if client.until > now else None
                 if exchange is None or offer(exchange, now):
                     self.remove(client.exchange)
-                elif not self._leases.free_in_zone(zone):
+                elif not self._leases.free_in_scope(scope):
                     break
 
     def _borrow(self, now: float) -> None:
@@ -102,12 +104,14 @@ class WaitQueue(Component):
         if self._table.claiming:
             return
         self._borrow_every_s = min(MAX_BORROW_EVERY_S, 2 * self._borrow_every_s)
-        for (zone, _), clients in self._queues.items():
-            first = next((each.exchange for each in clients.values() if not self._is_provided_for(each.exchange)), None)
+        for (scope, _), clients in self._queues.items():
+            first = next(
+                (each.exchange for each in clients.values() if not self._is_served_by_peer(each.exchange)), None
+            )
             if first is not None:
-                self._lending.borrow(first.request, first.link, first.key, zone, now)
+                self._borrowing.borrow(first.request, first.link, first.key, scope, now)
 
-    def _is_provided_for(self, exchange: Exchange) -> bool:
+    def _is_served_by_peer(self, exchange: Exchange) -> bool:
         """Return whether a peer is claiming the block of the client's reserved address, and will offer it."""
         reserved = exchange.policy.reserved
         return reserved is not None and self._table.state(self._context.pool.index_of(reserved)) is BlockState.TENTATIVE

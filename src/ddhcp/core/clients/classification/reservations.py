@@ -17,41 +17,43 @@ class _Identifiers:
     Among several matches, one with an address in the client's subnet wins, then one without an address, then the first.
     """
 
-    __slots__ = ("_anywhere", "_by_zone")
+    __slots__ = ("_anywhere", "_by_scope")
 
     def __init__(self) -> None:
         self._anywhere: dict[bytes, int] = {}
-        self._by_zone: dict[tuple[int, bytes], int] = {}
+        self._by_scope: dict[tuple[int, bytes], int] = {}
 
     def __bool__(self) -> bool:
-        return bool(self._anywhere or self._by_zone)
+        return bool(self._anywhere or self._by_scope)
 
-    def add(self, identifier: bytes, number: int, zone: int | None) -> None:
-        """Index a reservation. ``zone``: the range group of its address, None if it has no address."""
-        if zone is None:
+    def add(self, identifier: bytes, number: int, scope: int | None) -> None:
+        """Index a reservation. ``scope``: the scope of its address, None if it has no address."""
+        if scope is None:
             self._anywhere[identifier] = number
         else:
             self._anywhere.setdefault(identifier, number)
-            self._by_zone[zone, identifier] = number
+            self._by_scope[scope, identifier] = number
 
-    def add_in(self, identifier: bytes, number: int, zone: int) -> None:
+    def add_in(self, identifier: bytes, number: int, scope: int) -> None:
         """Add a reservation that applies in one subnet only."""
-        self._by_zone.setdefault((zone, identifier), number)
+        self._by_scope.setdefault((scope, identifier), number)
 
-    def find(self, identifier: bytes, zone: int) -> int | None:
-        return self._by_zone.get((zone, identifier), self._anywhere.get(identifier))
+    def find(self, identifier: bytes, scope: int) -> int | None:
+        return self._by_scope.get((scope, identifier), self._anywhere.get(identifier))
 
 
 class ReservationIndex:
-    """Indexes reservations by all client identifiers. ``zone_at`` maps an address to its subnet."""
+    """Indexes reservations by all client identifiers. ``scope_at`` maps an address to its subnet."""
 
-    def __init__(self, reservations: Sequence[Reservation], zone_at: Callable[[int], int | None] = lambda _: 0) -> None:
+    def __init__(
+        self, reservations: Sequence[Reservation], scope_at: Callable[[int], int | None] = lambda _: 0
+    ) -> None:
         self._by_mac, self._by_client_id = _Identifiers(), _Identifiers()
         self._by_duid, self._by_name = _Identifiers(), _Identifiers()
         self._by_port = _Identifiers()
         for number, each in enumerate(reservations):
-            only = [zone_at(network.prefix) for network in each.subnets]
-            zone = zone_at(each.address) if each.address is not None else None
+            only = [scope_at(network.prefix) for network in each.subnets]
+            scope = scope_at(each.address) if each.address is not None else None
             for index, identifiers in (
                 (self._by_mac, each.hardware_addresses),
                 (self._by_client_id, each.client_ids),
@@ -61,25 +63,25 @@ class ReservationIndex:
             ):
                 for identifier in identifiers:
                     if not only:
-                        index.add(identifier, number, zone)
+                        index.add(identifier, number, scope)
                     for subnet in only:
                         if subnet is not None:
                             index.add_in(identifier, number, subnet)
 
-    def of(self, request: Message, zone: int = 0, relay: Mapping[int, bytes] | None = None) -> int | None:
+    def of(self, request: Message, scope: int = 0, relay: Mapping[int, bytes] | None = None) -> int | None:
         """Return the number of the sender's reservation, matched by MAC, client id, DUID, relay port or name."""
-        found = self._by_mac.find(request.chaddr[:_MAC_SIZE], zone)
+        found = self._by_mac.find(request.chaddr[:_MAC_SIZE], scope)
         if found is None and self._by_client_id:
             # The default client identifier is the hardware type and address (RFC 2132 9.14).
             client_id = request.client_id or bytes((request.htype,)) + request.hardware_address
-            found = self._by_client_id.find(client_id, zone)
+            found = self._by_client_id.find(client_id, scope)
         if found is None and self._by_duid:
-            found = self._by_duid.find(request.duid or b"", zone)
+            found = self._by_duid.find(request.duid or b"", scope)
         if relay and self._by_port:
             circuit_id, remote_id = relay.get(c.RELAY_CIRCUIT_ID, b""), relay.get(c.RELAY_REMOTE_ID, b"")
             for port in (port_key(circuit_id, remote_id), port_key(circuit_id, b""), port_key(b"", remote_id)):
                 if found is None:
-                    found = self._by_port.find(port, zone)
+                    found = self._by_port.find(port, scope)
         if found is None and self._by_name:
-            found = self._by_name.find(request.name.lower(), zone)
+            found = self._by_name.find(request.name.lower(), scope)
         return found

@@ -10,7 +10,7 @@ from typing import Final
 from ...effects import ProbeAddress
 from ...events import AddressProbed
 from ...policy import Probe
-from ...remedies import Remedy
+from ...safeguards import Safeguard
 from ...state.component import Component, State
 from ...state.limits import remember
 from ..exchange import Exchange
@@ -21,7 +21,7 @@ FRESH_S: Final = 10.0  # how long a result is valid
 NOBODY: Final = b""
 ROUTED: Final = ""  # in place of a link name: probe by ICMP echo
 
-Then = Callable[[float], None]  # called with the instant at which the probe ends
+Callback = Callable[[float], None]  # called with the instant at which the probe ends
 
 
 class _Probe:
@@ -29,16 +29,16 @@ class _Probe:
 
     def __init__(self, until: float) -> None:
         self.until = until
-        self.then: dict[bytes, Then] = {}  # by client identity, b"" if none waits
+        self.then: dict[bytes, Callback] = {}  # by client identity, b"" if none waits
 
 
 class ArpProbes(Component):
-    """Runs conflict probes and caches their results. ``links``: the client links of each zone; ARP probes go to all."""
+    """Runs conflict probes and caches their results. ``links``: the client links to probe, by scope."""
 
     def __init__(self, state: State, proxy_arp: ProxyArpDetector) -> None:
         super().__init__(state)
         self._proxy_arp = proxy_arp
-        self._under_way: OrderedDict[int, _Probe] = OrderedDict()
+        self._in_progress: OrderedDict[int, _Probe] = OrderedDict()
         self._found: OrderedDict[int, tuple[float, bytes]] = OrderedDict()  # by address: when, and who uses it
         self.links: Mapping[int, tuple[str, ...]] = {}
         self.configure()
@@ -46,22 +46,22 @@ class ArpProbes(Component):
     def configure(self) -> None:
         """Apply a changed policy."""
         conflicts = self._context.config.policy.conflicts
-        self._is_on = conflicts.probe is not Probe.NEVER and self._context.has(Remedy.PROBING)
+        self._is_on = conflicts.probe is not Probe.NEVER and self._context.has(Safeguard.PROBING)
         self._timeout_s = conflicts.probe_timeout_s
 
     def __len__(self) -> int:
-        return len(self._under_way)
+        return len(self._in_progress)
 
-    def can_ask(self, zone: int) -> bool:
-        """Whether the addresses of a zone (group of address ranges) can be probed by ARP now."""
-        return self._is_on and bool(self.links.get(zone)) and len(self._under_way) < MAX_CHECKS
+    def can_probe_scope(self, scope: int) -> bool:
+        """Whether the addresses of a scope can be probed by ARP now."""
+        return self._is_on and bool(self.links.get(scope)) and len(self._in_progress) < MAX_CHECKS
 
-    def can_check(self, exchange: Exchange, address: int) -> bool:
+    def can_probe_offer(self, exchange: Exchange, address: int) -> bool:
         """Whether ``address`` can be probed before it is offered to a client."""
         giaddr, policy = exchange.request.giaddr, exchange.policy
         if not giaddr:
-            return self.can_ask(policy.zone)
-        if not self._is_on or len(self._under_way) >= MAX_CHECKS or self.links.get(policy.zone):
+            return self.can_probe_scope(policy.scope)
+        if not self._is_on or len(self._in_progress) >= MAX_CHECKS or self.links.get(policy.scope):
             return False
         # An echo reply does not identify its sender, which could be the client itself.
         lease = self._leases.at(address)
@@ -74,17 +74,17 @@ class ArpProbes(Component):
 
     def is_awaited(self, address: int) -> bool:
         """Return whether a client waits for the conflict probe of ``address``."""
-        check = self._under_way.get(address)
+        check = self._in_progress.get(address)
         return check is not None and any(check.then)
 
-    def ask(self, address: int, zone: int, now: float, then: Then, client: bytes = b"") -> None:
+    def ask(self, address: int, scope: int, now: float, then: Callback, client: bytes = b"") -> None:
         """Probe ``address`` for a conflict, then call ``then``. Of several calls for one ``client`` the last counts."""
-        check = self._under_way.get(address)
+        check = self._in_progress.get(address)
         if check is None:
-            check = self._under_way[address] = _Probe(now + self._timeout_s)
+            check = self._in_progress[address] = _Probe(now + self._timeout_s)
             self._found.pop(address, None)
             self._context.count("dhcp.probes")
-            for link in self.links.get(zone) or (ROUTED,):
+            for link in self.links.get(scope) or (ROUTED,):
                 self._context.effects.append(ProbeAddress(link, address, self._timeout_s))
         check.then[client] = then
 
@@ -100,11 +100,11 @@ class ArpProbes(Component):
         """Handle the result of an address conflict probe."""
         if event.in_use and event.link != ROUTED and self._proxy_arp.is_answer_void(event, now):
             return
-        if event.address in self._under_way:
+        if event.address in self._in_progress:
             self._finish(event.address, event.mac if event.in_use else NOBODY, now)
 
     def _finish(self, address: int, user: bytes, now: float) -> None:
-        check = self._under_way.pop(address)
+        check = self._in_progress.pop(address)
         self.note(address, user, now)
         for then in list(check.then.values()):
             then(now)
@@ -112,14 +112,14 @@ class ArpProbes(Component):
     def deadline(self) -> float:
         """Return when :meth:`run` is due, infinity if never."""
         # All wait equally long, so the first is the first to end.
-        at = next(iter(self._under_way.values())).until if self._under_way else math.inf
+        at = next(iter(self._in_progress.values())).until if self._in_progress else math.inf
         return min(at, self._proxy_arp.deadline())
 
     def run(self, now: float) -> None:
         """Finish the conflict probes that have timed out."""
         self._proxy_arp.run(now)
-        while self._under_way:
-            address, check = next(iter(self._under_way.items()))
+        while self._in_progress:
+            address, check = next(iter(self._in_progress.items()))
             if check.until > now:
                 return
             self._finish(address, NOBODY, now)

@@ -9,7 +9,7 @@ from ...policy import Probe
 from ...state.component import Component, State
 from ...state.lease import Lease
 from ..exchange import Exchange
-from .arp_probe import NOBODY, ArpProbes, Then
+from .arp_probe import NOBODY, ArpProbes, Callback
 from .duplicate_client_id import DuplicateClientIds
 from .probed_addresses import ProbedAddresses
 
@@ -39,7 +39,7 @@ class ConflictDetector(Component):
         self._probed.configure()
 
     def set_links(self, links: Mapping[int, tuple[str, ...]]) -> None:
-        """Set the client links on which each zone (group of address ranges) is probed by ARP."""
+        """Set the client links on which each scope is probed by ARP."""
         self._probes.links = links
 
     # --- before an offer ------------------------------------------------------------------------
@@ -55,7 +55,7 @@ class ConflictDetector(Component):
 
         A client's own address is probed only if a conflict is suspected.
         """
-        if not self._probes.can_check(exchange, address):
+        if not self._probes.can_probe_offer(exchange, address):
             return False
         if before is not None and (
             self._leases.belongs(before, exchange.key, exchange.chaddr)
@@ -64,27 +64,27 @@ class ConflictDetector(Component):
             return self._leases.is_tainted(address)
         return self._checks_new or before is not None or self._leases.is_tainted(address)
 
-    def probe(self, exchange: Exchange, address: int, now: float, then: Then) -> None:
+    def probe(self, exchange: Exchange, address: int, now: float, then: Callback) -> None:
         """Probe an address for a client, and call ``then`` when the result is known."""
-        self._probes.ask(address, exchange.policy.zone, now, then, exchange.key)
+        self._probes.ask(address, exchange.policy.scope, now, then, exchange.key)
 
     def confirm_offer(self, exchange: Exchange, address: int, now: float) -> bool:
         """Return whether a probed address may be offered; quarantine it if another device answered."""
         user = self._probes.user(address, now)
-        if user and not (user == exchange.mac and self._leases.taken_by(exchange.chaddr, exchange.policy.zone) <= 1):
-            self._termination.take_out(address, user, now)
+        if user and not (user == exchange.mac and self._leases.taken_by(exchange.chaddr, exchange.policy.scope) <= 1):
+            self._termination.quarantine_conflict(address, user, now)
             return False
         self._termination.note_unused(address)
         return True
 
-    def check_reserved(self, exchange: Exchange, address: int, now: float, then: Then) -> bool | None:
+    def check_reserved(self, exchange: Exchange, address: int, now: float, then: Callback) -> bool | None:
         """Return whether a client's reserved address is unused. None: it is being probed, and ``then`` follows."""
         user = self._probes.user(address, now)
         if user is None and self.can_probe(exchange):
             self.probe(exchange, address, now, then)
             return None
         if user and user != exchange.mac:
-            self._termination.take_out(address, user, now)
+            self._termination.quarantine_conflict(address, user, now)
             return False
         return True
 
@@ -96,7 +96,7 @@ class ConflictDetector(Component):
 
     def can_probe(self, exchange: Exchange) -> bool:
         """Return whether ARP probes reach the link of a client."""
-        return not exchange.request.giaddr and self._probes.can_ask(exchange.policy.zone)
+        return not exchange.request.giaddr and self._probes.can_probe_scope(exchange.policy.scope)
 
     def responder(self, address: int, now: float) -> bytes | None:
         """Return the MAC that answered a recent probe of ``address``, ``NOBODY``, or None without a recent probe."""
@@ -112,31 +112,31 @@ class ConflictDetector(Component):
 
     # --- duplicate client identifiers -----------------------------------------------------------
 
-    def probe_holder(self, exchange: Exchange, lease: Lease, now: float, then: Then) -> bool:
+    def probe_holder(self, exchange: Exchange, lease: Lease, now: float, then: Callback) -> bool:
         """Probe a lease that may belong to another machine with the client's identity. Returns whether to wait."""
-        return self._duplicate_ids.find_out(exchange, lease, now, then)
+        return self._duplicate_ids.probe_holder(exchange, lease, now, then)
 
     def is_duplicate(self, exchange: Exchange, lease: Lease, now: float, *, split: bool = False) -> bool:
         """Return whether ``lease`` belongs to another machine. ``split``: if so, give the client its own identity."""
         is_another = self._duplicate_ids.is_another(exchange, lease, now)
         if is_another and split:
-            self._duplicate_ids.tell_apart(exchange, lease)
+            self._duplicate_ids.assign_own_identity(exchange, lease)
         return is_another
 
     # --- probing ahead --------------------------------------------------------------------------
 
     def take_probed(self, exchange: Exchange, now: float) -> int | None:
         """Return a free address that was probed in advance, if there is one for the client."""
-        return None if exchange.request.giaddr else self._probed.take(exchange.key, exchange.policy.zone, now)
+        return None if exchange.request.giaddr else self._probed.take(exchange.key, exchange.policy.scope, now)
 
-    def probe_ahead(self, zone: int, now: float) -> None:
-        """Probe free addresses of a zone (group of address ranges) in advance, if few are ready."""
-        self._probed.fill(zone, now)
+    def probe_ahead(self, scope: int, now: float) -> None:
+        """Probe free addresses of a scope in advance, if few are ready."""
+        self._probed.fill(scope, now)
 
     def probe_all_ahead(self, now: float) -> None:
         """Probe free addresses in advance on all client links."""
-        for zone in self._probes.links:
-            self._probed.fill(zone, now)
+        for scope in self._probes.links:
+            self._probed.fill(scope, now)
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to finish or repeat conflict probes, infinity if never."""

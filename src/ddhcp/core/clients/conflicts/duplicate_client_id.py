@@ -12,7 +12,7 @@ from ...pool import dotted
 from ...state.component import Component, State
 from ...state.lease import HELD, Lease, duplicate_identity, has_duplicate_id
 from ..exchange import Exchange
-from .arp_probe import NOBODY, ArpProbes, Then
+from .arp_probe import NOBODY, ArpProbes, Callback
 
 
 class DuplicateClientIds(Component):
@@ -39,7 +39,7 @@ class DuplicateClientIds(Component):
             return False
         return user is not None and user != NOBODY
 
-    def find_out(self, exchange: Exchange, lease: Lease, now: float, then: Then) -> bool:
+    def probe_holder(self, exchange: Exchange, lease: Lease, now: float, then: Callback) -> bool:
         """Probe a lease that may be a cloned machine's, then call ``then``. Returns whether to wait for that."""
         if (
             self._is_certain(exchange, lease)
@@ -47,12 +47,12 @@ class DuplicateClientIds(Component):
             or self._arp_probes.user(lease.address, now) is not None
         ):
             return False
-        if not self._arp_probes.can_ask(exchange.policy.zone):
+        if not self._arp_probes.can_probe_scope(exchange.policy.scope):
             return False
-        self._arp_probes.ask(lease.address, exchange.policy.zone, now, then, exchange.key)
+        self._arp_probes.ask(lease.address, exchange.policy.scope, now, then, exchange.key)
         return True
 
-    def tell_apart(self, exchange: Exchange, lease: Lease) -> None:
+    def assign_own_identity(self, exchange: Exchange, lease: Lease) -> None:
         """Give the client an identity of its own, because ``lease`` belongs to another machine."""
         if lease.identity != exchange.key:
             return

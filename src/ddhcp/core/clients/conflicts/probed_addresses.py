@@ -18,7 +18,7 @@ from ...state.lease import ASSIGNED, DECLINED
 from ...state.timers import Timers
 from .arp_probe import FRESH_S, NOBODY, ArpProbes
 
-FEW: Final = 8  # addresses kept ready in each zone with a client link, unless more spare leases are configured
+FEW: Final = 8  # addresses kept ready in each scope with a client link, unless more spare leases are configured
 CHECKED_AGAIN_S: Final = 600.0  # a ready address is probed again after this
 # Probes leave in paced batches that fit into a socket's send buffer: a dropped probe would pass for an unanswered one.
 BATCH: Final = 192
@@ -27,7 +27,7 @@ _crc32: Final = zlib.crc32
 
 
 class _Stock:
-    """The pre-probed addresses of one zone (group of address ranges).
+    """The pre-probed addresses of one scope.
 
     ``ready``: with the instant of their probe. ``known``: ready or being probed.
     """
@@ -57,13 +57,13 @@ class ProbedAddresses(Component):
         self._check_again_at = math.inf
         self._few = min(MAX_BURST, max(FEW, self._context.config.spare_leases))
 
-    def take(self, client: bytes, zone: int, now: float) -> int | None:
+    def take(self, client: bytes, scope: int, now: float) -> int | None:
         """Return a probed address for a new client, None if none is ready.
 
         A hash of the client selects it from a small stock, so that a server without its store tends to repeat itself.
         """
-        stock = self._stocks.get(zone)
-        if stock is None or not self._arp_probes.can_ask(zone):
+        stock = self._stocks.get(scope)
+        if stock is None or not self._arp_probes.can_probe_scope(scope):
             return None
         stock.burst.add(1, now)
         ready = stock.ready
@@ -74,36 +74,36 @@ class ProbedAddresses(Component):
             former = self._leases.at(address)  # a lease since the probe voids its result
             if self._leases.is_free(address) and (former is None or former.expires_at <= probed_at):
                 if now - probed_at > FRESH_S:  # the client gets it, and is moved if it turns out to be in use
-                    self._arp_probes.ask(address, zone, now, partial(self._on_probed_late, address))
+                    self._arp_probes.ask(address, scope, now, partial(self._on_probed_late, address))
                 self._arp_probes.note(address, NOBODY, now)
                 return address
         return None
 
-    def fill(self, zone: int, now: float) -> None:
-        """Probe more free addresses for conflicts if a zone (group of address ranges) has few pre-probed ones left."""
-        if zone in self._next_batch or not self._arp_probes.can_ask(zone):
+    def fill(self, scope: int, now: float) -> None:
+        """Probe more free addresses for conflicts if a scope has few pre-probed ones left."""
+        if scope in self._next_batch or not self._arp_probes.can_probe_scope(scope):
             return
-        stock = self._stocks.get(zone)
+        stock = self._stocks.get(scope)
         if stock is None:
-            stock = self._stocks[zone] = _Stock()
+            stock = self._stocks[scope] = _Stock()
         wanted, known = max(self._few, stock.burst.expected(now)), len(stock.known)
         count = min(BATCH, wanted - known)
-        if count < min(BATCH, wanted // 2) or self._leases.free_in_zone(zone) <= known:
+        if count < min(BATCH, wanted // 2) or self._leases.free_in_scope(scope) <= known:
             return
-        addresses = self._leases.some_free(zone, count, stock.known)
+        addresses = self._leases.some_free(scope, count, stock.known)
         stock.known.update(addresses)
         for address in addresses:
-            self._arp_probes.ask(address, zone, now, partial(self._on_probed, stock, zone, address))
+            self._arp_probes.ask(address, scope, now, partial(self._on_probed, stock, scope, address))
         if len(addresses) == BATCH:
-            self._next_batch.set(zone, now + BATCH_GAP_S)
+            self._next_batch.set(scope, now + BATCH_GAP_S)
 
-    def _on_probed(self, stock: _Stock, zone: int, address: int, now: float) -> None:
+    def _on_probed(self, stock: _Stock, scope: int, address: int, now: float) -> None:
         if not self._leases.is_free(address):
             stock.known.discard(address)
         elif user := self._arp_probes.user(address, now):
             stock.known.discard(address)
-            self._termination.take_out(address, user, now)
-            self.fill(zone, now)
+            self._termination.quarantine_conflict(address, user, now)
+            self.fill(scope, now)
         else:
             stock.ready[address] = now
             self._termination.note_unused(address)
@@ -114,7 +114,7 @@ class ProbedAddresses(Component):
         user, lease = self._arp_probes.user(address, now), self._leases.at(address)
         is_its_own = lease is not None and lease.state in ASSIGNED and lease.chaddr[: len(user or b"")] == user
         if user and not is_its_own and (lease is None or lease.state is not DECLINED):
-            self._termination.take_out(address, user, now)
+            self._termination.quarantine_conflict(address, user, now)
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to probe free addresses in advance, infinity if never."""
@@ -127,11 +127,11 @@ class ProbedAddresses(Component):
         if now < self._check_again_at:
             return
         self._check_again_at = math.inf
-        for zone, stock in self._stocks.items():
+        for scope, stock in self._stocks.items():
             for address, probed_at in list(stock.ready.items()):
                 if probed_at + CHECKED_AGAIN_S > now:
                     self._check_again_at = min(self._check_again_at, probed_at + CHECKED_AGAIN_S)
                     break
                 del stock.ready[address]
                 stock.known.discard(address)
-            self.fill(zone, now)
+            self.fill(scope, now)

@@ -101,7 +101,7 @@ class ProxyArpDetector(Component):
         remember(self._known, mac, None, MAX_DEVICES)
         self._context.log(logging.WARNING, "proxy-arp", mac=mac_text(mac), link=link)
         for address in device.answered:
-            self._termination.put_back(address, mac, now)
+            self._termination.end_quarantine(address, mac, now)
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due, infinity if never."""

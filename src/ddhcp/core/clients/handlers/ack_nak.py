@@ -7,7 +7,7 @@ from ...state.lease import ACTIVE, DECLINED, TAKEN, Lease, is_used_by
 from ..admission.gate import Admission
 from ..allocation.allocator import Allocator
 from ..allocation.commit import LeaseCommitter
-from ..conflicts.arp_probe import Then
+from ..conflicts.arp_probe import Callback
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
 from ..replies import ReplySender
@@ -41,7 +41,7 @@ class AckNakDecider(Component):
 
     def implied_address(self, exchange: Exchange, now: float) -> int:
         """Return the client's current address for a REQUEST that names none. Without one, drop it and return 0."""
-        lease = self._leases.in_zone(exchange.policy.zone, exchange.key, exchange.chaddr)
+        lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         if lease is not None and lease.state in ACTIVE:
             return lease.address
         self._replies.ignore(exchange.request, exchange.link, "request-without-address", now)
@@ -50,7 +50,7 @@ class AckNakDecider(Component):
     def validate(self, exchange: Exchange, address: int, is_selecting: bool, now: float) -> bool:
         """Return whether the configuration allows the client this address; if not, send a NAK or stay silent."""
         plan = self._leases.plan
-        if plan.zone_at(address) != exchange.policy.zone:
+        if plan.scope_at(address) != exchange.policy.scope:
             self._reject_foreign(exchange, address, is_selecting, "wrong-network", now)
             return False
         reservation = plan.reservation(address)
@@ -76,7 +76,7 @@ class AckNakDecider(Component):
         self._context.count("dhcp.unknown_address")
         self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-ours", address)
 
-    def awaits_probe(self, exchange: Exchange, holder: Lease, now: float, then: Then) -> bool:
+    def awaits_probe(self, exchange: Exchange, holder: Lease, now: float, then: Callback) -> bool:
         """Return whether a conflict probe must first show which of two machines with one identity has the lease."""
         return (
             holder.state in TAKEN

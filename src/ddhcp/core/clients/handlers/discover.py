@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ....dhcp import constants as c
-from ...roaming.lookup import Lookup
+from ...roaming.lease_lookup import Lookup
 from ...state.component import Component, State
 from ...state.lease import ASSIGNED
 from ..allocation.allocator import Allocator
@@ -43,7 +43,7 @@ class DiscoverHandler(Component):
         if policy.v6only and c.OPT_IPV6_ONLY in exchange.request.options.get(c.OPT_PARAMETER_LIST, b""):
             self._offers.offer_ipv6_only(exchange, now)
             return
-        lease = self._leases.in_zone(policy.zone, exchange.key, exchange.chaddr)
+        lease = self._leases.in_scope(policy.scope, exchange.key, exchange.chaddr)
         if lease is not None and self._conflicts.probe_holder(
             exchange, lease, now, self._exchanges.continuation(exchange, self.handle)
         ):
@@ -62,7 +62,7 @@ class DiscoverHandler(Component):
             )
             return
         if not has_one_here and self._lookup.ask(
-            exchange.request, exchange.link, exchange.key, exchange.policy.zone, now
+            exchange.request, exchange.link, exchange.key, exchange.policy.scope, now
         ):
             self._decisions.note(
                 exchange.chaddr, now, "DISCOVER", "asking", "other-node", exchange.request.requested_address or 0
@@ -72,7 +72,7 @@ class DiscoverHandler(Component):
 
     def _awaits_adoption(self, exchange: Exchange, now: float) -> bool:
         """Return whether the client waits for a node to take over the ownerless block of its previous address."""
-        for address in self._lookup.known_addresses(exchange.request, exchange.key, exchange.policy.zone, now):
+        for address in self._lookup.known_addresses(exchange.request, exchange.key, exchange.policy.scope, now):
             index = self._context.pool.index_of(address)
             if self._exchanges.await_adoption(index, exchange, now):
                 return True

@@ -9,7 +9,7 @@ from ....dhcp import MIN_REPLY, Message, hardware_identity
 from ....dhcp import constants as c
 from ...effects import SendDhcp
 from ...events import ClientLink
-from ...ownership.authority import Authority
+from ...ownership.grant_authority import Authority
 from ...state.component import Component, State
 from ...state.lease import LEASED, Lease
 

@@ -6,8 +6,8 @@ from typing import Final
 
 from ....swarm import Surrender
 from ...bindings.termination import Termination
-from ...ownership.authority import Authority
-from ...roaming.surrender import Surrenders
+from ...ownership.grant_authority import Authority
+from ...roaming.release_forwarding import ReleaseForwarding
 from ...state.component import Component, State
 from ...state.lease import HELD, is_held_by
 from ..allocation.allocator import Allocator
@@ -26,7 +26,7 @@ class ReleaseDeclineHandler(Component):
         state: State,
         authority: Authority,
         termination: Termination,
-        surrenders: Surrenders,
+        release_forwarding: ReleaseForwarding,
         policies: PolicyResolver,
         allocator: Allocator,
         replies: ReplySender,
@@ -34,7 +34,7 @@ class ReleaseDeclineHandler(Component):
         super().__init__(state)
         self._authority = authority
         self._termination = termination
-        self._surrenders = surrenders
+        self._release_forwarding = release_forwarding
         self._policies = policies
         self._allocator = allocator
         self._replies = replies
@@ -49,7 +49,7 @@ class ReleaseDeclineHandler(Component):
         owner = self._authority.node_for(address, now)
         if owner:
             self._decisions.note(exchange.chaddr, now, "RELEASE", "asking", "other-node", address)
-            self._surrenders.release(request, exchange.key, owner, now)
+            self._release_forwarding.release(request, exchange.key, owner, now)
             return
         lease = self._leases.at(address)
         if lease is None or lease.state not in HELD or not is_held_by(lease, exchange.key, exchange.chaddr):
@@ -61,7 +61,7 @@ class ReleaseDeclineHandler(Component):
     def on_decline(self, exchange: Exchange, now: float) -> None:
         """Quarantine an address that its client has found in use."""
         self._decline(exchange, now)
-        self._allocator.ensure_supply(exchange.policy.zone, now)
+        self._allocator.ensure_supply(exchange.policy.scope, now)
 
     def _decline(self, exchange: Exchange, now: float) -> None:
         request = exchange.request
@@ -72,7 +72,7 @@ class ReleaseDeclineHandler(Component):
         owner = self._authority.node_for(address, now)
         if owner:
             self._decisions.note(exchange.chaddr, now, "DECLINE", "asking", "other-node", address)
-            self._surrenders.forward(
+            self._release_forwarding.forward(
                 Surrender(address, request.xid, exchange.chaddr, exchange.key, is_declined=True), owner, now
             )
             return

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ...ownership.ownership import Ownership
-from ...roaming.forwarding import Forwarding
+from ...roaming.request_forwarding import Forwarding
 from ...state.component import Component, State
 from ...state.internal_events import RenewalAnswered
 from ..admission.gate import Admission

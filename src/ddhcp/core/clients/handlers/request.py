@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from functools import partial
 
-from ...ownership.authority import Authority
+from ...ownership.grant_authority import Authority
 from ...state.component import Component, State
 from ...state.internal_events import ClientLocated, RenewalAnswered
 from ...state.lease import SELF
 from ..allocation.reservation_moves import ReservationMoves
-from ..conflicts.arp_probe import Then
+from ..conflicts.arp_probe import Callback
 from ..exchange import Exchange, Exchanges
 from .ack_nak import AckNakDecider
 from .remote_request import RemoteRequests
@@ -58,7 +58,7 @@ class RequestHandler(Component):
                 return
         self._route(exchange, address, is_selecting, now)
 
-    def _retry(self, exchange: Exchange, address: int, is_selecting: bool) -> Then:
+    def _retry(self, exchange: Exchange, address: int, is_selecting: bool) -> Callback:
         return self._exchanges.continuation(exchange, partial(self._check, address, is_selecting))
 
     def _route(self, exchange: Exchange, address: int, is_selecting: bool, now: float) -> None:

@@ -25,7 +25,7 @@ from ..classification.reservations import ReservationIndex
 from .network_options import HOST_MASK, addresses_in, network_options, own_address
 from .subnet_selection import SubnetSelector
 
-MAX_CACHED: Final = 4096  # cached policies, beside two for each zone
+MAX_CACHED: Final = 4096  # cached policies, beside two for each scope
 _MAC_SIZE: Final = 6
 # Strings that are NUL-terminated for clients that do so themselves.
 _STRINGS: Final = (c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, 17, 40, 64, c.OPT_TFTP_SERVER, c.OPT_BOOT_FILE)
@@ -38,7 +38,7 @@ EXPECTED: Final = (c.OPT_ROUTER, c.OPT_DNS)  # options that get a default, since
 class ClientPolicy:
     """The effective settings for one client, resolved from its subnet, classes and reservation.
 
-    ``zone``, ``network``: the address range and subnet that it is served from.
+    ``scope``, ``network``: the address range and subnet that it is served from.
     ``source``: this node's address in that subnet.
     ``lease_s``, ``min_s``, ``max_s``: the default lease time and its bounds.
     ``t1_s``, ``t2_s``: the configured timers, else 0.
@@ -48,7 +48,7 @@ class ClientPolicy:
     """
 
     link: ClientLink
-    zone: int
+    scope: int
     network: Network
     source: int
     server_id: int
@@ -105,8 +105,8 @@ class PolicyResolver(Component):
         self._plan = plan
         self.subnets.configure()
         self._hosts = ReservationIndex(policy.reservations, plan.network_at) if policy.reservations else None
-        self._has_one_network = policy.serves_prefix and len(plan.subnet_zones()) <= 1
-        self._has_no_rules = not (policy.reservations or policy.classes) and plan.zone_count == 1
+        self._has_one_network = policy.serves_prefix and len(plan.subnet_scopes()) <= 1
+        self._has_no_rules = not (policy.reservations or policy.classes) and plan.scope_count == 1
 
     def _profiles(self) -> Iterable[Profile]:
         policy = self._policy
@@ -179,15 +179,15 @@ class PolicyResolver(Component):
                     break
         reservation = self._policy.reservations[host] if host is not None else None
         memberships = self.subnets.classes.memberships(request, reservation, relay)
-        zone = self.subnets.zone(request, networks, memberships, reserved)
-        if zone is None:
+        scope = self.subnets.scope(request, networks, memberships, reserved)
+        if scope is None:
             return None
-        key = (link.name, zone, host, memberships)
+        key = (link.name, scope, host, memberships)
         policy = self._known.get(key)
         if policy is None:
-            if len(self._known) >= MAX_CACHED + 2 * self._plan.zone_count:
+            if len(self._known) >= MAX_CACHED + 2 * self._plan.scope_count:
                 self._known.clear()
-            policy = self._known[key] = self._make(link, zone, reservation, self.subnets.classes.named(memberships))
+            policy = self._known[key] = self._make(link, scope, reservation, self.subnets.classes.named(memberships))
         return policy
 
     def _reserved(self, host: int | None, network: int) -> int | None:
@@ -210,27 +210,27 @@ class PolicyResolver(Component):
         """Return the networks on the client links with their options."""
         found = []
         for link in self.links.values():
-            for zone in self.subnets.on_links[link.name]:
-                network = self._network(link, zone)
-                found.append(NetworkView(link.name, str(network), self._options(link, zone, network)))
+            for scope in self.subnets.on_links[link.name]:
+                network = self._network(link, scope)
+                found.append(NetworkView(link.name, str(network), self._options(link, scope, network)))
         return found
 
-    def _network(self, link: ClientLink | None, zone: int) -> Network:
-        """Return an address range group's subnet, or the link's network if that contains the pool."""
-        network = self._plan.network_of(zone)
-        if link is not None and self._plan.subnet(zone) is None:
+    def _network(self, link: ClientLink | None, scope: int) -> Network:
+        """Return a scope's subnet, or the link's network if that contains the pool."""
+        network = self._plan.network_of(scope)
+        if link is not None and self._plan.subnet(scope) is None:
             for address, prefix_len in link.addresses:
                 if prefix_len <= network.prefix_len and network.prefix in network_of(address, prefix_len):
                     return network_of(address, prefix_len)
         return network
 
-    def subnet_options(self, link: ClientLink | None, zone: int) -> dict[int, bytes]:
-        """Return the options of an address range group's clients before classes and reservations apply."""
-        return _given(self._options(link, zone, self._network(link, zone)))
+    def subnet_options(self, link: ClientLink | None, scope: int) -> dict[int, bytes]:
+        """Return the options of a scope's clients before classes and reservations apply."""
+        return _given(self._options(link, scope, self._network(link, scope)))
 
-    def _options(self, link: ClientLink | None, zone: int, network: Network) -> dict[int, GivenOption]:
+    def _options(self, link: ClientLink | None, scope: int, network: Network) -> dict[int, GivenOption]:
         is_only_one = self._has_one_network or self._has_off_link_router()
-        return network_options(network, link, self._plan.subnet(zone), self.node_options, is_only_one=is_only_one)
+        return network_options(network, link, self._plan.subnet(scope), self.node_options, is_only_one=is_only_one)
 
     def _has_off_link_router(self) -> bool:
         """Return whether the global routers are meant for every subnet although they are outside it."""
@@ -239,19 +239,19 @@ class PolicyResolver(Component):
         plan, routers = self._plan, addresses_in(self.node_options.get(c.OPT_ROUTER, b""))
         if not routers or self._policy.serves_links:  # their network may yet appear with an interface
             return False
-        return not any(plan.zone_at(x) is not None or any(x in each for each in plan.networks) for x in routers)
+        return not any(plan.scope_at(x) is not None or any(x in each for each in plan.networks) for x in routers)
 
     def _make(
-        self, link: ClientLink, zone: int, reservation: Reservation | None, classes: tuple[ClientClass, ...]
+        self, link: ClientLink, scope: int, reservation: Reservation | None, classes: tuple[ClientClass, ...]
     ) -> ClientPolicy:
-        subnet = self._plan.subnet(zone)
-        network = self._network(link, zone)
+        subnet = self._plan.subnet(scope)
+        network = self._network(link, scope)
         classes = tuple(x for x in classes if not x.subnets or any(network.prefix in each for each in x.subnets))
         layers = [self._policy.everyone]
         layers += [subnet.profile] if subnet is not None else []
         layers += [each.profile for each in classes]
         layers += [reservation.profile] if reservation is not None else []
-        options = {code: option.value for code, option in self._options(link, zone, network).items()}
+        options = {code: option.value for code, option in self._options(link, scope, network).items()}
         forced: set[int] = set()
         for layer in layers:
             options.update(layer.options)
@@ -271,7 +271,7 @@ class PolicyResolver(Component):
         is_server_named = server_name or b"://" in boot_file or not options.keys().isdisjoint(_BOOT_SERVERS)
         return ClientPolicy(
             link=link,
-            zone=zone,
+            scope=scope,
             network=network,
             source=source,
             server_id=int.from_bytes(options[c.OPT_SERVER_ID], "big"),
@@ -287,7 +287,7 @@ class PolicyResolver(Component):
             v6only=v6only_wait_s is not None,
             domain=options.get(c.OPT_DOMAIN_NAME, b"").decode("ascii", "replace"),
             reservation=reservation,
-            reserved=reserved if reserved is not None and self._plan.zone_at(reserved) == zone else None,
+            reserved=reserved if reserved is not None and self._plan.scope_at(reserved) == scope else None,
             denied=_denial(reservation, classes),
             t1_s=_most_specific(layers, "renewal_time_s", None) or 0,
             t2_s=_most_specific(layers, "rebinding_time_s", None) or 0,

@@ -1,4 +1,4 @@
-"""Select a client's subnet and address range group from its interface or relay, its classes and its existing lease."""
+"""Select a client's subnet and scope from its interface or relay, its classes and its existing lease."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _LINK_LOCAL: Final = Network(0xA9FE0000, 16)  # RFC 3927 1.6: never assigned by 
 
 
 class SubnetSelector(Component):
-    """Selects subnets, identified by the numbers of their zones (groups of address ranges) in the address plan.
+    """Selects subnets, identified by the numbers of their scopes in the address plan.
 
     ``on_links``: the subnets on each client link, by interface name.
     """
@@ -37,9 +37,9 @@ class SubnetSelector(Component):
         self.classes = Classifier(policy.classes)
         self.on_links: dict[str, tuple[int, ...]] = {}
         self._local: set[int] = set()
-        self._only = [self.classes.of(zone.only) for zone in plan.zones]
-        self._zones = {at: plan.zones_of(at) for at, zone in enumerate(plan.zones) if zone.network == at}
-        self._has_rest = any(plan.dynamic_spans(zone) for zone in plan.zones_of(0))
+        self._only = [self.classes.of(scope.only) for scope in plan.scopes]
+        self._scopes = {at: plan.scopes_of(at) for at, scope in enumerate(plan.scopes) if scope.network == at}
+        self._has_rest = any(plan.dynamic_spans(scope) for scope in plan.scopes_of(0))
         self._by_interface: dict[str, list[int]] = {}
         self._by_relay: dict[int, dict[int, list[int]]] = {}  # by host bits, then by prefix
         for at, subnet in enumerate(policy.subnets, 1):
@@ -66,11 +66,11 @@ class SubnetSelector(Component):
         if found:
             is_beside = any(_overlap(network_of(address, length), plan.prefix) for address, length in link.addresses)
             return (*found, 0) if is_beside else found
-        may_be_anywhere = plan.zone_count == 1 and not is_any_in_prefix  # as with the classic daemon
+        may_be_anywhere = plan.scope_count == 1 and not is_any_in_prefix  # as with the classic daemon
         return (0,) if may_be_anywhere or self._is_in_prefix(link) else ()
 
     def _is_in_prefix(self, link: ClientLink) -> bool:
-        """Return whether clients of the pool's prefix outside all subnets (zone 0) may be on a link."""
+        """Return whether clients of the pool's prefix outside all subnets (scope 0) may be on a link."""
         return any(
             prefix_len >= UNNUMBERED or _overlap(network_of(address, prefix_len), self._plan.prefix)
             for address, prefix_len in link.addresses
@@ -80,7 +80,7 @@ class SubnetSelector(Component):
         """Return whether a relay agent is configured."""
         if giaddr not in self._relays:
             return False
-        network = self._plan.network_of(self._plan.zone_at(giaddr) or 0)
+        network = self._plan.network_of(self._plan.scope_at(giaddr) or 0)
         return network.prefix_len >= UNNUMBERED or giaddr not in (network.prefix, network.last)
 
     def _behind(self, giaddr: int) -> tuple[int, ...]:
@@ -96,14 +96,14 @@ class SubnetSelector(Component):
 
     def served(self) -> frozenset[int]:
         """Return the subnets in which this node can have clients now."""
-        return frozenset([*self._local, *filter(self._is_relayed, self._zones)] if self.on_links else [])
+        return frozenset([*self._local, *filter(self._is_relayed, self._scopes)] if self.on_links else [])
 
-    def zones_near(self, link: str, giaddr: int) -> list[int]:
-        """Return the address range groups of clients on a link, or behind the relay ``giaddr`` unless that is 0."""
+    def scopes_near(self, link: str, giaddr: int) -> list[int]:
+        """Return the scopes of clients on a link, or behind the relay ``giaddr`` unless that is 0."""
         networks = self.on_links.get(link, ())
         if giaddr:
             networks = self._behind(giaddr) or (self._plan.network_at(giaddr) or 0,)
-        return [zone for network in networks for zone in self._zones[network]]
+        return [scope for network in networks for scope in self._scopes[network]]
 
     def networks(self, request: Message, link: ClientLink) -> tuple[int, ...]:
         """A client's possible subnets, by link selection (RFC 3527), subnet selection (RFC 3011), giaddr or link."""
@@ -112,7 +112,7 @@ class SubnetSelector(Component):
         if request.giaddr:
             selected = request.link_selection or selected
             if selected is None:
-                if plan.zone_count == 1 and self._has_rest:
+                if plan.scope_count == 1 and self._has_rest:
                     return (0,)
                 if behind := self._behind(request.giaddr):
                     return behind
@@ -120,48 +120,48 @@ class SubnetSelector(Component):
         if selected is not None:
             network = plan.network_at(selected)
             return () if network is None else (network,)
-        if request.ciaddr and request.requested_address is None and plan.zone_count > 1:
+        if request.ciaddr and request.requested_address is None and plan.scope_count > 1:
             network = plan.network_at(request.ciaddr)
             if network is not None and self._is_relayed(network):  # a unicast renewal bypasses the relay
                 return (network,)
         return self.on_links[link.name]
 
-    def zone(self, request: Message, networks: Iterable[int], memberships: int, reserved: int | None) -> int | None:
-        """The zone (group of address ranges) that a client gets its address from; None if there is none.
+    def scope(self, request: Message, networks: Iterable[int], memberships: int, reserved: int | None) -> int | None:
+        """The scope that a client gets its address from; None if there is none.
 
         ``reserved``: its reserved address.
         """
         plan = self._plan
-        zones = [
-            zone
+        scopes = [
+            scope
             for network in networks
-            for zone in self._zones[network]
-            if plan.zones[zone].is_dynamic and (not self._only[zone] or self._only[zone] & memberships)
+            for scope in self._scopes[network]
+            if plan.scopes[scope].is_dynamic and (not self._only[scope] or self._only[scope] & memberships)
         ]
-        if reserved is not None and (reserved_zone := plan.zone_at(reserved)) is not None:
-            zones.insert(0, reserved_zone)
-        if len(zones) < 2:
-            return zones[0] if zones else None
+        if reserved is not None and (reserved_scope := plan.scope_at(reserved)) is not None:
+            scopes.insert(0, reserved_scope)
+        if len(scopes) < 2:
+            return scopes[0] if scopes else None
         asked = request.requested_address or request.ciaddr
-        zone_asked = self._plan.zone_at(asked) if asked else None
-        if request.message_type != c.DISCOVER and zone_asked in zones:
-            return zone_asked
+        scope_asked = self._plan.scope_at(asked) if asked else None
+        if request.message_type != c.DISCOVER and scope_asked in scopes:
+            return scope_asked
         if reserved is not None:
-            return zones[0]
+            return scopes[0]
         key = identity(request, ignore_client_id=self._policy.ignore_client_id)
-        for zone in zones:
-            lease = self._leases.in_zone(zone, key, request.chaddr)
+        for scope in scopes:
+            lease = self._leases.in_scope(scope, key, request.chaddr)
             if lease is not None and lease.state in ASSIGNED:
-                return zone
-        if zone_asked in zones:
-            zones.insert(0, zone_asked)
-        ready = (zone for zone in zones if self._leases.free_in_zone(zone) or self._is_worth_waiting(zone))
-        to_come = (zone for zone in zones if zone not in self._demand.full)
-        return next(ready, next(to_come, zones[0]))
+                return scope
+        if scope_asked in scopes:
+            scopes.insert(0, scope_asked)
+        ready = (scope for scope in scopes if self._leases.free_in_scope(scope) or self._is_worth_waiting(scope))
+        to_come = (scope for scope in scopes if scope not in self._demand.full)
+        return next(ready, next(to_come, scopes[0]))
 
-    def _is_worth_waiting(self, zone: int) -> bool:
+    def _is_worth_waiting(self, scope: int) -> bool:
         """Return whether a class's address range has room, so that its clients wait rather than use another range."""
-        return self._plan.zones[zone].network != zone and zone not in self._demand.full
+        return self._plan.scopes[scope].network != scope and scope not in self._demand.full
 
 
 def networks_of(

@@ -10,18 +10,19 @@ from __future__ import annotations
 import logging
 import math
 
-from ..membership.placement import Placement
-from ..remedies import Remedy
+from ..membership.ring_placement import Placement
+from ..peer import Peer
+from ..safeguards import Safeguard
 from ..state.blocks import DRIFT, TRANSIT_S, Block, BlockEvent, BlockState
+from ..state.claim_lifetime import signals_leases
 from ..state.component import Component, State
 from ..state.internal_events import BlockSettled
 from ..state.lease import TAKEN
 from ..state.leases import SHORTEST_GRANT_S
-from ..state.peers import Peer, Peers
+from ..state.peers import Peers
 from ..state.timers import Timers
-from .claim_lifetime import signals_leases
-from .holds import Holds
-from .inquirer import URGENT_GAP_S, Inquirer
+from .allocation_holds import AllocationHolds
+from .block_claiming import URGENT_GAP_S, BlockClaimer
 from .unreachable_owners import UnreachableOwners
 
 MAX_RANK = 16  # nodes of a higher rank share the last time slot
@@ -42,13 +43,13 @@ class Orphans(Component):
         state: State,
         placement: Placement,
         unreachable: UnreachableOwners,
-        inquirer: Inquirer,
-        holds: Holds,
+        claimer: BlockClaimer,
+        holds: AllocationHolds,
     ) -> None:
         super().__init__(state)
         self._placement = placement
         self._unreachable = unreachable
-        self._inquirer = inquirer
+        self._claimer = claimer
         self._holds = holds
         self._turns: Timers[int] = Timers()  # scheduled adoptions
         self._awaited: Timers[int] = Timers()  # blocks that clients wait for, with timeouts
@@ -67,12 +68,12 @@ class Orphans(Component):
     def on_timed_out(self, block: Block, now: float) -> None:
         """Handle the timeout of a peer's block: free it, quarantine it, or keep it for an owner that may be alive."""
         if block.state is BlockState.CLAIMED:
-            known_until = self._known_until(block.index) if self._context.has(Remedy.GUARDIAN) else 0.0
+            known_until = self._known_until(block.index) if self._context.has(Safeguard.GUARDIAN) else 0.0
             block.orphan_until = max(self._unreachable.leases_end_at(block), known_until)
             had_leases = signals_leases(block.timeout_s, self._context.config.block_timeout_s)
             has_leases = block.orphan_until > now and (had_leases or self._knows_leases(block.index, now))
             active_until = self._unreachable.active_until(block, now)
-            outlasts_claim = active_until > block.promised_until + self._context.claim_lifetime_s / 2 and had_leases
+            outlasts_claim = active_until > block.claim_expires_at + self._context.claim_lifetime_s / 2 and had_leases
             if active_until > now and (outlasts_claim or not has_leases):
                 if outlasts_claim or block.index not in self._awaited:
                     # Adoption could start a dispute with a partitioned owner. Check again soon, since its next
@@ -123,11 +124,11 @@ class Orphans(Component):
     def _may_adopt(self) -> bool:
         context = self._context
         is_active = context.link_up and not context.stopping
-        return is_active and context.has(Remedy.GUARDIAN) and context.config.serves_clients
+        return is_active and context.has(Safeguard.GUARDIAN) and context.config.serves_clients
 
     def _adopt(self, index: int, now: float) -> None:
         gap_s = URGENT_GAP_S if self._has_clients(index, now) else math.inf
-        self._inquirer.begin([self._table.apply(index, BlockEvent.WE_INQUIRE)], now, gap_s)
+        self._claimer.begin([self._table.apply(index, BlockEvent.WE_INQUIRE)], now, gap_s)
 
     def run(self, now: float) -> None:
         """Start the takeovers of ownerless address blocks that are due, and time out waiting clients."""
@@ -163,7 +164,7 @@ class Orphans(Component):
         if index not in self._awaited:
             if block is None or block.state is BlockState.TENTATIVE or len(self._awaited) >= MAX_AWAITED:
                 return False
-            without_owner_from = block.promised_until if block.state is BlockState.CLAIMED else now
+            without_owner_from = block.claim_expires_at if block.state is BlockState.CLAIMED else now
             self._awaited.set(index, without_owner_from + SUCCESSION_S)
         if block is not None and block.state is BlockState.ORPHAN:
             if not self._has_replicas_elsewhere(block, now):
@@ -189,7 +190,7 @@ class Orphans(Component):
             block.timeout_s, self._context.claim_lifetime_s
         )  # a relayed claim omits the original lifetime
         margin_s = 2 * TRANSIT_S + DRIFT * claim_lifetime_s + SHORTEST_GRANT_S + FORWARD_TIMEOUT_S
-        return now > block.promised_until - margin_s
+        return now > block.claim_expires_at - margin_s
 
     def settle(self, index: int) -> None:
         """Resume the clients that waited for address block ``index`` to get an owner."""

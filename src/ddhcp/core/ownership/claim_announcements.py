@@ -11,18 +11,15 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from ...swarm import CAN_HEARSAY, HEARD_CLAIM_SIZE, MAX_EXTENSION_TARGET, HeardClaim, Hearsay
-from ..compat.classic import CLASSIC_NEWCOMER_FACTOR
+from ..compat.classic import classic_refresh_s
 from ..effects import SaveBlock
 from ..membership.discovery import PeerDiscovery
 from ..membership.reply_jitter import spread_s
+from ..peer import Peer
 from ..records import StoredBlock
-from ..remedies import Remedy
+from ..safeguards import Safeguard
 from ..state.blocks import DRIFT, MAX_TIMEOUT_S, Block
-from ..state.component import Component, State
-from ..state.context import Context
-from ..state.limits import RateLimiter
-from ..state.peers import Peer
-from .claim_lifetime import (  # fmt: skip
+from ..state.claim_lifetime import (  # fmt: skip
     CLAIM_MARGIN_S,
     LOST_REFRESHES_TOLERATED,
     PROMISE,
@@ -33,7 +30,10 @@ from .claim_lifetime import (  # fmt: skip
     longest_silence_s,
     signals_leases,
 )
-from .registry import Registry
+from ..state.component import Component, State
+from ..state.context import Context
+from ..state.limits import RateLimiter
+from .etcd_claims import Registry
 
 SOON_S = 1.0  # delay before announcing that a block has its first lease
 REPEAT_S = 2.0  # between repeats of an important announcement; also the minimum between requested ones
@@ -62,10 +62,10 @@ class _Extension(NamedTuple):
 
 def send_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> None:
     """Send address block claims to one peer in claim relay messages (HEARSAY), if it supports them."""
-    told = [claim for claim in claims if claim.closed_s > 0]
+    valid = [claim for claim in claims if claim.closed_s > 0]
     if peer.can(CAN_HEARSAY) and not context.stopping:
-        for start in range(0, len(told), CLAIMS_PER_MESSAGE):
-            context.send_extension(peer.address, Hearsay(tuple(told[start : start + CLAIMS_PER_MESSAGE])))
+        for start in range(0, len(valid), CLAIMS_PER_MESSAGE):
+            context.send_extension(peer.address, Hearsay(tuple(valid[start : start + CLAIMS_PER_MESSAGE])))
 
 
 class Announcer(Component):
@@ -127,7 +127,7 @@ class Announcer(Component):
         """Return the margin between lease and block claim expiry, which includes clock drift while sending fails."""
         return CLAIM_MARGIN_S + (0.0 if self._can_send(now) else DRIFT * block.timeout_s)
 
-    def counts_on(self, index: int, lease_s: int, now: float) -> int:
+    def required_announcement(self, index: int, lease_s: int, now: float) -> int:
         """Return the number of the pending address block claim multicast that must precede the ACK of a lease, or 0."""
         if now >= self._waits_until or index not in self._extensions:
             return 0
@@ -218,7 +218,7 @@ class Announcer(Component):
         margin_s = min(CLAIM_MARGIN_S, empty_s / 10)
         period_s = (shortest_s - margin_s) / (LOST_REFRESHES_TOLERATED + 1)
         if self._peers.has_classic(now):
-            period_s = min(period_s, empty_s / CLASSIC_NEWCOMER_FACTOR)
+            period_s = min(period_s, classic_refresh_s(empty_s))
         return period_s * jitter
 
     # --- replies ----------------------------------------------------------------------------------
@@ -226,7 +226,7 @@ class Announcer(Component):
     def unicast_claims(self, blocks: Iterable[Block], peer: Peer, now: float) -> None:
         """Unicast this node's claims of ``blocks`` to a peer, since wireless links often lose multicasts."""
         context = self._context
-        if context.has(Remedy.STICKY_CLAIMS):
+        if context.has(Safeguard.STICKY_CLAIMS):
             promised = ((block.index, math.ceil(block.expires_at - now)) for block in blocks)
             send_claims(context, peer, [HeardClaim(x, s, context.node_id, context.address) for x, s in promised])
 
@@ -304,8 +304,8 @@ class Announcer(Component):
         claims = []
         for block in self._table.ours.values():
             longest = max((lease.expires_at for lease in self._leases.in_block(block.index)), default=now)
-            may_be_prolonged = self._replica_sets.is_shared(block.index)
-            least_s = math.ceil(block.expires_at - now) if may_be_prolonged else 1
+            may_be_renewed = self._replica_sets.is_shared(block.index)
+            least_s = math.ceil(block.expires_at - now) if may_be_renewed else 1
             timeout_s = min(MAX_TIMEOUT_S, max(1, least_s, math.ceil(longest - now + CLAIM_MARGIN_S)))
             promised_until = min(block.expires_at, now + timeout_s) if self._context.link_up else block.expires_at
             self._context.effects.append(SaveBlock(StoredBlock(block.index, promised_until)))

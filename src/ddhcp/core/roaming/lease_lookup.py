@@ -13,16 +13,16 @@ from typing import Final
 from ...dhcp import Message
 from ...swarm import CAN_LOOKUP, Found, Locate, LookupMessage, Redirect, WantedClient
 from ..bindings.granting import OFFER_LIFETIME_S
-from ..membership.placement import Placement
-from ..ownership.authority import Authority
+from ..membership.ring_placement import Placement
+from ..ownership.grant_authority import Authority
 from ..ownership.relayed_claims import RelayedClaims
+from ..peer import Peer
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated
 from ..state.lease import DECLINED, HELD, MAX_UINT32, SELF, Lease
 from ..state.limits import RateLimiter
-from ..state.peers import Peer
+from .address_borrowing import AddressBorrowing
 from .client_directory import ClientDirectory
-from .lending import Lending
 from .pending_requests import PendingRequests
 
 DELAYS_S = (0.08, 0.08, 0.08)  # timeout of each attempt; afterwards the client is offered a new address
@@ -42,7 +42,7 @@ class _Query:
     request: Message
     link: str
     identity: bytes
-    zone: int
+    scope: int
     asked: tuple[bytes, ...] = ()
     address: int | None = None
     was_redirected: bool = False
@@ -61,14 +61,14 @@ class Lookup(Component):
         authority: Authority,
         relayed: RelayedClaims,
         directory: ClientDirectory,
-        lending: Lending,
+        borrowing: AddressBorrowing,
     ) -> None:
         super().__init__(state)
         self._placement = placement
         self._authority = authority
         self._relayed = relayed
         self._directory = directory
-        self._lending = lending
+        self._borrowing = borrowing
         self.pending: PendingRequests[tuple[int, bytes], _Query] = PendingRequests(
             DELAYS_S, MAX_LOOKUPS, ask=self._send, give_up=self._on_timeout
         )
@@ -76,23 +76,23 @@ class Lookup(Component):
 
     # --- requests ---------------------------------------------------------------------------------
 
-    def known_addresses(self, request: Message, identity: bytes, zone: int, now: float) -> list[int]:
-        """Return a client's previous and requested addresses in its zone (group of address ranges)."""
-        lease, wanted = self._leases.in_zone(zone, identity, request.chaddr), request.requested_address
+    def known_addresses(self, request: Message, identity: bytes, scope: int, now: float) -> list[int]:
+        """Return a client's previous and requested addresses in its scope."""
+        lease, wanted = self._leases.in_scope(scope, identity, request.chaddr), request.requested_address
         found = [lease.address] if lease is not None and lease.state is not DECLINED else []
-        return [*found, wanted] if wanted is not None and self._leases.plan.zone_at(wanted) == zone else found
+        return [*found, wanted] if wanted is not None and self._leases.plan.scope_at(wanted) == scope else found
 
-    def ask(self, request: Message, link: str, identity: bytes, zone: int, now: float) -> bool:
+    def ask(self, request: Message, link: str, identity: bytes, scope: int, now: float) -> bool:
         """Start looking for a client's lease at other nodes. Returns False if there is no peer to ask."""
         if (request.xid, request.chaddr) in self.pending:
             return True
-        query = _Query(request, link, identity, zone)
-        known = self.known_addresses(request, identity, zone, now)
+        query = _Query(request, link, identity, scope)
+        known = self.known_addresses(request, identity, scope, now)
         return any(self._ask_owner(query, address, now) for address in known) or self._ask_registrars(query, now)
 
     def ask_for(self, request: Message, link: str, identity: bytes, address: int, now: float) -> bool:
         """Ask the owner of ``address`` whether a client may have it. Returns False if there is no peer to ask."""
-        query = _Query(request, link, identity, self._leases.plan.zone_at(address) or 0)
+        query = _Query(request, link, identity, self._leases.plan.scope_at(address) or 0)
         return (request.xid, request.chaddr) in self.pending or self._ask_owner(query, address, now)
 
     def _ask_owner(self, query: _Query, address: int, now: float) -> bool:
@@ -120,13 +120,13 @@ class Lookup(Component):
         directory = self._directory.of(chaddr, now)
         server = None
         if own_address in directory:
-            address = self._directory.address_of(query.zone, chaddr)
+            address = self._directory.address_of(query.scope, chaddr)
             if address is not None and self._ask_owner(query, address, now):
                 return True
-            server = self._peers.get(self._directory.served_by(query.zone, chaddr, own_address))
+            server = self._peers.get(self._directory.served_by(query.scope, chaddr, own_address))
         query.was_redirected = server is not None
         peers = [server] if server is not None else self._directory.to_ask(directory, now)
-        earlier = self._peers.without_keepers(now)
+        earlier = self._peers.older.of_version_0_1(now)
         if earlier and self._asked_all.allows(b"", now):
             self._context.multicast_extension(self._locate(query), for_ddhcp=False)
             peers += (peer for peer in earlier if peer not in peers)
@@ -136,7 +136,7 @@ class Lookup(Component):
         return bool(query.asked)
 
     def _locate(self, query: _Query) -> Locate:
-        return self._lending.locate(query.request, query.identity, query.zone)
+        return self._borrowing.locate(query.request, query.identity, query.scope)
 
     def _send(self, query: _Query, attempt: int, now: float) -> None:
         request, address, is_first = query.request, query.address, attempt == 1
@@ -177,11 +177,11 @@ class Lookup(Component):
             return
         query = self.pending.get((message.xid, message.chaddr))
         if query is None:
-            self._lending.on_found(message, peer, now)
+            self._borrowing.on_found(message, peer, now)
         elif peer.address not in query.asked or query.address not in (None, message.address):
             self._context.count("swarm.drop.unasked-answer")
         elif message.holds_it:
-            if self._leases.plan.zone_at(message.address) == query.zone:
+            if self._leases.plan.scope_at(message.address) == query.scope:
                 self._resolve(query, message.address, is_held=message.remaining_s > 0)
             # An address in another subnet does not rule out one in this subnet.
         elif query.address is None:
@@ -245,7 +245,7 @@ class Lookup(Component):
 
     def on_locate(self, message: Locate, peer: Peer, now: float, *, is_multicast: bool) -> None:
         """Handle a peer's query (LOCATE): report each client's lease, lend it an address, or redirect the sender."""
-        zone = self._leases.plan.zone_at(message.near) or 0 if message.near else 0
+        scope = self._leases.plan.scope_at(message.near) or 0 if message.near else 0
         for client in message.clients:
             held = [lease for lease in self._leases.all_of(client.identity, client.chaddr) if lease.state in HELD]
             here = [lease for lease in held if self._is_serving(lease.address, now)]
@@ -254,8 +254,8 @@ class Lookup(Component):
             if here or is_multicast:
                 continue
             if message.wants_any:
-                self._send_found(peer, client, self._lending.lend(client, zone, now), OFFER_LIFETIME_S)
-            elif not self._redirect(client, zone, peer):
+                self._send_found(peer, client, self._borrowing.lend(client, scope, now), OFFER_LIFETIME_S)
+            elif not self._redirect(client, scope, peer):
                 self._send_found(peer, client, None, 0.0)
 
     def _is_serving(self, address: int, now: float) -> bool:
@@ -268,12 +268,12 @@ class Lookup(Component):
             found = Found(True, address, client.xid, client.chaddr, max(0, min(MAX_UINT32, math.ceil(left_s))))
         self._context.send_extension(peer.address, found)
 
-    def _redirect(self, client: WantedClient, zone: int, peer: Peer) -> bool:
+    def _redirect(self, client: WantedClient, scope: int, peer: Peer) -> bool:
         """Redirect a peer to the node that the directory lists for a client. Returns whether there is one."""
-        address = self._directory.address_of(zone, client.chaddr)
+        address = self._directory.address_of(scope, client.chaddr)
         if address is not None:
             return self._relayed.redirect(address, client.xid, client.chaddr, peer)
-        server = self._directory.served_by(zone, client.chaddr, peer.address)
+        server = self._directory.served_by(scope, client.chaddr, peer.address)
         if server == peer.address:
             return False
         self._context.send_extension(peer.address, Redirect(0, client.xid, client.chaddr, server))

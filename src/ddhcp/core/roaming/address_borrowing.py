@@ -11,12 +11,13 @@ from typing import Final
 from ...dhcp import Message
 from ...swarm import CAN_KEEP, Found, Locate, WantedClient
 from ..bindings.granting import Granting
-from ..ownership.authority import Authority
+from ..ownership.grant_authority import Authority
+from ..peer import Peer
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated
 from ..state.lease import OFFERED
 from ..state.leases import SHORTEST_GRANT_S
-from ..state.peers import Peer, Peers
+from ..state.peers import Peers
 from .pending_requests import PendingRequests
 
 DELAYS_S = (0.08, 0.08, 0.08)  # timeout of each attempt; afterwards the client stays queued
@@ -32,11 +33,11 @@ class _Loan:
     request: Message
     link: str
     identity: bytes
-    zone: int
+    scope: int
     lenders: list[bytes]
 
 
-class Lending(Component):
+class AddressBorrowing(Component):
     """Borrows and lends free addresses between nodes. A borrowed one is reported as ``ClientLocated``."""
 
     def __init__(self, state: State, authority: Authority, granting: Granting) -> None:
@@ -48,7 +49,7 @@ class Lending(Component):
         )
         self._has_none_until: dict[bytes, float] = {}  # nodes that had no free address
 
-    def borrow(self, request: Message, link: str, identity: bytes, zone: int, now: float) -> None:
+    def borrow(self, request: Message, link: str, identity: bytes, scope: int, now: float) -> None:
         """Ask peers for a free address for the client of a DISCOVER."""
         key = (request.xid, request.chaddr)
         if key in self.pending or self.pending.is_full or not self._context.has_carrier or not self._context.can_commit:
@@ -59,22 +60,22 @@ class Lending(Component):
         ]
         lenders = self._context.rng.sample(owners, min(LENDERS, len(owners)))
         if lenders:
-            self.pending.put(key, _Loan(request, link, identity, zone, lenders), now)
+            self.pending.put(key, _Loan(request, link, identity, scope, lenders), now)
 
     def _may_lend(self, address: bytes, now: float) -> bool:
         peer = self._peers.get(address)
         is_alive = peer is not None and peer.can(CAN_KEEP) and not (peer.is_unreachable or Peers.is_missing(peer, now))
         return is_alive and address not in self._has_none_until
 
-    def locate(self, request: Message, identity: bytes, zone: int, *, wants_any: bool = False) -> Locate:
+    def locate(self, request: Message, identity: bytes, scope: int, *, wants_any: bool = False) -> Locate:
         """Build a peer query (LOCATE) for a client's existing address or, with ``wants_any``, for a free one."""
-        near = self._leases.plan.address_in(zone) if zone or self._peers.other_homes else 0
+        near = self._leases.plan.address_in(scope) if scope or self._peers.other_homes else 0
         return Locate((WantedClient(request.xid, request.chaddr, identity),), wants_any, near)
 
     def _send(self, loan: _Loan, attempt: int, now: float) -> None:
         """Ask one peer to lend an address, and all candidates on a retry, so that usually only one sets one aside."""
         for lender in loan.lenders if attempt > 1 else loan.lenders[:1]:
-            self._context.send_extension(lender, self.locate(loan.request, loan.identity, loan.zone, wants_any=True))
+            self._context.send_extension(lender, self.locate(loan.request, loan.identity, loan.scope, wants_any=True))
 
     def on_found(self, message: Found, peer: Peer, now: float) -> None:
         """Handle a peer's reply to a request to borrow an address: report the address, or try the next peer."""
@@ -82,7 +83,7 @@ class Lending(Component):
         loan = self.pending.get(key)
         if loan is None or peer.address not in loan.lenders:
             self._context.count("swarm.drop.unasked-answer")
-        elif message.holds_it and self._leases.plan.zone_at(message.address) == loan.zone:
+        elif message.holds_it and self._leases.plan.scope_at(message.address) == loan.scope:
             self.pending.take(key)
             located = ClientLocated(loan.request, loan.link, loan.identity, message.address, is_held=False)
             self._context.internal_events.append(located)
@@ -94,15 +95,15 @@ class Lending(Component):
             else:
                 self.pending.take(key)
 
-    def lend(self, client: WantedClient, zone: int, now: float) -> int | None:
+    def lend(self, client: WantedClient, scope: int, now: float) -> int | None:
         """Set aside and return a free address for a peer's client. A repeated request gets the same address."""
-        lease = self._leases.in_zone(zone, client.identity, client.chaddr)
+        lease = self._leases.in_scope(scope, client.identity, client.chaddr)
         if lease is not None and lease.state is OFFERED:
             address: int | None = lease.address
-        elif self._granting.is_crowded(client.chaddr, zone):
+        elif self._granting.has_max_identities(client.chaddr, scope):
             address = None
         else:
-            address = self._leases.pick_free(client.identity, zone)
+            address = self._leases.pick_free(client.identity, scope)
         if (
             address is None
             or self._leases.is_tainted(address)

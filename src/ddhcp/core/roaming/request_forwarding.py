@@ -7,26 +7,22 @@ from typing import Final
 
 from ...dhcp import Message
 from ...swarm import (
-    CAN_SUBNETS,
     LEASEACK,
     LEASENAK,
     RELEASE,
     RENEWLEASE,
-    AddressOrder,
     LeaseMessage,
     Redirect,
-    read_address,
-    write_address,
 )
-from ..compat.classic import classic_lease_s, guess_byte_order
+from ..compat.classic import approved_lease_s, encode_address, learn_byte_order
 from ..compat.older_versions import STORES_REPLICAS
-from ..membership.learning import Learning
-from ..membership.placement import REPLICAS_ASKED, Placement
-from ..ownership.authority import Authority
-from ..remedies import Remedy
+from ..membership.ring_placement import REPLICAS_ASKED, Placement
+from ..membership.startup_learning import Learning
+from ..ownership.grant_authority import Authority
+from ..peer import Peer
+from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.internal_events import RenewalAnswered
-from ..state.peers import Peer
 from .pending_requests import PendingRequests
 
 # Timeout of each attempt. After the last, the client's own retransmission starts over.
@@ -88,7 +84,7 @@ class Forwarding(Component):
 
     def ask_replicas(self, request: Message, link: str, address: int, lease_s: int, now: float) -> bool:
         """Forward a REQUEST to the likely replicas of an address block with no known owner. False if there are none."""
-        if not self._context.is_replicated or not self._context.has(Remedy.GUARDIAN) or self._learning.is_running:
+        if not self._context.is_replicated or not self._context.has(Safeguard.GUARDIAN) or self._learning.is_running:
             return False
         if not any(peer.can(STORES_REPLICAS) and not peer.has_left for peer in self._peers):
             return False
@@ -103,14 +99,7 @@ class Forwarding(Component):
         self, command: int, to: bytes, request: Message, address: int, lease_s: int, attempt: int = 1
     ) -> None:
         """Send a classic (ddhcpd) lease message, with the address in the byte order of the receiver."""
-        peer = self._peers.get(to)
-        order = peer.order if peer is not None else None
-        pool = self._context.pool
-        if (peer is not None and peer.can(CAN_SUBNETS)) or not pool.is_home(pool.index_of(address)):
-            order = AddressOrder.LITTLE
-        elif order is None:
-            order = guess_byte_order(address, pool, attempt)
-        field = write_address(address, order)
+        field = encode_address(address, self._peers.get(to), self._context.pool, attempt)
         data = self._context.codec.lease_message(command, field, request.xid, lease_s, request.chaddr)
         self._context.unicast(data, to, NAMES[command])
 
@@ -152,13 +141,8 @@ class Forwarding(Component):
         if forward is None or not (forward.owner == peer.address or is_replica):
             self._context.count("swarm.drop.unasked-answer")
             return
-        pool = self._context.pool
-        reading = read_address(message.address_field, pool.prefix, pool.prefix_len, None)
-        if reading is not None and reading[2]:
-            peer.order = reading[1]  # the echoed field shows which byte order the peer understood
-        lease_s = forward.lease_s
-        if not peer.is_ddhcp:
-            lease_s = classic_lease_s(lease_s, self._context.lease_time_s)
+        learn_byte_order(message.address_field, peer, self._context.pool)
+        lease_s = approved_lease_s(peer, forward.lease_s, self._context.lease_time_s)
         if message.lease_time_s:
             lease_s = min(lease_s, message.lease_time_s)
         self._answered(forward, lease_s if message.command == LEASEACK else 0)

@@ -6,20 +6,20 @@ learns of a record that this node could forget in a crash.
 
 from __future__ import annotations
 
-import logging
 import math
 from collections.abc import Collection
 from typing import Final
 
 from ...swarm.sync import IS_GONE, BlockSection, Sync
+from ..membership.failure_detection import FailureDetector
+from ..peer import Peer
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.internal_events import PeerChanged, RecordsStored
-from ..state.peers import Peer
 from ..state.timers import Timers
 from .channel import WINDOW, Channel, Update
 from .data_loss import DataLoss
-from .encoding import Encoder
+from .sync_encoding import Encoder
 
 # After these the peer is unreachable. The annotation matters: mypyc miscompiles a final fixed-length tuple of floats.
 RETRY_DELAYS_S: Final[tuple[float, ...]] = (0.25, 0.25, 0.5, 0.5, 1.0, 1.0, 1.0, 1.0, 1.0, 1.0)
@@ -34,10 +34,11 @@ _MAX_NUMBER: Final = 1 << 62
 
 
 class Channels(Component):
-    """The replication streams to all failover partners and replicas. Maintains ``Peer.is_unreachable``."""
+    """The replication streams to all failover partners and replicas."""
 
-    def __init__(self, state: State, encoder: Encoder, data_loss: DataLoss) -> None:
+    def __init__(self, state: State, detector: FailureDetector, encoder: Encoder, data_loss: DataLoss) -> None:
         super().__init__(state)
+        self._detector = detector
         self._encoder = encoder
         self._data_loss = data_loss
         self._channels: dict[bytes, Channel] = {}
@@ -61,7 +62,7 @@ class Channels(Component):
         if len(self._channels) >= MAX_CHANNELS:
             for channel in [each for each in self._channels.values() if not self.is_watched(each.peer)]:
                 self._next_base = max(self._next_base, channel.base + WINDOW)
-                channel.peer.is_pinned = channel.peer.is_unreachable = False
+                self._peers.unpin(channel.peer)
                 del self._channels[channel.peer.address]
                 self._due.cancel(channel.peer.address)
         return len(self._channels) < MAX_CHANNELS
@@ -84,6 +85,17 @@ class Channels(Component):
         if now + within_s < channel.renewals_at:
             channel.renewals_at = now + within_s
             self._schedule(channel, channel.renewals_at)
+
+    def send_sets(self, now: float) -> None:
+        """Send changed replica sets to their members, and request the pending comparisons of lease records."""
+        sets = self._replica_sets
+        for index in sets.to_send | sets.to_compare:
+            replicas = sets.get(index)
+            for peer in replicas.peers if replicas is not None else []:
+                update = self.update(peer, index, now)
+                update.asks = update.asks or index in sets.to_compare
+        sets.to_send.clear()
+        sets.to_compare.clear()
 
     def flush(self, now: float) -> None:
         """Send all queued lease renewals to the replicas at once."""
@@ -120,7 +132,7 @@ class Channels(Component):
         for channel in self._channels.values():
             if self._replica_sets.shared_with(channel.peer.address) and not channel.peer.has_left:
                 self._requeue(channel, now)
-                channel.peer.is_unreachable = False
+                self._detector.assume_reachable(channel.peer)
 
     def _is_current(self, channel: Channel, incarnation: bytes, now: float) -> bool:
         """Track a peer's restart. Returns False for a late message from before the restart."""
@@ -137,14 +149,8 @@ class Channels(Component):
         return True
 
     def _set_unreachable(self, channel: Channel, now: float) -> None:
-        peer = channel.peer
         self._requeue(channel, now)
-        if not peer.is_unreachable:
-            peer.is_unreachable = True
-            if not peer.has_left:
-                self._context.count("swarm.replicas_lost")
-                self._context.log(logging.WARNING, "peer-unreachable", **peer.log_fields())
-            self._context.internal_events.append(PeerChanged(peer))
+        self._detector.on_unacknowledged(channel.peer)
 
     def _requeue(self, channel: Channel, now: float) -> None:
         """Abandon unacknowledged replication segments, whose durations become stale, and queue their content again."""
@@ -190,10 +196,7 @@ class Channels(Component):
         if sections:
             channel.note_acknowledged(now)
             self._context.internal_events.append(RecordsStored(peer.address, sections))
-        if peer.is_unreachable:
-            peer.is_unreachable = False
-            self._context.log(logging.INFO, "peer-reachable", **peer.log_fields())
-            self._context.internal_events.append(PeerChanged(peer))
+        self._detector.on_acknowledged(peer)
 
     # --- sending ----------------------------------------------------------------------------------
 

@@ -7,13 +7,13 @@ import math
 from typing import Final
 
 from ..effects import ForgetBlock
-from ..ownership.announcer import Announcer
-from ..ownership.inquirer import URGENT_GAP_S, Inquirer
+from ..ownership.block_claiming import BlockClaimer
+from ..ownership.claim_announcements import Announcer
+from ..ownership.etcd_claims import RETRY_S, Registry
 from ..ownership.own_blocks import OwnBlocks
-from ..ownership.registry import RETRY_S, Registry
-from ..remedies import Remedy
-from ..replication.channels import Channels
-from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockEvent, BlockState
+from ..replication.lease_sync import Channels
+from ..safeguards import Safeguard
+from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockState
 from ..state.component import Component, State
 from ..state.lease import SELF, is_taken
 from ..state.replica_sets import ReplicaSet
@@ -22,16 +22,16 @@ RESCAN_S: Final = 15.0
 QUIET_S: Final = 5.0  # since an unreachable member's last announcement; bounds the contest over a one-way link
 
 
-class Announcement(Component):
+class ClaimTakeover(Component):
     """Takes an address block's claim over when this node is the first reachable replica, and drops abandoned blocks."""
 
     def __init__(
-        self, state: State, announcer: Announcer, inquirer: Inquirer, own_blocks: OwnBlocks, registry: Registry,
+        self, state: State, announcer: Announcer, claimer: BlockClaimer, own_blocks: OwnBlocks, registry: Registry,
         channels: Channels,
     ) -> None:  # fmt: skip
         super().__init__(state)
         self._announcer = announcer
-        self._inquirer = inquirer
+        self._claimer = claimer
         self._own_blocks = own_blocks
         self._registry = registry
         self._channels = channels
@@ -62,7 +62,7 @@ class Announcement(Component):
         """Announce the claim on an address block if that is this node's duty. Returns when to look again."""
         context, index = self._context, replicas.index
         block = self._table.get(index)
-        is_able = context.link_up and context.can_commit and not context.stopping and context.has(Remedy.GUARDIAN)
+        is_able = context.link_up and context.can_commit and not context.stopping and context.has(Safeguard.GUARDIAN)
         if not is_able or replicas.syncing_since is not None or index in self._table.ours:
             return math.inf
         is_leader = self._replica_sets.is_leader(replicas)
@@ -75,9 +75,9 @@ class Announcement(Component):
             for peer in replicas.current_peers() if replicas.epoch else []:
                 self._channels.update(peer, index, now).asks = True
         elif not replicas.epoch:
-            self._inquirer.want_if_available(index, now)
+            self._claimer.want_if_available(index, now)
         elif block is None or (block.state is BlockState.ORPHAN and block.owner_address in replicas.members):
-            self._inquirer.begin([self._table.apply(index, BlockEvent.WE_INQUIRE)], now, URGENT_GAP_S)
+            self._claimer.reclaim(index, now)
         return now + (RESCAN_S if replicas.epoch else max(RESCAN_S, context.config.heartbeat_s))
 
     def _take_over(self, block: Block, now: float) -> float:
@@ -86,8 +86,8 @@ class Announcement(Component):
         is_contested = former is not None and not former.has_left and not block.is_relayed
         if is_contested and now < quiet_at:
             return quiet_at
-        if not self._registry.stands(block.index, now):
-            self._registry.take_from(block.index, block.owner_address, now)
+        if not self._registry.is_registered(block.index, now):
+            self._registry.request_transfer(block.index, block.owner_address, now)
             return now + RETRY_S / 4
         self._log(block, now, has_failed=former is not None and former.is_unreachable and not former.has_left)
         self._own_blocks.take_over(block.index, now)

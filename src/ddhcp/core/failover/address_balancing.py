@@ -5,19 +5,19 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from ..membership.placement import Placement
-from ..ownership.inquirer import Inquirer
-from ..replication.publisher import REASSIGN, Publisher
+from ..bindings.record_publisher import Publisher
+from ..membership.ring_placement import Placement
+from ..ownership.block_claiming import BlockClaimer
+from ..peer import Peer
 from ..state.blocks import BlockState
 from ..state.component import Component, State
 from ..state.lease import SELF
-from ..state.peers import Peer
 from ..state.replica_sets import ReplicaSet
-from .takeover import Takeover
+from .address_takeover import AddressTakeover
 
 INTERVAL_S: Final = 0.5
 RETRY_S: Final = 5.0  # while blocks are claimed for a partner
-ZONES_AT_ONCE: Final = 128
+SCOPES_AT_ONCE: Final = 128
 SAMPLED_BLOCKS: Final = 64  # of a subnet, to estimate the unclaimed shares without a scan
 FAIR: Final = 0.7  # a partner with less than this part of this node's free addresses gets more,
 PLENTY: Final = 2048  # unless it has this many
@@ -30,22 +30,24 @@ class AddressBalancer(Component):
     """
 
     def __init__(
-        self, state: State, placement: Placement, inquirer: Inquirer, publisher: Publisher, takeover: Takeover
+        self, state: State, placement: Placement, claimer: BlockClaimer, publisher: Publisher, takeover: AddressTakeover
     ) -> None:
         super().__init__(state)
         self._placement = placement
-        self._inquirer = inquirer
+        self._claimer = claimer
         self._publisher = publisher
         self._takeover = takeover
         self._not_before = -math.inf
         self._retry: dict[int, None] = {}
         self._retry_at = math.inf
-        self._balanced: dict[tuple[int, bytes], int] = {}  # by zone and partner, the free addresses of all at that time
+        self._balanced: dict[
+            tuple[int, bytes], int
+        ] = {}  # by scope and partner, the free addresses of all at that time
 
     def reset(self) -> None:
         """Schedule a rebalancing of all free addresses, as the failover partners or the subnets have changed."""
         self._balanced.clear()
-        self._leases.changed_zones.update(dict.fromkeys(range(self._leases.plan.zone_count)))
+        self._leases.changed_scopes.update(dict.fromkeys(range(self._leases.plan.scope_count)))
 
     def return_unneeded(self, replicas: ReplicaSet, now: float) -> None:
         """Pass on the free addresses that another replica set member can use and this node cannot."""
@@ -61,84 +63,85 @@ class AddressBalancer(Component):
             for address in leases.unbound_at(index, SELF):
                 here, there = self._context.serves(address), peer.serves(address)
                 if there > here or (collects and there == here):
-                    self._publisher.publish(address, REASSIGN, now, peer.address)
+                    self._publisher.transfer(address, peer.address, now)
 
     def _can_allocate(self, replicas: ReplicaSet, peer: Peer, now: float) -> bool:
         return self._takeover.allocates_from(replicas, peer.address) <= now
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to balance free addresses between failover partners, infinity if never."""
-        is_due = self._peers.partners and self._leases.changed_zones
+        is_due = self._peers.partners and self._leases.changed_scopes
         return max(self._not_before, self._context.started_at) if is_due else self._retry_at
 
     def run(self, now: float) -> None:
         """Rebalance free addresses between failover partners in the address ranges where they have changed."""
         if now < self.deadline():
             return
-        changed = self._leases.changed_zones
+        changed = self._leases.changed_scopes
         if now >= self._retry_at:
             changed |= self._retry
             self._retry, self._retry_at = {}, math.inf
         self._not_before = now + INTERVAL_S
         partners = [peer for peer in self._peers.partners.values() if not peer.is_unreachable]
-        for zone in list(changed)[:ZONES_AT_ONCE]:
-            del changed[zone]
-            if partners and zone < self._leases.plan.zone_count:
-                self._balance(zone, partners, now)
+        for scope in list(changed)[:SCOPES_AT_ONCE]:
+            del changed[scope]
+            if partners and scope < self._leases.plan.scope_count:
+                self._balance(scope, partners, now)
 
-    def _balance(self, zone: int, partners: list[Peer], now: float) -> None:
+    def _balance(self, scope: int, partners: list[Peer], now: float) -> None:
         leases = self._leases
-        shares, claimable = self._unclaimed(zone, now)
-        total = leases.free_in_zone(zone) + sum(leases.free_at(zone, peer.address) for peer in partners)
-        for peer in partners:
-            # Partners that store different blocks can each think the other poorer, and would never stop passing.
-            if self._balanced.pop((zone, peer.address), None) == total:
-                self._balanced[zone, peer.address] = total
-                continue
-            ours = leases.free_in_zone(zone) + shares.get(self._context.address, 0)
-            theirs = leases.free_at(zone, peer.address) + shares.get(peer.address, 0)
+        total = leases.free_in_scope(scope) + sum(leases.free_at(scope, peer.address) for peer in partners)
+        # Partners that store different blocks can each think the other poorer, and would never stop passing.
+        unbalanced = [peer for peer in partners if self._balanced.get((scope, peer.address)) != total]
+        if not unbalanced:
+            return
+        shares, claimable = self._unclaimed(scope, now)
+        for peer in unbalanced:
+            self._balanced.pop((scope, peer.address), None)
+            ours = leases.free_in_scope(scope) + shares.get(self._context.address, 0)
+            theirs = leases.free_at(scope, peer.address) + shares.get(peer.address, 0)
             count = min((ours - theirs) // 2, PLENTY - theirs)
-            if count <= 0 or theirs >= FAIR * ours or not peer.serves(leases.plan.address_in(zone)):
+            if count <= 0 or theirs >= FAIR * ours or not peer.serves(leases.plan.address_in(scope)):
                 continue
-            lacking = count - leases.free_in_zone(zone)
-            passed = self._pass(zone, peer, count, now)
-            if lacking > 0 and not any(zone in leases.plan.zones_in(index) for index in self._table.claiming):
+            lacking = count - leases.free_in_scope(scope)
+            passed = self._pass(scope, peer, count, now)
+            if lacking > 0 and not any(scope in leases.plan.scopes_in(index) for index in self._table.claiming):
                 for index in claimable[: math.ceil(lacking / self._context.pool.block_size)]:
-                    self._inquirer.want_if_available(index, now)
+                    self._claimer.want_if_available(index, now)
             if passed == count or (passed and self._is_ready(peer, now)):
-                self._balanced[zone, peer.address] = total
+                self._balanced[scope, peer.address] = total
             if passed < count:
-                self._retry[zone], self._retry_at = None, min(self._retry_at, now + RETRY_S)
+                self._retry[scope], self._retry_at = None, min(self._retry_at, now + RETRY_S)
 
     def _is_ready(self, peer: Peer, now: float) -> bool:
         return all(self._can_allocate(x, peer, now) for x in self._replica_sets.shared_with(peer.address))
 
-    def _pass(self, zone: int, peer: Peer, count: int, now: float) -> int:
+    def _pass(self, scope: int, peer: Peer, count: int, now: float) -> int:
         """Pass up to ``count`` addresses to a failover partner, those that would be used last. Returns how many."""
         passed = 0
-        for index in reversed(self._leases.blocks_with_free(zone)):
+        for index in reversed(self._leases.blocks_with_free(scope)):
             replicas = self._replica_sets.get(index)
             if replicas is None or not self._can_allocate(replicas, peer, now):
                 continue
-            for address in list(self._leases.free_in_block(index, zone))[::-1]:
-                self._publisher.publish(address, REASSIGN, now, peer.address)
+            for address in list(self._leases.free_in_block(index, scope))[::-1]:
+                self._publisher.transfer(address, peer.address, now)
                 passed += 1
                 if passed == count:
                     return passed
         return passed
 
-    def _unclaimed(self, zone: int, now: float) -> tuple[dict[bytes, int], list[int]]:
-        """Estimate the addresses in each node's unclaimed blocks of a range group; also return some of this node's."""
+    def _unclaimed(self, scope: int, now: float) -> tuple[dict[bytes, int], list[int]]:
+        """Estimate the addresses in each node's unclaimed blocks of a scope; also return some of this node's."""
         plan = self._leases.plan
-        extents = plan.blocks_of(zone)
+        extents = plan.blocks_of(scope)
         weight = 1 + sum(map(len, extents)) // SAMPLED_BLOCKS
         offset = self._context.rng.randrange(weight)
         sample = [index for blocks in extents for index in blocks[offset::weight]]
         shares: dict[bytes, int] = {}
         claimable = []
         for index in sample:
-            if self._table.state(index) is BlockState.FREE and plan.is_useful(index, zone):
-                node = self._placement.keepers(index, 1, lambda address: True, now)[0]
+            if self._table.state(index) is BlockState.FREE and plan.is_useful(index, scope):
+                node = self._placement.arbiters(index, 1, lambda address: True, now)[0]
                 shares[node] = shares.get(node, 0) + weight * len(plan.dynamic_addresses(index))
                 if node == self._context.address:
                     claimable.append(index)

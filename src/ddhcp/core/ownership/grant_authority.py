@@ -6,17 +6,17 @@ import logging
 import math
 from typing import Final
 
-from ..membership.learning import Learning
+from ..membership.startup_learning import Learning
 from ..policy import LONGEST_GRANT_S, Policy
-from ..remedies import Remedy
+from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, BlockState
+from ..state.claim_lifetime import CLAIM_MARGIN_S
 from ..state.component import Component, State
 from ..state.lease import SELF, is_taken
 from ..state.replica_sets import ReplicaSet
-from .announcer import Announcer
-from .claim_lifetime import CLAIM_MARGIN_S
-from .holds import Holds
-from .registry import Registry
+from .allocation_holds import AllocationHolds
+from .claim_announcements import Announcer
+from .etcd_claims import Registry
 
 # A claim has 16 bits of seconds. Nodes of this version keep off after it ends, so this much covers any lease.
 COVERS_ANY_LEASE_S: Final = LONGEST_GRANT_S // 2
@@ -27,7 +27,7 @@ class Authority(Component):
     """Decides who may grant an address: any replica renews a lease, but only one node assigns a free address."""
 
     def __init__(
-        self, state: State, learning: Learning, announcer: Announcer, holds: Holds, registry: Registry
+        self, state: State, learning: Learning, announcer: Announcer, holds: AllocationHolds, registry: Registry
     ) -> None:
         super().__init__(state)
         self._learning = learning
@@ -38,7 +38,7 @@ class Authority(Component):
         self._reserved_at: dict[int, float] = {}  # addresses that were reserved since the start
         self._thawed_at, self._frozen_s = -math.inf, 0.0
 
-    def clock_stood_still(self, seconds: float, now: float) -> None:
+    def on_clock_stop(self, seconds: float, now: float) -> None:
         """Shorten the address block claims that replicas announced by the time for which this machine was frozen."""
         self._thawed_at, self._frozen_s = now, seconds
 
@@ -49,7 +49,7 @@ class Authority(Component):
             return False
         block = self._table.get(index)
         if block is not None and block.state is BlockState.OURS:
-            return block.expires_at > now or not self._context.has(Remedy.FENCING)
+            return block.expires_at > now or not self._context.has(Safeguard.FENCING)
         if block is not None and block.state is BlockState.CLAIMED:
             has_expired = block.announced_at < self._thawed_at and block.expires_at - self._frozen_s <= now
             return block.owner_address in replicas.members and not has_expired
@@ -144,7 +144,7 @@ class Authority(Component):
 
         They avoid a block only while it is claimed.
         """
-        return self._peers.has_classic(now) or self._peers.has_older(now)
+        return self._peers.has_classic(now) or self._peers.older.are_present(now)
 
     def _is_capped(self, index: int, now: float) -> bool:
         """Return whether leases in an address block must end before its claim does."""
@@ -191,6 +191,6 @@ class Authority(Component):
             return lease_s
         return int(max(0, min(lease_s, block.certain_until - now, self._registry.registered_s(now))))
 
-    def counts_on(self, index: int, lease_s: int, now: float) -> int:
+    def required_announcement(self, index: int, lease_s: int, now: float) -> int:
         """Return the number of the block claim multicast that must precede the ACK of a lease, 0 if there is none."""
-        return self._announcer.counts_on(index, min(lease_s, LONGEST_GRANT_S), now)
+        return self._announcer.required_announcement(index, min(lease_s, LONGEST_GRANT_S), now)

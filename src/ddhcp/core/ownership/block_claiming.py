@@ -8,15 +8,15 @@ from collections.abc import Iterable
 from typing import Final
 
 from ...swarm import MAX_INQUIRIES_PER_PACKET
-from ..membership.learning import LISTENED_S, Learning
-from ..remedies import Remedy
+from ..membership.startup_learning import LISTENED_S, Learning
+from ..peer import Peer
+from ..safeguards import Safeguard
 from ..state.blocks import Block, BlockEvent, BlockState
 from ..state.component import Component, State
-from ..state.peers import Peer
 from ..state.timers import Timers
 from .block_selection import BlockSelector
-from .keepers import ASK_AGAIN_S, CONSENT_WITHIN_S, Keepers
-from .registry import Registry
+from .claim_arbitration import ASK_AGAIN_S, CONSENT_WITHIN_S, ClaimArbitration
+from .etcd_claims import Registry
 from .spare_addresses import MAX_CLAIMING, SpareAddresses
 
 INQUIRIES: Final = 3  # any other node that owns or wants the block has three chances to object
@@ -27,33 +27,33 @@ LAN_BURST_GAP_S: Final = 0.04  # for a free block during a burst, at a node with
 UNSPACED_GAP_S: Final = 0.001  # as classic nodes send them
 
 
-class Inquirer(Component):
+class BlockClaimer(Component):
     """Claims address blocks by asking peers for consent and objections.
 
-    ``supply`` is that of zone 0; those of subnets are created on demand.
+    ``supply`` is that of scope 0; those of subnets are created on demand.
     """
 
     def __init__(
         self,
         state: State,
         learning: Learning,
-        choice: BlockSelector,
-        keepers: Keepers,
+        block_selector: BlockSelector,
+        arbitration: ClaimArbitration,
         supply: SpareAddresses,
         registry: Registry,
     ) -> None:
         super().__init__(state)
         self._learning = learning
-        self._choice = choice
-        self._keepers = keepers
+        self._selector = block_selector
+        self._arbitration = arbitration
         self._state = state
         self._plan = self._leases.plan
         self._supplies = {0: supply}
-        self._retries: Timers[int] = Timers()  # by zone
+        self._retries: Timers[int] = Timers()  # by scope
         self._registry = registry
         self._next_at = math.inf
         self._not_before = -math.inf  # the link is not expected to work earlier
-        self._hurried_at = -math.inf
+        self._expedited_at = -math.inf
         self._is_pool_full = False
 
     def deadline(self) -> float:
@@ -71,44 +71,48 @@ class Inquirer(Component):
         if self._may_claim() and self._table.state(index) is BlockState.FREE:
             self._claim_free([index], now)
 
+    def reclaim(self, index: int, now: float) -> None:
+        """Claim an ownerless address block urgently, because this node stores its leases."""
+        self.begin([self._table.apply(index, BlockEvent.WE_INQUIRE)], now, URGENT_GAP_S)
+
     def want_if_available(self, index: int, now: float) -> None:
         """Begin claiming a free address block if its arbitrating nodes are likely to consent."""
-        if len(self._table.claiming) < MAX_CLAIMING and self._keepers.may_choose(index, now):
+        if len(self._table.claiming) < MAX_CLAIMING and self._arbitration.may_choose(index, now):
             self.want(index, now)
 
-    def ensure_supply(self, now: float, zone: int = 0) -> None:
-        """Claim blocks if an address range group has too few free addresses for spares and expected clients."""
-        waiting = self._demand.in_zone(zone)
-        has_clients = zone > 0 or (self._context.config.serves_clients and (self._demand.is_at_home or waiting > 0))
+    def ensure_supply(self, now: float, scope: int = 0) -> None:
+        """Claim blocks if a scope has too few free addresses for spares and expected clients."""
+        waiting = self._demand.in_scope(scope)
+        has_clients = scope > 0 or (self._context.config.serves_clients and (self._demand.is_at_home or waiting > 0))
         if not has_clients or not self._may_claim():
             return
-        supply = self._supply_of(zone)
+        supply = self._supply_of(scope)
         if wanted := supply.missing_blocks(waiting, now):
-            chosen = self._choice.choose(wanted, now, zone)
+            chosen = self._selector.choose(wanted, now, scope)
             supply.note_begun(len(chosen), wanted, waiting, now)
             self._claim_free(chosen, now)
-            if zone:
-                (self._demand.full.add if len(chosen) < wanted else self._demand.full.discard)(zone)
+            if scope:
+                (self._demand.full.add if len(chosen) < wanted else self._demand.full.discard)(scope)
             elif chosen:
                 self._is_pool_full = False
             elif waiting and not (self._table.claiming or self._leases.free_count or self._is_pool_full):
                 self._is_pool_full = True
                 self._log_full(waiting)
-        if wanted or now >= self._hurried_at + LAN_BURST_GAP_S:
+        if wanted or now >= self._expedited_at + LAN_BURST_GAP_S:
             # Between partners, shares and consent prevent double claims; the inquiries only back them up.
             if supply.is_lan_burst(now) and self._context.assumes_partition:
-                self._hurry(LAN_BURST_GAP_S, now)
+                self._expedite(LAN_BURST_GAP_S, now)
             elif waiting:
-                self._hurry(SOON_GAP_S, now)
-        if supply.retry_at < self._retries.at(zone) and (waiting or zone not in self._demand.full):
-            self._retries.set(zone, supply.retry_at)
+                self._expedite(SOON_GAP_S, now)
+        if supply.retry_at < self._retries.at(scope) and (waiting or scope not in self._demand.full):
+            self._retries.set(scope, supply.retry_at)
 
-    def _supply_of(self, zone: int) -> SpareAddresses:
-        if self._plan is not self._leases.plan:  # zones may have been renumbered
+    def _supply_of(self, scope: int) -> SpareAddresses:
+        if self._plan is not self._leases.plan:  # scopes may have been renumbered
             self._plan, self._supplies = self._leases.plan, {0: self._supplies[0]}
-        supply = self._supplies.get(zone)
+        supply = self._supplies.get(scope)
         if supply is None:
-            supply = self._supplies[zone] = SpareAddresses(self._state, zone)
+            supply = self._supplies[scope] = SpareAddresses(self._state, scope)
         return supply
 
     def _log_full(self, waiting: int) -> None:
@@ -139,9 +143,9 @@ class Inquirer(Component):
     def _has_listened(self, now: float) -> bool:
         return now - self._context.link_up_at >= LISTENED_S
 
-    def _hurry(self, gap_s: float, now: float) -> None:
+    def _expedite(self, gap_s: float, now: float) -> None:
         """Shorten the interval between the remaining requests for objections to claims on free address blocks."""
-        self._hurried_at = now
+        self._expedited_at = now
         for block in self._table.claiming.values():
             if block.was_free and block.inquiry_gap_s > gap_s and self._has_listened(block.claimed_since):
                 block.inquiry_gap_s = gap_s
@@ -151,7 +155,7 @@ class Inquirer(Component):
 
     def begin(self, blocks: Iterable[Block], now: float, gap_s: float = math.inf, *, were_free: bool = False) -> None:
         """Schedule the requests for objections to new address block claims, at most ``gap_s`` apart."""
-        is_spaced = self._context.has(Remedy.SPACED_INQUIRIES)
+        is_spaced = self._context.has(Safeguard.SPACED_INQUIRIES)
         for block in blocks:
             block.was_free = were_free
             block.inquiry_gap_s = min(gap_s, self._context.config.tentative_timeout_s / INQUIRIES)
@@ -177,17 +181,17 @@ class Inquirer(Component):
     def on_consent(self, block: Block, peer: Peer, now: float) -> None:
         """Record an arbitrating peer's consent to a block claim; after the last, ask all peers for objections."""
         block.consents |= {peer.address}
-        if not block.claim_count and self._keepers.have_consented(block, now):
+        if not block.claim_count and self._arbitration.have_consented(block, now):
             block.next_inquiry_at = self._next_at = now
 
     def run(self, now: float) -> list[Block]:
         """Send the due requests for objections and consent. Returns the blocks whose claim is complete."""
-        while (zone := self._retries.pop(now)) is not None:
-            if zone < self._leases.plan.zone_count:
-                self.ensure_supply(now, zone)
+        while (scope := self._retries.pop(now)) is not None:
+            if scope < self._leases.plan.scope_count:
+                self.ensure_supply(now, scope)
         claiming = self._table.claiming.values()
         if self._registry.is_used:  # the registry alone decides
-            return [x for x in claiming if x.next_inquiry_at <= now and self._registry.stands(x.index, now)]
+            return [x for x in claiming if x.next_inquiry_at <= now and self._registry.is_registered(x.index, now)]
         if now < self._next_at:
             return []
         lacking: list[Block] = []
@@ -198,7 +202,7 @@ class Inquirer(Component):
                 self._begin(block, now)  # objections may wait unread
             if block.next_inquiry_at > now:
                 continue
-            if not self._keepers.have_consented(block, now):
+            if not self._arbitration.have_consented(block, now):
                 lacking.append(block)
             elif block.claim_count < INQUIRIES:
                 inquired.append(block)
@@ -210,7 +214,7 @@ class Inquirer(Component):
         return owned
 
     def _has_slept(self, block: Block, now: float) -> bool:
-        is_spaced = self._context.has(Remedy.SPACED_INQUIRIES)
+        is_spaced = self._context.has(Safeguard.SPACED_INQUIRIES)
         is_late = now - block.next_inquiry_at > max(block.inquiry_gap_s, URGENT_GAP_S)
         return is_spaced and block.claim_count > 0 and is_late
 
@@ -223,15 +227,15 @@ class Inquirer(Component):
         for block in blocks:
             is_late = now - block.claimed_since >= CONSENT_WITHIN_S
             if is_late and not block.is_forfeited:
-                self._keepers.note_refused(block, now)
+                self._arbitration.note_refused(block, now)
                 self._context.count("swarm.claims_doubted")
                 self._table.apply(block.index, BlockEvent.WE_GIVE_UP)
                 continue
             block.next_inquiry_at = now + (self._context.config.tentative_timeout_s if is_late else ASK_AGAIN_S)
             asked.append(block)
-        self._keepers.ask(asked, now)
+        self._arbitration.ask(asked, now)
         if len(asked) < len(blocks):
-            self._supplies[0].note_in_vain(now)
+            self._supplies[0].note_failed_claim(now)
 
     def _inquire(self, blocks: list[Block], now: float) -> None:
         """Multicast the next request for objections to claiming these blocks, in as many packets as needed."""
@@ -239,7 +243,7 @@ class Inquirer(Component):
             block.claim_count += 1
             block.next_inquiry_at = now + block.inquiry_gap_s
             if not block.was_free:
-                self._keepers.ask_former_owner(block)
+                self._arbitration.ask_former_owner(block)
         context = self._context
         for is_home in (True, False):
             indices = [block.index for block in blocks if context.pool.is_home(block.index) == is_home]

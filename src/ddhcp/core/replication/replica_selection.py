@@ -8,13 +8,14 @@ from typing import Final
 from ...swarm import CAN_SYNC
 from ...swarm.sync import MAX_MEMBERS
 from ..membership.failure_detection import FailureDetector
-from ..membership.placement import Placement
-from ..remedies import Remedy
-from ..replication.channels import Channels
+from ..membership.ring_placement import Placement
+from ..peer import Peer
+from ..safeguards import Safeguard
 from ..state.blocks import BlockState
 from ..state.component import Component, State
-from ..state.peers import Peer, Peers
+from ..state.peers import Peers
 from ..state.replica_sets import DOWN, ReplicaSet
+from .lease_sync import Channels
 
 REPLACE_AFTER_S: Final = 30.0  # a member that stopped is not replaced sooner, as it may only be restarting
 SMALLEST_SUBNET: Final = 4
@@ -47,16 +48,16 @@ class ReplicaSelector(Component):
         block = self._table.get(replicas.index)
         is_claimed = block is not None and block.state is BlockState.CLAIMED
         rival = self._peers.get(block.owner_address if block is not None and is_claimed else replicas.contender)
-        if rival is not None and self._may_join(replicas, rival) and self._context.has(Remedy.DISPUTES):
+        if rival is not None and self._may_join(replicas, rival) and self._context.has(Safeguard.DISPUTES):
             self._add(replicas, rival)
 
-    def staff(self, replicas: ReplicaSet, now: float) -> float:
+    def adjust_members(self, replicas: ReplicaSet, now: float) -> float:
         """Add and dismiss replica set members. Returns when to look again."""
         index = replicas.index
         is_needed = replicas.peers or self._peers.partners or self._leases.plan.reserved_in(index)
         if not is_needed and not self._leases.has_bindings(index):
             return math.inf  # the spare block of a mesh node
-        replicas.is_staffed = True
+        self._replica_sets.note_members_chosen(replicas)
         wanted = self._wanted(replicas, now)
         for peer in wanted:
             self._add(replicas, peer)
@@ -72,7 +73,7 @@ class ReplicaSelector(Component):
         """Return a block's ideal replica set: failover partners, present members, then the next on the hash ring."""
         context, index = self._context, replicas.index
         count = context.config.replicas if context.is_replicated else 0
-        if context.stopping and context.has(Remedy.HANDOVER):
+        if context.stopping and context.has(Safeguard.HANDOVER):
             count = max(count, 1)
         present = [x for x in replicas.peers if not x.is_unreachable or self._may_be_restarting(x, now)]
         partners = [x for x in self._peers.partners.values() if self._is_partner_for(replicas, x, now)]

@@ -1,10 +1,10 @@
-"""Prevent both sides of a partition from claiming one address block, by requiring consent from arbiters ("keepers").
+"""Prevent both sides of a partition from claiming one address block, by requiring consent from arbiters.
 
-The keepers of a block are the first two nodes at its position on the hash ring (``placement.py``). The first may claim
-it directly; any other node needs the consent of both.
+The arbiters of a block are the first two nodes at its position on the hash ring (``ring_placement.py``). The first may
+claim it directly; any other node needs the consent of both.
 
-A keeper consents to one node at a time and persists this before it replies. It refuses others until that node disclaims
-the block or the consent expires.
+An arbiter consents to one node at a time and persists this before it replies. It refuses others until that node
+disclaims the block or the consent expires.
 """
 
 from __future__ import annotations
@@ -17,24 +17,25 @@ from typing import Final
 from ...swarm import CAN_CONSENT, CAN_KEEP
 from ..membership.discovery import PeerDiscovery
 from ..membership.persisted_claims import PersistedClaims
-from ..membership.placement import Placement
+from ..membership.ring_placement import Placement
+from ..peer import Peer
 from ..records import StoredClaim
-from ..remedies import Remedy
+from ..safeguards import Safeguard
 from ..state.blocks import ZERO_ID, Block
 from ..state.component import Component, State
-from ..state.peers import Peer, Peers
+from ..state.peers import Peers
 
-KEEPERS: Final = 2  # per block, possibly including the claimant
+ARBITERS: Final = 2  # per block, possibly including the claimant
 ASK_AGAIN_S: Final = 0.25  # interval between consent requests
 CONSENT_WITHIN_S: Final = 2.5  # without consent by then, the claim is abandoned
-SILENT_S: Final = 10.0  # how long the blocks of an unresponsive keeper are avoided
+SILENT_S: Final = 10.0  # how long the blocks of an unresponsive arbiter are avoided
 MAX_ASKED: Final = 255  # blocks per HELLO
 MAX_PROBED: Final = 32  # peers asked at a time
 MAX_GRANTED: Final = 65536  # outstanding consents; further requests are refused
 
 
-class Keepers(Component):
-    """Requests consent to block claims from the nodes that arbitrate them ("keepers"), and arbitrates for peers."""
+class ClaimArbitration(Component):
+    """Requests consent to block claims from the nodes that arbitrate them, and arbitrates for peers."""
 
     def __init__(
         self, state: State, discovery: PeerDiscovery, placement: Placement, persisted_claims: PersistedClaims
@@ -44,8 +45,8 @@ class Keepers(Component):
         self._placement = placement
         self._persisted_claims = persisted_claims
         self._granted: dict[int, tuple[bytes, float]] = {}  # by block: the node that has consent, and since when
-        self._doubted_at: dict[int, float] = {}  # by block: when that node was last asked about it
-        self._silent_until: dict[bytes, float] = {}  # keepers that did not answer
+        self._verified_at: dict[int, float] = {}  # by block: when that node was last asked about it
+        self._silent_until: dict[bytes, float] = {}  # arbiters that did not answer
         self._refused_until: dict[int, float] = {}  # blocks that got no consent
 
     def is_cautious(self, now: float) -> bool:
@@ -54,9 +55,9 @@ class Keepers(Component):
 
     @property
     def _requires_consent(self) -> bool:
-        return self._context.has(Remedy.KEEPERS) and self._context.assumes_partition
+        return self._context.has(Safeguard.ARBITERS) and self._context.assumes_partition
 
-    # --- finding keepers --------------------------------------------------------------------------
+    # --- finding arbiters --------------------------------------------------------------------------
 
     def _may_be_active(self, peer: Peer, now: float) -> bool:
         """Return whether a peer may be a running ddhcp node, possibly beyond a partition."""
@@ -72,11 +73,11 @@ class Keepers(Component):
         if peer is None or not self._may_be_active(peer, now):
             return address == self._context.address
         alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
-        return not peer.is_unreachable or now < alive_at + self._context.keep_off_s(self._times.longest_s(index))
+        return not peer.is_unreachable or now < alive_at + self._context.exclusion_s(self._times.longest_s(index))
 
     def _of(self, index: int, now: float) -> tuple[bytes, ...]:
         """Return the addresses of the nodes that arbitrate claims on a block, this node among them if it is one."""
-        return self._placement.keepers(index, KEEPERS, lambda address: self._counts(address, index, now), now)
+        return self._placement.arbiters(index, ARBITERS, lambda address: self._counts(address, index, now), now)
 
     def is_relay_for(self, index: int, asking: Peer, now: float) -> bool:
         """Return whether this node is one of the two live nodes that relay an address block's claim to ``asking``."""
@@ -87,14 +88,14 @@ class Keepers(Component):
             is_heard = peer is not None and peer is not asking and peer.can(CAN_KEEP) and Peers.is_alive(peer, now)
             return address == self._context.address or (is_heard and self._counts(address, index, now))
 
-        return self._context.address in self._placement.keepers(index, KEEPERS, is_alive, now)
+        return self._context.address in self._placement.arbiters(index, ARBITERS, is_alive, now)
 
     def _others(self, index: int, now: float) -> list[Peer]:
         """Return the peers that must consent before this node owns an address block."""
-        keepers = [self._peers.get(address) for address in self._of(index, now) if address != self._context.address]
-        asked = [peer for peer in keepers if peer is not None]
-        # Version 0.1 has no keepers, so each such node must be asked.
-        earlier = self._peers.without_keepers(now) if self._context.pool.is_home(index) else []
+        arbiters = [self._peers.get(address) for address in self._of(index, now) if address != self._context.address]
+        asked = [peer for peer in arbiters if peer is not None]
+        # Version 0.1 has no arbiters, so each such node must be asked.
+        earlier = self._peers.older.of_version_0_1(now) if self._context.pool.is_home(index) else []
         return asked + [peer for peer in earlier if peer not in asked]
 
     # --- requesting consent -----------------------------------------------------------------------
@@ -104,23 +105,23 @@ class Keepers(Component):
         if not self._requires_consent:
             return True
         if self._refused_until.get(index, -math.inf) > now or self.has_granted(index, now):
-            self._doubt_if_unused(index, now)
+            self._verify_unused_consent(index, now)
             return False
         return self._is_own_share(index, now) or not any(self._is_silent(x, now) for x in self._others(index, now))
 
     def _is_own_share(self, index: int, now: float) -> bool:
         """Return whether this node may claim an address block without consent, as the first node that arbitrates it."""
-        return self._placement.is_own_share(index, now) and not self._unheard(now)
+        return self._placement.is_own_share(index, now) and not self._unheard_since_pause(now)
 
-    def _unheard(self, now: float) -> list[Peer]:
+    def _unheard_since_pause(self, now: float) -> list[Peer]:
         """Return the peers that have announced no claims since a long pause of this node, in which they bypassed it."""
         context = self._context
-        if now >= context.counted_out_until:
+        if now >= context.bypassed_until:
             return []
-        since = context.stood_still_at
+        since = context.clock_resumed_at
         unheard = [peer for peer in self._peers if peer.claims_at < since and self._may_be_active(peer, now)]
         if not unheard:
-            context.counted_out_until = -math.inf
+            context.bypassed_until = -math.inf
         return unheard
 
     def _is_silent(self, peer: Peer, now: float) -> bool:
@@ -128,7 +129,7 @@ class Keepers(Component):
         return is_silent or self._silent_until.get(peer.address, -math.inf) > now
 
     def have_consented(self, block: Block, now: float) -> bool:
-        """Return whether a block claim has the required consent. Adopted blocks get it later (``holds.py``)."""
+        """Return whether a block claim has the required consent. An orphaned block gets it after its adoption."""
         is_adopted = not block.was_free and not block.is_forfeited
         return is_adopted or not (self.missing_consents(block, now) or self.has_granted(block.index, now))
 
@@ -136,7 +137,7 @@ class Keepers(Component):
         """Return the peers yet to consent to a block claim: its arbiters, and a former owner that may be alive."""
         if not self._requires_consent or (block.was_free and self._is_own_share(block.index, now)):
             return []
-        if block.is_forfeited and (unheard := self._unheard(now)):
+        if block.is_forfeited and (unheard := self._unheard_since_pause(now)):
             return unheard
         asked = self._others(block.index, now)
         former = self._peers.get(block.former_owner)
@@ -148,7 +149,7 @@ class Keepers(Component):
         """Request the outstanding consent to this node's claims of these address blocks."""
         asked: dict[tuple[bytes, bool], list[int]] = {}
         for block in blocks:
-            self._doubt(block.index, now)
+            self._verify_consent(block.index, now)
             for peer in self.missing_consents(block, now):
                 # Version 0.1 confirms ownership only while the claim is announced.
                 are_owned = block.is_forfeited and peer.can(CAN_KEEP)
@@ -190,12 +191,12 @@ class Keepers(Component):
         """
         if not self._requires_consent:
             return True
-        if self._unheard(now):
+        if self._unheard_since_pause(now):
             return False
         if peer.can(CAN_KEEP) and self._context.address not in self._of(index, now):
-            return was_owner  # this node is not a keeper of the block
+            return was_owner  # this node is not an arbiter of the block
         if self.has_granted(index, now) and self._granted[index][0] != peer.address:
-            self._doubt(index, now)
+            self._verify_consent(index, now)
             return False
         if index not in self._granted and len(self._granted) >= MAX_GRANTED:
             return False
@@ -210,17 +211,17 @@ class Keepers(Component):
         """Load a consent to a peer's address block claim that this node gave before its restart."""
         self._granted[claim.index] = (claim.owner, claim.closed_until - self._context.silence_s)
 
-    def _doubt(self, index: int, now: float) -> None:
+    def _verify_consent(self, index: int, now: float) -> None:
         """Ask the peer that was allowed to claim an address block whether it still claims it."""
-        if self.has_granted(index, now) and now - self._doubted_at.get(index, -math.inf) >= ASK_AGAIN_S / 2:
-            self._doubted_at[index] = now
+        if self.has_granted(index, now) and now - self._verified_at.get(index, -math.inf) >= ASK_AGAIN_S / 2:
+            self._verified_at[index] = now
             self._discovery.verify_claims(self._granted[index][0], (index,))
 
-    def _doubt_if_unused(self, index: int, now: float) -> None:
+    def _verify_unused_consent(self, index: int, now: float) -> None:
         """Query a peer that was allowed to claim a block but has not; that consent could close the block for days."""
         granted = self._granted.get(index)
-        if granted is not None and now > max(granted[1], self._doubted_at.get(index, 0.0)) + SILENT_S:
-            self._doubt(index, now)
+        if granted is not None and now > max(granted[1], self._verified_at.get(index, 0.0)) + SILENT_S:
+            self._verify_consent(index, now)
 
     def note_disclaimed(self, index: int, peer: Peer, now: float) -> None:
         """Withdraw the consent to a claim by a peer that reports not owning the address block."""
@@ -230,7 +231,7 @@ class Keepers(Component):
     def note_claimed(self, index: int) -> None:
         """Discard this node's consent to an address block claim, because a claim has now been announced."""
         self._granted.pop(index, None)
-        self._doubted_at.pop(index, None)
+        self._verified_at.pop(index, None)
 
     def forget_owner(self, index: int, now: float, *, is_free: bool = False) -> None:
         """Delete an address block's persisted claim unless it records a consent. ``is_free``: the owner released it."""

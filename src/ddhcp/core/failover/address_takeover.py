@@ -5,14 +5,14 @@ from __future__ import annotations
 import logging
 import math
 
-from ..replication.publisher import TAKE_OVER, Publisher
+from ..bindings.record_publisher import Publisher
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
 from ..state.lease import SELF
 from ..state.replica_sets import ACTIVE, DOWN, ReplicaSet
 
 
-class Takeover(Component):
+class AddressTakeover(Component):
     """Delays the takeover of a lost peer's free addresses until the leases that it granted unseen have expired.
 
     One that no other member stored ends within the lead time. If two members are lost with no comparison between,
@@ -72,8 +72,7 @@ class Takeover(Component):
             return safe_at
         addresses = [address for node in former for address in self._leases.unbound_at(index, node)]
         for address in addresses:
-            self._leases.taint(address)
-            self._publisher.publish(address, TAKE_OVER, now, SELF)
+            self._publisher.take_over(address, now)
         if addresses:
             self._context.log(logging.INFO, "addresses-taken-over", block=index, addresses=len(addresses))
             self._context.internal_events.append(AddressesFree())

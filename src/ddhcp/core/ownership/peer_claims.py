@@ -12,51 +12,51 @@ from dataclasses import replace
 
 from ...swarm import CAN_SUBNETS, Claim, HeardClaim, Hearsay
 from ..membership.claim_sync import ClaimSync
-from ..membership.learning import Learning
+from ..membership.peer_activity import PeerActivity
 from ..membership.persisted_claims import PersistedClaims
+from ..peer import Peer
 from ..records import StoredClaim
-from ..remedies import Remedy
+from ..safeguards import Safeguard
 from ..state.blocks import MAX_TIMEOUT_S, TRANSIT_S, UNKNOWN_ADDRESS, ZERO_ID, Block, BlockEvent, BlockState
+from ..state.claim_lifetime import CLAIM_MARGIN_S
 from ..state.component import Component, State
-from ..state.peers import Peer
 from ..state.replica_sets import ReplicaSet
-from .announcer import CLAIMS_PER_MESSAGE, Announcer
-from .claim_lifetime import CLAIM_MARGIN_S, longest_period_s, longest_silence_s
-from .holds import Holds
-from .inquirer import Inquirer
-from .keepers import Keepers
-from .orphans import Orphans
+from .allocation_holds import AllocationHolds
+from .block_claiming import BlockClaimer
+from .claim_announcements import CLAIMS_PER_MESSAGE, Announcer
+from .claim_arbitration import ClaimArbitration
+from .orphaned_blocks import Orphans
 from .own_blocks import OwnBlocks
 from .relayed_claims import RelayedClaims
 from .unreachable_owners import UnreachableOwners
 
 
-class ForeignClaims(Component):
+class PeerClaims(Component):
     """Updates the block table from peers' intended (INQUIRE), own (UPDATECLAIM) and relayed (HEARSAY) claims."""
 
     def __init__(
         self,
         state: State,
-        learning: Learning,
+        activity: PeerActivity,
         sync: ClaimSync,
         persisted_claims: PersistedClaims,
-        keepers: Keepers,
+        arbitration: ClaimArbitration,
         announcer: Announcer,
         unreachable: UnreachableOwners,
-        inquirer: Inquirer,
-        holds: Holds,
+        claimer: BlockClaimer,
+        holds: AllocationHolds,
         orphans: Orphans,
         own_blocks: OwnBlocks,
         relayed: RelayedClaims,
     ) -> None:
         super().__init__(state)
-        self._learning = learning
+        self._activity = activity
         self._sync = sync
         self._persisted_claims = persisted_claims
-        self._keepers = keepers
+        self._arbitration = arbitration
         self._announcer = announcer
         self._unreachable = unreachable
-        self._inquirer = inquirer
+        self._claimer = claimer
         self._holds = holds
         self._orphans = orphans
         self._own_blocks = own_blocks
@@ -76,13 +76,13 @@ class ForeignClaims(Component):
         # The row of a consent is not rewritten if it outlasts the claim that followed; the replica set shows that one.
         was_claimed = is_members and replicas is not None and replicas.epoch != 0
         if is_closed and claim.index in self._table.ours and not is_members:
-            self._peers.note_missing(claim.owner, claim.owner_id, claim.closed_until, now)
+            self._activity.on_indirect_claim(claim.owner, claim.owner_id, claim.closed_until, now)
             self._holds.hold_adopted(claim.index, now)
             self._table.ours[claim.index].former_owner = claim.owner
         elif not is_closed or self._table.state(claim.index) is not BlockState.FREE:
             self._persisted_claims.forget(claim.index, now)
         elif claim.owner_id == ZERO_ID and claim.owner != UNKNOWN_ADDRESS and not was_claimed:
-            self._keepers.restore(claim)
+            self._arbitration.restore(claim)
         else:
             closed_s = math.ceil(claim.closed_until - now)
             self._enter(HeardClaim(claim.index, closed_s, claim.owner_id, claim.owner), now)
@@ -90,18 +90,9 @@ class ForeignClaims(Component):
     # --- inquiries ----------------------------------------------------------------------------------
 
     def on_inquire(self, peer: Peer, indices: tuple[int, ...], now: float) -> None:
-        """Handle an address block claim inquiry (INQUIRE). One without blocks requests all claims."""
-        if indices:
-            self._relayed.on_inquired(indices, peer, now)
-            self.on_wanted(peer, indices, now)
-        elif self._context.config.has_registry:  # a multicast would be sent as one unicast per node
-            self._announcer.unicast_claims(self._table.ours.values(), peer, now)
-        elif self._context.has(Remedy.SYNC):
-            has_claims = self._table.ours or not self._learning.is_running  # otherwise this node has just started too
-            self._sync.on_asked(now)
-            if has_claims:
-                self._announcer.refresh_soon(now)
-            self._relayed.on_claims_requested(peer, now)
+        """Handle an INQUIRE, in which a peer asks for objections to its claiming these address blocks."""
+        self._relayed.on_inquired(indices, peer, now)
+        self.on_wanted(peer, indices, now)
 
     def on_wanted(self, peer: Peer, indices: Iterable[int], now: float) -> None:
         """Record a peer's intent to claim address blocks, and object for those that this node owns."""
@@ -118,7 +109,7 @@ class ForeignClaims(Component):
         if claims:
             self._announcer.announce(claims, now)
             self._announcer.unicast_claims(claims[:CLAIMS_PER_MESSAGE], peer, now)
-        self._inquirer.ensure_supply(now)
+        self._claimer.ensure_supply(now)
 
     def _is_tracked(self, index: int, peer: Peer) -> bool:
         """Return whether to track an address block that a peer names. A reload may add the peer's subnets here."""
@@ -126,7 +117,7 @@ class ForeignClaims(Component):
 
     def _inquired(self, index: int, event: BlockEvent, peer: Peer, now: float) -> Block:
         before = self._table.state(index)
-        if before is BlockState.CLAIMED and not self._context.has(Remedy.STICKY_CLAIMS):
+        if before is BlockState.CLAIMED and not self._context.has(Safeguard.STICKY_CLAIMS):
             self._table.apply(index, BlockEvent.TIMED_OUT)
         elif before is BlockState.CLAIMED and self._unreachable.is_given_up(self._table.known[index]):
             self._free(index, now)
@@ -147,9 +138,8 @@ class ForeignClaims(Component):
 
     def on_update_claim(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
         """Handle an UPDATECLAIM, in which a peer announces or releases address blocks."""
-        self._note_presence(peer, claims, now)
         self._contest(self._take(peer, claims, now), now)
-        self._inquirer.ensure_supply(now)
+        self._claimer.ensure_supply(now)
 
     def on_unicast_claims(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
         """Handle address block claims that their owner sent by unicast.
@@ -162,7 +152,7 @@ class ForeignClaims(Component):
         self._announcer.unicast_claims(
             [block for block in contested if self._announcer.may_answer(block, now)], peer, now
         )
-        self._inquirer.ensure_supply(now)
+        self._claimer.ensure_supply(now)
 
     def on_member_claim(self, replicas: ReplicaSet, peer: Peer, claim_s: int, now: float) -> None:
         """Record a replica's block claim from a replication message (SYNC), in case its announcement was lost."""
@@ -170,13 +160,13 @@ class ForeignClaims(Component):
         if block is None or block.state not in (BlockState.CLAIMED, BlockState.OURS):
             is_new = True
         elif block.is_claimed_by(peer.address):
-            is_new = now + claim_s > block.promised_until + 2 * TRANSIT_S
+            is_new = now + claim_s > block.claim_expires_at + 2 * TRANSIT_S
         else:  # a late section must not displace a newer announcement
             is_new = block.state is BlockState.CLAIMED and (
                 block.is_overdue or (block.is_relayed and now > block.announced_at + TRANSIT_S)
             )
         if is_new:
-            self._peers.note_claim(peer, now + claim_s)
+            self._activity.on_indirect_claim(peer.address, peer.node_id, now + claim_s, now)
             self._take(peer, [Claim(replicas.index, claim_s)], now, is_relayed=True)
 
     def _take(self, peer: Peer, claims: Sequence[Claim], now: float, *, is_relayed: bool = False) -> list[Block]:
@@ -191,7 +181,7 @@ class ForeignClaims(Component):
             if not self._is_tracked(claim.index, peer):
                 context.count("swarm.drop.bad-index")
             elif claim.timeout_s == 0:
-                self._keepers.note_disclaimed(claim.index, peer, now)
+                self._arbitration.note_disclaimed(claim.index, peer, now)
                 self._on_given_up(claim.index, peer, now)
             else:
                 replicas = self._replica_sets.get(claim.index)
@@ -204,9 +194,8 @@ class ForeignClaims(Component):
                 event = BlockEvent.CLAIMED_BY_STRONGER if wins else BlockEvent.CLAIMED_BY_WEAKER
                 block = self._claimed(claim, event, peer, now, is_relayed=is_relayed)
                 if block.state is BlockState.OURS and not context.stopping:
-                    if not context.authenticator.is_unauthenticated(
-                        peer.address
-                    ):  # only trusted peers can pause allocation
+                    # Only authenticated peers can pause allocation.
+                    if not context.authenticator.is_unauthenticated(peer.address):
                         self._hold_contested(block, peer.address, now)
                     contested.append(block)
         return contested
@@ -221,7 +210,7 @@ class ForeignClaims(Component):
     def _claimed(self, claim: Claim, event: BlockEvent, peer: Peer, now: float, *, is_relayed: bool = False) -> Block:
         before = self._table.state(claim.index)
         block = self._table.apply(claim.index, event)
-        self._keepers.note_claimed(claim.index)
+        self._arbitration.note_claimed(claim.index)
         if block.state is BlockState.OURS or block.state is BlockState.BLOCKED:
             return block
         if before is BlockState.CLAIMING:
@@ -229,9 +218,8 @@ class ForeignClaims(Component):
         if self._leases.is_own(block.index):
             self._own_blocks.lose(block, peer, now, was_owned=before is BlockState.OURS)
         is_rival = before is BlockState.CLAIMED and block.owner_address != peer.address
-        if (
-            is_rival and not self._replica_sets.is_shared(block.index) and not self._unreachable.is_missing(block, now)
-        ):  # otherwise this is a regular takeover
+        is_disputed = is_rival and not self._replica_sets.is_shared(block.index)
+        if is_disputed and not self._unreachable.is_missing(block, now):  # otherwise this is a regular takeover
             self._sync.ask(now)
             self._relayed.on_rival(block, peer, now)
         self._table.enter_claim(block, peer.node_id, peer.address, claim.timeout_s, now, is_relayed=is_relayed)
@@ -243,14 +231,14 @@ class ForeignClaims(Component):
     def _hold_contested(self, block: Block, rival: bytes, now: float) -> None:
         """Stop allocating in a block that a non-replica claims too, until its leases are merged or have ended."""
         replicas = self._replica_sets.get(block.index)
-        if replicas is not None and not replicas.has_live(rival) and self._context.has(Remedy.DISPUTES):
+        if replicas is not None and not replicas.has_live(rival) and self._context.has(Safeguard.DISPUTES):
             self._replica_sets.note_contender(replicas, rival)
             self._holds.hold(block.index, now + self._context.longest_lease_s + CLAIM_MARGIN_S)
 
     def _free(self, index: int, now: float) -> None:
         """Mark an address block as free because its owner has released it."""
         self._table.apply(index, BlockEvent.GIVEN_UP)
-        self._keepers.forget_owner(index, now, is_free=True)
+        self._arbitration.forget_owner(index, now, is_free=True)
 
     def _on_given_up(self, index: int, peer: Peer, now: float) -> None:
         block = self._table.get(index)
@@ -260,8 +248,7 @@ class ForeignClaims(Component):
         if is_foreign or (block.state is BlockState.TENTATIVE and block.orphan_until):
             return
         self._free(index, now)
-        if peer.address not in self._table.claims_of:
-            peer.claimed_until = -math.inf  # it has released its last block
+        self._activity.on_block_released(peer)
 
     # --- relayed claims ---------------------------------------------------------------------------
 
@@ -284,7 +271,7 @@ class ForeignClaims(Component):
                 self._context.count("swarm.drop.bad-index")
             elif claim.owner != peer.address:  # the sender's own claims go through ``on_unicast_claims``
                 self._on_relayed_claim(claim, now)
-        self._inquirer.ensure_supply(now)
+        self._claimer.ensure_supply(now)
 
     def _on_relayed_claim(self, claim: HeardClaim, now: float) -> None:
         """Accept a relayed claim of an unowned address block, or stop allocating in a disputed, restored own block."""
@@ -313,22 +300,6 @@ class ForeignClaims(Component):
     def _enter(self, heard: HeardClaim, now: float) -> None:
         """Record an address block claim that comes from a third node, the lease store or the etcd registry."""
         closed_s = min(MAX_TIMEOUT_S, heard.closed_s)
-        owner = self._peers.note_missing(heard.owner, heard.owner_id, now + closed_s, now)
+        owner = self._activity.on_indirect_claim(heard.owner, heard.owner_id, now + closed_s, now)
         self._claimed(Claim(heard.index, closed_s), BlockEvent.CLAIMED_BY_STRONGER, owner, now, is_relayed=True)
         self._context.count("swarm.hearsay_taken")
-
-    # --- peer liveness ----------------------------------------------------------------------------
-
-    def _note_presence(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
-        """Update a peer's address block claim expiry and expected refresh interval from its announcement."""
-        if -math.inf < peer.claimed_until <= now:
-            self._sync.on_return(peer, now)
-        timeouts = [claim.timeout_s for claim in claims if claim.timeout_s]
-        if timeouts:
-            peer.expected_s = longest_period_s(self._context, min(timeouts), is_classic=not peer.is_ddhcp)
-            self._peers.note_claim(peer, now + max(timeouts))
-
-    def note_owns_nothing(self, peer: Peer, now: float) -> None:
-        """Count a keepalive message (HELLO) as announcing no address blocks. The peer's earlier claims stay valid."""
-        peer.claims_at = now
-        peer.expected_s = longest_silence_s(self._context)

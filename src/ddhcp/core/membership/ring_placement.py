@@ -52,7 +52,7 @@ class Placement(Component):
         self.refresh(now)
         return self._ddhcp_nodes.before(place, count, is_eligible)
 
-    def keepers(self, index: int, count: int, is_eligible: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
+    def arbiters(self, index: int, count: int, is_eligible: Callable[[bytes], bool], now: float) -> tuple[bytes, ...]:
         """Return the first ``count`` eligible nodes that arbitrate the claims of address block ``index``."""
         return self.first_before(self._place(index), count, self._among_sharers(index, is_eligible), now)
 

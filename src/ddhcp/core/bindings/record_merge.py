@@ -15,8 +15,8 @@ from ...swarm.sync import AddressRecord
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree
 from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState, belongs
-from .agreement import Agreement
-from .publisher import REAFFIRM, REASSIGN, Publisher
+from .expiry_agreement import ExpiryAgreement
+from .record_publisher import REAFFIRM, REASSIGN, Publisher
 
 ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
 
@@ -24,7 +24,7 @@ ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from
 class RecordMerger(Component):
     """Merges lease records received from replicas into the lease table."""
 
-    def __init__(self, state: State, publisher: Publisher, agreement: Agreement) -> None:
+    def __init__(self, state: State, publisher: Publisher, agreement: ExpiryAgreement) -> None:
         super().__init__(state)
         self._publisher = publisher
         self._agreement = agreement

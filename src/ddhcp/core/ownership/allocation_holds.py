@@ -4,26 +4,26 @@ A block that was adopted or disputed may contain unknown leases of another node.
 that renews an unbound address there is accepted.
 
 An adopted block may also be in use beyond a partition. It stays on hold until its arbiters and its former owner have
-consented or timed out (``keepers.py``).
+consented or timed out (``claim_arbitration.py``).
 """
 
 from __future__ import annotations
 
 from ..membership.discovery import PeerDiscovery
 from ..membership.persisted_claims import PersistedClaims
+from ..peer import Peer
 from ..state.blocks import Block
 from ..state.component import Component, State
-from ..state.internal_events import AddressesFree
-from ..state.peers import Peer
+from ..state.internal_events import AddressesFree, UnknownLeasesExpired
 from ..state.timers import Timers
-from .announcer import Announcer
-from .keepers import MAX_ASKED, Keepers
+from .claim_announcements import Announcer
+from .claim_arbitration import MAX_ASKED, ClaimArbitration
 
 ASK_AGAIN_S = 5.0  # the longest interval between consent requests for an adopted block
 FIRST_AGAIN_S = 1.0  # the shortest
 
 
-class Holds(Component):
+class AllocationHolds(Component):
     """Tracks the address blocks in which allocation is suspended, and resumes it when that is safe."""
 
     def __init__(
@@ -31,23 +31,23 @@ class Holds(Component):
         state: State,
         discovery: PeerDiscovery,
         persisted_claims: PersistedClaims,
-        keepers: Keepers,
+        arbitration: ClaimArbitration,
         announcer: Announcer,
     ) -> None:
         super().__init__(state)
         self._discovery = discovery
         self._persisted_claims = persisted_claims
-        self._keepers = keepers
+        self._arbitration = arbitration
         self._announcer = announcer
-        self._look_at: Timers[int] = Timers()  # when a hold may end
+        self._check_at: Timers[int] = Timers()  # when a hold may end
         self._adopted_at: dict[int, float] = {}  # adoption time by block
         self._with_unknown_leases = set[int]()  # blocks in which there may be leases that are not known here
 
     def __len__(self) -> int:
-        return len(self._look_at)
+        return len(self._check_at)
 
     def __contains__(self, index: int) -> bool:
-        return index in self._look_at
+        return index in self._check_at
 
     def accepts_unknown_leases(self, index: int) -> bool:
         """Return whether address block ``index`` may contain unknown leases, so that renewals of them are accepted."""
@@ -59,7 +59,7 @@ class Holds(Component):
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to resume allocation in suspended address blocks, infinity if never."""
-        return self._look_at.next_at()
+        return self._check_at.next_at()
 
     def hold(self, index: int, until: float) -> None:
         """Suspend allocation in an address block until at least ``until``, when unknown leases in it have expired."""
@@ -73,33 +73,35 @@ class Holds(Component):
 
     def _hold(self, index: int, until: float) -> None:
         self._leases.suspend_block(index)
-        self._look_at.set(index, max(until, self._look_at.at(index, until)))
+        self._check_at.set(index, max(until, self._check_at.at(index, until)))
 
     def lift(self, index: int, now: float) -> None:
         """Resume allocation in an address block early: the other claimant's leases have been merged."""
-        if index in self._look_at:
-            self._look_at.set(index, now)
+        if index in self._check_at:
+            self._check_at.set(index, now)
 
     def forget(self, index: int) -> None:
         """Discard the suspension of allocation in an address block."""
-        self._look_at.cancel(index)
+        self._check_at.cancel(index)
         self._adopted_at.pop(index, None)
         self._with_unknown_leases.discard(index)
 
     def run(self, now: float) -> None:
         """Resume allocation in blocks whose suspension is over, and repeat consent requests for those taken over."""
         asked: dict[bytes, tuple[Peer, list[Block]]] = {}
-        while (index := self._look_at.pop(now)) is not None:
+        while (index := self._check_at.pop(now)) is not None:
             if index in self._with_unknown_leases and self._leases.has_block(index):
                 self._with_unknown_leases.remove(index)
-                self._leases.taint_block(index)  # unknown clients may still use addresses
+                self._context.internal_events.append(UnknownLeasesExpired(index))
             block = self._table.ours.get(index) or self._table.claiming.get(index)  # it may be fenced
-            lacking = self._keepers.missing_consents(block, now) if block is not None and self.is_adopted(index) else []
+            lacking = (
+                self._arbitration.missing_consents(block, now) if block is not None and self.is_adopted(index) else []
+            )
             if block is not None and lacking:
                 for peer in lacking:
                     asked.setdefault(peer.address, (peer, []))[1].append(block)
                 waited_s = now - self._adopted_at[index]
-                self._look_at.set(index, now + min(ASK_AGAIN_S, max(FIRST_AGAIN_S, waited_s)))
+                self._check_at.set(index, now + min(ASK_AGAIN_S, max(FIRST_AGAIN_S, waited_s)))
                 continue
             self.forget(index)
             if index in self._table.ours:

@@ -11,7 +11,7 @@ import math
 
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
-from ..remedies import Remedy
+from ..safeguards import Safeguard
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
@@ -19,10 +19,10 @@ from ..state.internal_events import AddressesFree
 from ..state.lease import DECLINED, KEPT, LEASED, Lease, LeaseState
 from ..state.replica_sets import ReplicaSet
 from ..state.timers import Timers
-from .publisher import REAFFIRM, REASSIGN, Publisher
+from .record_publisher import REAFFIRM, REASSIGN, Publisher
 
 
-class Agreement(Component):
+class ExpiryAgreement(Component):
     """Lets replicas agree that a binding has ended. ``Lease.agreed_by`` is not None while this node proposes."""
 
     def __init__(self, state: State, publisher: Publisher) -> None:
@@ -43,7 +43,7 @@ class Agreement(Component):
         if lease.expires_at > now and not is_released:
             return
         replicas = self._replica_sets.at(lease.address)
-        if not self._context.has(Remedy.ENDED_LEASES):
+        if not self._context.has(Safeguard.ENDED_LEASES):
             self._free(lease, replicas, now)
             return
         not_before = self._unknown_grants_end_at(lease, replicas)

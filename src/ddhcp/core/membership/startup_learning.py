@@ -7,7 +7,7 @@ import math
 from typing import Final
 
 from ..effects import RunHook
-from ..remedies import Remedy
+from ..safeguards import Safeguard
 from ..state.component import Component, State
 
 LISTENED_S: Final = 3.0  # minimum duration: enough for three claim requests and their replies
@@ -23,7 +23,7 @@ class Learning(Component):
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self.until: float | None = math.inf if self._context.config.learning_phase else None
-        self._look_at = math.inf
+        self._check_at = math.inf
         self._known = (-1, 0)
 
     @property
@@ -37,20 +37,20 @@ class Learning(Component):
             return
         self.until = now + self._context.config.block_timeout_s
         self._context.log(logging.INFO, "learning", seconds=self._context.config.block_timeout_s)
-        if self._context.has(Remedy.SYNC):
-            self._look_at = now + LISTENED_S - QUIET_S
+        if self._context.has(Safeguard.SYNC):
+            self._check_at = now + LISTENED_S - QUIET_S
 
     def left_s(self, now: float) -> float:
         """Estimate the remaining seconds of the startup phase in which the node learns its peers' block claims."""
         if self.until is None:
             return 0.0
         is_settled = self._known == (len(self._peers), len(self._table.known))
-        soon = self._look_at + (0 if is_settled else QUIET_S) if self._peers.are_all_ddhcp() else math.inf
+        soon = self._check_at + (0 if is_settled else QUIET_S) if self._peers.are_all_ddhcp() else math.inf
         return max(0.0, min(self.until, soon) - now)
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to end the startup wait for the peers' block claims, infinity if never."""
-        return math.inf if self.until is None else min(self.until, self._look_at)
+        return math.inf if self.until is None else min(self.until, self._check_at)
 
     def run(self, now: float) -> None:
         """End the startup wait for the peers' address block claims when due.
@@ -59,8 +59,8 @@ class Learning(Component):
         """
         if self.until is None:
             return
-        if now >= self._look_at:
-            self._look_at = now + QUIET_S
+        if now >= self._check_at:
+            self._check_at = now + QUIET_S
             before, self._known = self._known, (len(self._peers), len(self._table.known))
             if self._known == before and self._peers.are_all_ddhcp():
                 self.until = now

@@ -8,26 +8,26 @@ from typing import Final
 
 from ..effects import RunHook, SaveLease
 from ..formatting import mac_text
+from ..peer import address_text
 from ..pool import dotted
+from ..replication.data_loss import DataLoss
+from ..replication.lease_sync import Channels
 from ..state.component import Component, State
-from ..state.lease import LEASED, Lease
-from ..state.peers import address_text
-from .channels import Channels
-from .data_loss import DataLoss
+from ..state.lease import LEASED, SELF, Lease
 
 # Steps by which a generation grows. Of concurrent changes the larger step wins.
 REAFFIRM: Final = 1  # the same client; voids agreements to end the binding
 REASSIGN: Final = 2  # another client, no client, or another allocator
 TAKE_OVER: Final = 1024  # outranks what a member did unseen before it was declared down
 
-# Safety does not depend on replicated renewals, so they wait for company: this part of the lease, within bounds.
+# Safety does not depend on replicated renewals, so they are batched for this fraction of the lease, within bounds.
 RENEWAL_DELAY: Final = 1 / 20
 MIN_RENEWAL_DELAY_S: Final = 1.0
 MAX_RENEWAL_DELAY_S: Final = 15.0
 
 
 class Publisher(Component):
-    """Tells the store, the replicas and the hooks about changes of the lease table."""
+    """Notifies the store, the replicas and the hooks of changes of the lease table."""
 
     def __init__(self, state: State, channels: Channels, data_loss: DataLoss) -> None:
         super().__init__(state)
@@ -59,16 +59,14 @@ class Publisher(Component):
         self.save(address)
         self.send(address, now)
 
-    def send_sets(self, now: float) -> None:
-        """Send changed replica sets to their members, and request the pending comparisons of lease records."""
-        sets = self._replica_sets
-        for index in sets.to_send | sets.to_compare:
-            replicas = sets.get(index)
-            for peer in replicas.peers if replicas is not None else []:
-                update = self._channels.update(peer, index, now)
-                update.asks = update.asks or index in sets.to_compare
-        sets.to_send.clear()
-        sets.to_compare.clear()
+    def transfer(self, address: int, node: bytes, now: float) -> None:
+        """Pass one of this node's free addresses to another replica, which may then allocate it."""
+        self.publish(address, REASSIGN, now, node)
+
+    def take_over(self, address: int, now: float) -> None:
+        """Take a free address from a replica that is down. It is probed for conflicts before its first use."""
+        self._leases.taint(address)
+        self.publish(address, TAKE_OVER, now, SELF)
 
     def report_end(self, lease: Lease, how: str = "") -> None:
         """Run the release hook for a running lease that this node granted or announces, and log ``how`` it ended."""

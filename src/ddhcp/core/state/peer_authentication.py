@@ -30,8 +30,8 @@ from ...swarm import (
     is_sealed,
     read_extension,
 )
+from ..peer import MAX_PEERS
 from .limits import remember
-from .peers import MAX_PEERS
 
 WINDOW = 1024  # anti-replay window; one sequence covers a sender's messages to all peers
 CHALLENGE_INTERVAL_S = 0.5  # one peer is challenged at most this often

@@ -16,9 +16,9 @@ from typing import Final
 
 from ..effects import AskRegistry
 from ..events import RegistryAnswered
+from ..peer import MAX_PEERS
 from ..state.blocks import DRIFT, UNKNOWN_ADDRESS, Block, BlockState
 from ..state.component import Component, State
-from ..state.peers import MAX_PEERS
 from ..views import RegistryView
 
 RENEW_S: Final = 30.0  # between keepalives
@@ -43,7 +43,7 @@ class Registry(Component):
         self.problem = ""
         self._warning = ""
         self._listed_at: dict[bytes, float] = {}  # when each other node was first seen in the registry
-        self._standing = frozenset[int]()
+        self._registered = frozenset[int]()
         self._until = 0.0
         self._given: dict[int, bytes] = {}  # blocks that are being handed to this node, and by whom
         self._holders: dict[int, bytes] = {}  # who is registered for the blocks that were last refused
@@ -53,7 +53,7 @@ class Registry(Component):
         self._is_asked = False
         self._ask_at = math.inf
 
-    def stands(self, index: int, now: float) -> bool:
+    def is_registered(self, index: int, now: float) -> bool:
         """Whether address block ``index`` is registered in etcd to this node for long enough to be announced."""
         return self.left_s(index, now) >= MIN_CLAIM_S
 
@@ -61,7 +61,7 @@ class Registry(Component):
         """Return the longest claim lifetime that the etcd entry of address block ``index`` covers."""
         if not self.is_used:
             return math.inf
-        return self._until - now if index in self._standing else 0.0
+        return self._until - now if index in self._registered else 0.0
 
     def registered_s(self, now: float) -> float:
         """Return for how much longer this node is certainly registered in etcd."""
@@ -105,9 +105,9 @@ class Registry(Component):
         if self.is_used:
             self._ask_at = min(self._ask_at, now)
 
-    def take_from(self, index: int, giver: bytes, now: float) -> None:
-        """Register in etcd the address block ``index``, which the node at ``giver`` is handing over."""
-        self._given[index] = giver
+    def request_transfer(self, index: int, holder: bytes, now: float) -> None:
+        """Register in etcd the address block ``index``, which the node at ``holder`` is handing over."""
+        self._given[index] = holder
         self.ask_soon(now)
 
     def deadline(self) -> float:
@@ -124,16 +124,16 @@ class Registry(Component):
         self._ttl_s = math.ceil((ttl_s + RENEW_S) * (1 + 2 * DRIFT))
         self._ask(tuple(self._wanted(now)[:MAX_CHANGES]))
 
-    def say_last(self, now: float) -> None:
+    def release_at_shutdown(self, now: float) -> None:
         """Release the freed address blocks in etcd at shutdown."""
         if self.is_used and self._ttl_s:
             self._ask(())
 
     def _ask(self, wanted: tuple[tuple[int, bytes], ...]) -> None:
         self._number += 1
-        free = (index for index in self._standing if self._table.state(index) is BlockState.FREE)
+        free = (index for index in self._registered if self._table.state(index) is BlockState.FREE)
         unwanted = tuple(islice(free, MAX_CHANGES))
-        self._standing -= set(unwanted)  # others may have them before the answer is here
+        self._registered -= set(unwanted)  # others may have them before the answer is here
         self._context.effects.append(AskRegistry(self._number, self._ttl_s, wanted, unwanted))
 
     def _wanted(self, now: float) -> list[tuple[int, bytes]]:
@@ -142,9 +142,9 @@ class Registry(Component):
         known = [*self._table.claiming.values(), *self._table.ours.values()]
         wanted = [(block.index, own if self._is_known_own(block) else UNKNOWN_ADDRESS) for block in known]
         return [
-            (index, self._member_holding(index) or giver)
-            for index, giver in (*self._given.items(), *wanted)
-            if not self.stands(index, now)
+            (index, self._member_holding(index) or holder)
+            for index, holder in (*self._given.items(), *wanted)
+            if not self.is_registered(index, now)
         ]
 
     def _member_holding(self, index: int) -> bytes | None:
@@ -176,7 +176,7 @@ class Registry(Component):
             self._context.log(logging.WARNING, "registry-back", seconds=int(now - self.failing_since))
         self.failing_since, self.problem = None, ""
         self._until = self._asked_at + event.ttl_s * (1 - DRIFT)
-        self._standing = frozenset(event.standing)
+        self._registered = frozenset(event.standing)
         self._holders = {index: holder for index, _, holder in event.refused}
         self._context.nodes = frozenset(event.nodes) - {self._context.address}
         self._context.has_node_list = True
@@ -196,7 +196,7 @@ class Registry(Component):
             left_s = max(0, int(self._until - now))
             self._context.log(logging.WARNING, "registry-away", because=problem, seconds=left_s)
 
-    def clock_stood_still(self, seconds: float) -> None:
+    def on_clock_stop(self, seconds: float) -> None:
         """Shorten the lifetime of this node's etcd entries by the time that the machine was suspended."""
         self._until -= seconds
         self._asked_at -= seconds

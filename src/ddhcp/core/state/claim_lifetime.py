@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from ..compat.classic import CLASSIC_NEWCOMER_FACTOR
-from ..remedies import Remedy
-from ..state.blocks import MAX_TIMEOUT_S
-from ..state.context import Context
+from ..compat.classic import classic_refresh_s
+from ..safeguards import Safeguard
+from .blocks import MAX_TIMEOUT_S
+from .context import Context
 
-PROMISE: Final = Remedy.PROMISE  # enum attribute access is slow in Python 3.11
+PROMISE: Final = Safeguard.PROMISE  # enum attribute access is slow in Python 3.11
 LOST_REFRESHES_TOLERATED: Final = 2  # consecutive refreshes that may be lost without a claim expiring
 CLAIM_MARGIN_S: Final = 5.0  # between lease expiry and claim expiry, for transit, clock drift and rounding
 EMPTY_PERIODS = 10  # the longest claim of an empty block, in block timeouts
@@ -50,7 +50,7 @@ def beyond_leases_s(context: Context, timeout_s: int) -> float:
 def longest_period_s(context: Context, timeout_s: int, *, is_classic: bool) -> float:
     """Return the longest refresh interval of a node whose shortest address block claim lifetime is ``timeout_s``."""
     if is_classic:
-        return timeout_s / CLASSIC_NEWCOMER_FACTOR
+        return classic_refresh_s(timeout_s)
     return beyond_leases_s(context, timeout_s) / (LOST_REFRESHES_TOLERATED + 1)
 
 

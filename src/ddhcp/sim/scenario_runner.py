@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from .behaviour import ORDERLY, Behaviour
 from .client import Client
+from .client_behaviour import ORDERLY, Behaviour
 from .host import DdhcpHost
 from .setup import Setup
 from .simulation import NODE_STATE_OURS, Simulation
 
 
-class Stage:
+class ScenarioRunner:
     """Starts nodes, adds clients and partitions links for a scenario."""
 
     def __init__(self, setup: Setup, seed: int, without: frozenset[str]) -> None:

@@ -8,16 +8,16 @@ from typing import Final
 
 from ..effects import ForgetBlock, ForgetLease, ForgetReplicaSet
 from ..events import Start
-from ..ownership.claim_lifetime import CLAIM_MARGIN_S
 from ..ownership.own_blocks import OwnBlocks
 from ..policy import LONGEST_GRANT_S
 from ..records import StoredBlock, StoredLease, StoredMember, StoredReplicaSet
-from ..replication.publisher import Publisher
 from ..state.blocks import BlockState
+from ..state.claim_lifetime import CLAIM_MARGIN_S
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
 from ..state.lease import FREE_ROW, KEPT, LEASED, SELF, Lease, LeaseState
 from ..state.replica_sets import DOWN, NOBODY
+from .record_publisher import Publisher
 
 _STATES: Final = {state.value: state for state in LeaseState}
 
@@ -101,7 +101,4 @@ class Restorer(Component):
                 if leases.allocator(address) == SELF:
                     leases.set_version(address, leases.generation(address), former)
                     self._publisher.save(address)
-            sets.refound(replicas, replicas.epoch, replicas.founder or former)
-            replicas.members.pop(self._context.address, None)
-            sets.update(replicas, StoredMember(former, replicas.members[SELF].rank, DOWN, now))
-            sets.join(replicas, SELF)
+            sets.change_own_address(replicas, former, now)

@@ -8,11 +8,11 @@ from ...dhcp import Message
 from ...swarm import CAN_SURRENDER, Redirect, Surrender, SurrenderAck
 from ..bindings.termination import Termination
 from ..ownership.relayed_claims import RelayedClaims
+from ..peer import Peer
 from ..state.component import Component, State
 from ..state.lease import LEASED, is_held_by
-from ..state.peers import Peer
-from .forwarding import Forwarding
 from .pending_requests import PendingRequests
+from .request_forwarding import Forwarding
 
 DELAYS_S = (0.25, 0.5, 1.0, 2.0, 4.0)
 MAX_SURRENDERS = 1024  # pending messages; beyond this, leases are left to expire
@@ -25,7 +25,7 @@ class _Query:
     was_redirected: bool = False
 
 
-class Surrenders(Component):
+class ReleaseForwarding(Component):
     """Retransmits forwarded RELEASEs and DECLINEs (SURRENDER) until acknowledged, and handles those of peers."""
 
     def __init__(self, state: State, relayed: RelayedClaims, termination: Termination, forwarding: Forwarding) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 
 
-class Remedy(enum.Enum):
+class Safeguard(enum.Enum):
     """A safety mechanism beyond the classic (ddhcpd) protocol. The value is its name in ``ddhcp-sim --without``."""
 
     PROMISE = "promise"  # a claim outlasts the leases in its block
@@ -13,7 +13,7 @@ class Remedy(enum.Enum):
     SPACED_INQUIRIES = "spaced-inquiries"  # inquiries are spread over time, and late objections count
     BLOCK_CHOICE = "block-choice"  # nodes that start together choose different blocks
     MISSING_PEERS = "missing-peers"  # a silent peer's share of the free blocks is not claimed
-    KEEPERS = "keepers"  # a block outside the own share needs the consent of its keepers
+    ARBITERS = "keepers"  # a block outside the own share needs the consent of its arbiters
     REGISTRARS = "registrars"  # a directory locates roaming clients
     TIE_BREAK = "tie-break"  # the source address decides between equal node ids
     CORRECT_OWNER = "correct-owner"  # an owner checks and binds forwarded renewals

@@ -1,36 +1,36 @@
 """Handle the requests and replies for consent to address block claims, which peer discovery messages (HELLO) carry.
 
-See also ``keepers.py``.
+See also ``claim_arbitration.py``.
 """
 
 from __future__ import annotations
 
 from ...swarm import Hello
+from ..peer import Peer
 from ..state.blocks import Block, BlockState
 from ..state.component import Component, State
-from ..state.peers import Peer
-from .foreign_claims import ForeignClaims
-from .holds import Holds
-from .inquirer import Inquirer
-from .keepers import Keepers
+from .allocation_holds import AllocationHolds
+from .block_claiming import BlockClaimer
+from .claim_arbitration import ClaimArbitration
+from .peer_claims import PeerClaims
 from .relayed_claims import RelayedClaims
 
 
-class Consents(Component):
+class ClaimConsent(Component):
     """Answers peers' requests for consent to their address block claims, and records their consent to this node's."""
 
     def __init__(
         self,
         state: State,
-        keepers: Keepers,
-        inquirer: Inquirer,
-        holds: Holds,
+        arbitration: ClaimArbitration,
+        claimer: BlockClaimer,
+        holds: AllocationHolds,
         relayed: RelayedClaims,
-        claims: ForeignClaims,
+        claims: PeerClaims,
     ) -> None:
         super().__init__(state)
-        self._keepers = keepers
-        self._inquirer = inquirer
+        self._arbitration = arbitration
+        self._claimer = claimer
         self._holds = holds
         self._relayed = relayed
         self._claims = claims
@@ -47,11 +47,11 @@ class Consents(Component):
     def _on_answer(self, message: Hello, blocks: tuple[int, ...], peer: Peer, now: float) -> None:
         """Record that a peer does not own these blocks and, if it was asked to, consents to this node's claims."""
         for index in blocks:
-            self._keepers.note_disclaimed(index, peer, now)
+            self._arbitration.note_disclaimed(index, peer, now)
             if message.are_doubted:
                 continue
             if index in self._table.claiming:
-                self._inquirer.on_consent(self._table.claiming[index], peer, now)
+                self._claimer.on_consent(self._table.claiming[index], peer, now)
             elif index in self._table.ours and self._holds.is_adopted(index):
                 self._table.ours[index].consents |= {peer.address}
 
@@ -69,7 +69,7 @@ class Consents(Component):
         refused: list[Block] = []
         for block in filter(None, map(self._table.get, wanted)):
             if self._may_have(peer, block, now, was_owner=are_owned):
-                if self._keepers.grant(block.index, peer, now, was_owner=are_owned):
+                if self._arbitration.grant(block.index, peer, now, was_owner=are_owned):
                     agreed.add(block.index)
             elif block.state in (BlockState.CLAIMED, BlockState.ORPHAN):
                 refused.append(block)

@@ -10,7 +10,7 @@ from typing import Final
 from ..state.component import Component, State
 from ..state.internal_events import RecordsStored
 from ..state.lease import LEASED, Lease
-from .publisher import Publisher
+from .record_publisher import Publisher
 
 WAIT_S: Final = 0.6  # allows two retransmissions, and is well below that of clients
 MAX_WAITING: Final = 16384  # further clients get the lead time at once

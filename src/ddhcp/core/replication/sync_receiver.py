@@ -2,43 +2,46 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from ...swarm import sync as wire
 from ...swarm.sync import BlockSection, Sync
-from ..ownership.foreign_claims import ForeignClaims
+from ..ownership.peer_claims import PeerClaims
+from ..peer import Peer
 from ..records import StoredMember, StoredReplicaSet
 from ..state.component import Component, State
 from ..state.lease import SELF
-from ..state.peers import Peer
 from ..state.replica_sets import ACTIVE, DOWN, JOINING, ReplicaSet
-from .channels import Channels
 from .data_loss import DataLoss
-from .encoding import Encoder
-from .merge import RecordMerger
+from .lease_sync import Channels
+from .sync_encoding import Encoder
 
 MAX_STORED_ADDRESSES: Final = 1 << 20  # in all stored blocks; beyond that this node joins no further replica set
 MAX_LEFT: Final = 4096  # replica sets that this node remembers having left
 
 
 class SyncReceiver(Component):
-    """The receiving side of lease replication."""
+    """The receiving side of lease replication.
+
+    ``merge`` applies one lease record of a sender, and returns whether the sender needs this node's in return.
+    """
 
     def __init__(
         self,
         state: State,
-        foreign_claims: ForeignClaims,
+        peer_claims: PeerClaims,
         channels: Channels,
         encoder: Encoder,
         data_loss: DataLoss,
-        merger: RecordMerger,
+        merge: Callable[[wire.AddressRecord, bytes, float], bool],
     ) -> None:
         super().__init__(state)
-        self._foreign_claims = foreign_claims
+        self._peer_claims = peer_claims
         self._channels = channels
         self._encoder = encoder
         self._data_loss = data_loss
-        self._merger = merger
+        self._merge_record = merge
         self._left: dict[int, tuple[int, int]] = {}  # by block: the epoch, and this node's last rank
         self.capacity = MAX_STORED_ADDRESSES
 
@@ -63,8 +66,7 @@ class SyncReceiver(Component):
         if replicas is None or replicas.epoch != epoch or not replicas.has_live(peer.address):
             return
         if self._is_needed(index) or self._leases.allocator(self._context.pool.first_address(index)) != peer.address:
-            replicas.refused = (*replicas.refused, peer.address)
-            self._replica_sets.set_state(replicas, peer.address, DOWN, now)
+            self._replica_sets.note_refusal(replicas, peer.address, now)
         else:
             self._replica_sets.drop(index)
 
@@ -83,7 +85,7 @@ class SyncReceiver(Component):
                 replicas = None
         if replicas is None:
             return self._join(index, section, now, is_needed=is_needed_there)
-        members = self._news(replicas, section, now)
+        members = self._changed_members(replicas, section, now)
         if members and self._channels.has_room():
             before = replicas.members[SELF]
             sets.merge(replicas, members)
@@ -120,7 +122,7 @@ class SyncReceiver(Component):
         sets.resynchronise(replicas, now)
         return replicas
 
-    def _news(self, replicas: ReplicaSet, section: BlockSection, now: float) -> list[StoredMember]:
+    def _changed_members(self, replicas: ReplicaSet, section: BlockSection, now: float) -> list[StoredMember]:
         """Return the received replica set members that may differ from this node's, except those it has pruned."""
         found = []
         for member in section.members:
@@ -146,10 +148,10 @@ class SyncReceiver(Component):
         for record in section.records:
             if pool.index_of(record.address) != index:
                 self._context.count("swarm.drop.outside-pool")
-            elif self._merger.merge(record, peer.address, now):
+            elif self._merge_record(record, peer.address, now):
                 self._channels.update(peer, index, now).addresses[record.address] = None
         if section.claim_s:
-            self._foreign_claims.on_member_claim(replicas, peer, section.claim_s, now)
+            self._peer_claims.on_member_claim(replicas, peer, section.claim_s, now)
         if section.asks:
             update = self._channels.update(peer, index, now)
             update.answers = section.asks

@@ -1,0 +1,56 @@
+"""Record when peers were last heard, and how often they refresh their address block claims."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+
+from ...swarm import Claim
+from ..peer import Peer
+from ..pool import Pool
+from ..state.claim_lifetime import longest_period_s, longest_silence_s
+from ..state.component import Component, State
+from .claim_sync import ClaimSync
+from .peer_log import PeerLog
+
+
+class PeerActivity(Component):
+    """Updates the peer table from received messages and address block claims."""
+
+    def __init__(self, state: State, sync: ClaimSync, peer_log: PeerLog) -> None:
+        super().__init__(state)
+        self._sync = sync
+        self._peer_log = peer_log
+
+    def on_message(self, source: bytes, node_id: bytes, home: Pool | None, received_at: float) -> Peer:
+        """Record a message and return its sender. ``home``: the sender's ``-N`` prefix, if it is not this node's."""
+        peer = self._peers.note_message(source, node_id, received_at)
+        if home is not peer.home:
+            self._peers.set_home(peer, home)
+        if not peer.is_up:
+            self._peer_log.on_peer_up(peer)
+        return peer
+
+    def on_announcement(self, peer: Peer, claims: Sequence[Claim], waited_s: float, now: float) -> None:
+        """Update a peer's claim expiry and refresh interval from an announcement that was queued for ``waited_s``."""
+        peer.note_refresh(now - waited_s)
+        if -math.inf < peer.claimed_until <= now:
+            self._sync.on_return(peer, now)
+        timeouts = [claim.timeout_s for claim in claims if claim.timeout_s]
+        if timeouts:
+            peer.expected_s = longest_period_s(self._context, min(timeouts), is_classic=not peer.is_ddhcp)
+            self._peers.note_claim(peer, now + max(timeouts))
+
+    def on_keepalive(self, peer: Peer, now: float) -> None:
+        """Count a keepalive as announcing no address blocks. The peer's earlier claims stay valid."""
+        peer.claims_at = now
+        peer.expected_s = longest_silence_s(self._context)
+
+    def on_indirect_claim(self, owner: bytes, node_id: bytes, until: float, now: float) -> Peer:
+        """Record a block claim that was not learned from its owner's announcement, and return that owner."""
+        return self._peers.note_missing(owner, node_id, until, now)
+
+    def on_block_released(self, peer: Peer) -> None:
+        """Clear a peer's claim expiry if it has released its last address block."""
+        if peer.address not in self._table.claims_of:
+            peer.claimed_until = -math.inf

@@ -1,0 +1,145 @@
+"""What this node knows about one peer: identity, capabilities, liveness and subnets."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from functools import lru_cache
+from ipaddress import IPv6Address
+
+from ..swarm import AddressOrder
+from ..swarm.constants import CAN_SUBNETS
+from .address_set import AddressSet
+from .pool import Pool
+
+MAX_PEERS = 4096  # bounds memory under a flood of senders; long-silent peers are evicted
+HELLO_ATTEMPTS = 4  # unanswered HELLOs after which a peer is assumed to be classic
+SAME_REFRESH_S = 1.0  # announcements closer together than this count as one refresh
+REFRESH_WEIGHT = 0.25  # weight of the latest interval in the moving average
+PERIOD_SLACK = 0.25  # fraction of an interval by which a refresh may be late without implying a loss
+
+
+@lru_cache(maxsize=MAX_PEERS)
+def address_text(address: bytes) -> str:
+    """Format a 16-byte address as IPv6, or as IPv4 if it is IPv4-mapped."""
+    found = IPv6Address(address)
+    return str(found.ipv4_mapped or found)
+
+
+@dataclass(slots=True)
+class Peer:
+    """Another node, identified by its source address, since the node ids of ddhcpd are not unique.
+
+    ``order``: its byte order in lease messages, None if unknown.
+    ``is_ddhcp``: it has sent a HELLO, so it runs ddhcp.
+    ``hello_count``, ``hello_at``: the number of HELLO requests to it, and the time of the last.
+    ``capabilities``, ``incarnation``, ``software``, ``name``: from its HELLO.
+    ``restarted_at``: when its incarnation last changed.
+    ``joined_at``: when it joined or restarted; minus infinity if that was before this node started.
+    ``has_left``: it has announced its shutdown.
+
+    ``claims_at``, ``claimed_until``: the time of its last announcement, and its latest claim expiry.
+    ``refresh_s``, ``expected_s``: its mean and maximum refresh intervals, 0 if unknown.
+    ``refreshes``, ``refreshes_lost``: announcements received, and estimated to be lost.
+    ``awaited_until``: until when it is assumed active because the store lists it.
+    ``has_share``: it is on the hash ring. ``is_up``: peer-up has been logged.
+    ``queued_at``: its last message when it entered the eviction queue.
+
+    ``is_pinned``: replication refers to it, so it is not evicted. ``is_unreachable``: it does not acknowledge.
+    ``partner_address``: its IPv4 address if it is a failover partner, else 0.
+    ``beacon_at``: the time of its last beacon on a client link.
+    ``gone_at``: when its last unknown lease ends after it was declared down, else infinity.
+
+    ``plans``: this node's and its address plan digests at the last comparison.
+    ``home``: its home prefix, if that differs from this node's.
+    ``pool``, ``served``: the blocks of its subnets and the subnets with clients; None if unknown.
+    ``differences``: how its subnets conflict with this node's.
+    ``confirmed``: this node's pool as the peer last saw it; None if it has seen the current one.
+    """
+
+    address: bytes
+    node_id: bytes
+    heard_at: float
+    order: AddressOrder | None = None
+    is_ddhcp: bool = False
+    hello_count: int = 0
+    hello_at: float = -math.inf
+    claimed_until: float = -math.inf
+    awaited_until: float = -math.inf
+    has_left: bool = False
+    expected_s: float = 0.0
+    claims_at: float = 0.0
+    refresh_s: float = 0.0
+    refreshes: int = 0
+    refreshes_lost: int = 0
+    capabilities: int = 0
+    incarnation: bytes = b""
+    restarted_at: float = -math.inf
+    joined_at: float = -math.inf
+    software: str = ""
+    name: str = ""
+    plans: tuple[bytes, bytes] = (b"", b"")
+    has_share: bool = False
+    is_up: bool = False
+    is_pinned: bool = False
+    is_unreachable: bool = False
+    partner_address: int = 0
+    beacon_at: float = -math.inf
+    gone_at: float = math.inf
+    queued_at: float = -math.inf
+    home: Pool | None = None
+    pool: AddressSet | None = None
+    served: AddressSet | None = None
+    subnets_digest: bytes = b""
+    differences: tuple[str, ...] = ()
+    compared: tuple[int, int] = (0, 0)  # checksums of the two subnet lists that ``differences`` is about
+    confirmed: AddressSet | None = None
+
+    def is_unaware_of(self, address: int) -> bool:
+        """Return whether this node has added ``address`` to its pool and the peer has not confirmed that yet."""
+        return self.confirmed is not None and address not in self.confirmed
+
+    def knows(self, address: int) -> bool:
+        """Return whether ``address`` is in the peer's pool. True until the peer has reported its pool."""
+        return self.pool is None or address in self.pool
+
+    def serves(self, address: int) -> bool:
+        """Return whether the peer has clients in the subnet of ``address``, on a link or behind a relay."""
+        return self.served is not None and address in self.served
+
+    def note_refresh(self, now: float) -> None:
+        """Update a peer's address block claim refresh statistics for an announcement, before its claims are recorded.
+
+        Announcements have no sequence numbers, so losses are estimated from the gaps between them.
+        """
+        interval_s = now - self.claims_at
+        if self.claims_at and interval_s < SAME_REFRESH_S:
+            return
+        if self.claims_at:
+            if interval_s > self.expected_s and self.expected_s and self.claimed_until >= now:
+                self.refreshes_lost += max(0, math.ceil(interval_s / self.expected_s - PERIOD_SLACK) - 1)
+            self.refresh_s += (REFRESH_WEIGHT if self.refresh_s else 1.0) * (interval_s - self.refresh_s)
+        self.refreshes += 1
+        self.claims_at = now
+
+    def log_fields(self) -> dict[str, object]:
+        """Return the log fields that identify this peer."""
+        name: dict[str, object] = {"name": self.name} if self.name else {}
+        return {"address": address_text(self.address), "node_id": self.node_id.hex(), **name}
+
+    @property
+    def plan_differs(self) -> bool:
+        """Whether the peer's subnets or reservations conflict with this node's."""
+        if self.can(CAN_SUBNETS):
+            return bool(self.differences)
+        ours, its_own = self.plans
+        return bool(its_own) and its_own != ours
+
+    @property
+    def is_down(self) -> bool:
+        """Whether the peer was declared down and has sent nothing since."""
+        return self.gone_at < math.inf
+
+    def can(self, capability: int) -> bool:
+        """Return whether the peer has advertised any of these ``CAN_…`` capability bits."""
+        return self.is_ddhcp and bool(self.capabilities & capability)
