@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 # Namespace tests mostly wait for protocol timers, so they get more workers than there are cores.
 JOBS ?= $(shell nproc)
 NETNS_JOBS ?= 4
-# This one runs alone: it needs one core for the flood and one for the server.
+# The flood test runs alone: it needs one core for the flood and one for the server.
 FLOOD_TEST := tests/netns/test_flood_of_strangers.py
 PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
@@ -31,7 +31,7 @@ help: ## list the targets
 
 venv: $(VENV)/runtime.stamp ## build .venv with ddhcp in it, from the lock file
 
-venv-dev: $(VENV)/dev.stamp ## the same with the tools for development
+venv-dev: $(VENV)/dev.stamp ## add the development tools to .venv
 
 $(VENV)/runtime.stamp: requirements.lock pyproject.toml
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
@@ -48,20 +48,20 @@ $(VENV)/dev.stamp: requirements-dev.lock $(VENV)/runtime.stamp
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements-dev.lock
 	@touch $@
 
-# What an installation from the wheel would fetch, so that the tests need no network.
+# The wheel's dependencies, so that the tests need no network.
 build/wheels.stamp: requirements.lock $(VENV)/dev.stamp
 	@$(BIN)/pip download --quiet --disable-pip-version-check --require-hashes -r requirements.lock \
 		--dest build/wheels
 	@touch $@
 
-# Debian's Python for other processors, which the tests run in emulation.
+# Debian's Python for other architectures, which the tests run in emulation.
 build/roots.stamp: tools/debian-root
-	@echo "Unpacking Python for other processors"
+	@echo "Unpacking Python for other architectures"
 	@tools/debian-root trixie armhf build/roots/armhf python3
 	@tools/debian-root bookworm s390x build/roots/s390x python3
 	@touch $@
 
-# Commands for the Pythons that the packages are compiled for.
+# Wrapper scripts for the Python versions that the packages are compiled for.
 build/pythons.stamp: packaging/pythons tools/debian-root $(VENV)/dev.stamp
 	@packaging/pythons $(CURDIR)/$(BIN)/python build/pythons
 	@touch $@
@@ -86,7 +86,7 @@ build/compiled.stamp: build/packages.stamp
 
 compiled: build/compiled.stamp ## build the wheels, and unpack the compiled one in build/compiled
 
-demo: venv ## watch a client keep its address while it moves through a mesh of three realms
+demo: venv ## watch a client keep its address while it roams through a mesh of three nodes
 	@tools/unpack demo || echo "Using the built-in DHCP client."
 	@$(BIN)/network-test demo
 
@@ -105,7 +105,7 @@ test-slow: venv-dev deb pages compiled build/wheels.stamp build/roots.stamp buil
 
 test-compiled: compiled ## run the tests of the core, the codecs and the daemon with the compiled package
 	@tools/unpack test slow
-	@# No interpreted class may derive from a compiled one, as the outbox's tests do; the performer's go through it as well.
+	@# test_outbox.py subclasses a compiled class, which mypyc forbids. The effect runner's tests cover the outbox.
 	@$(PYTEST) -n $(JOBS) -o pythonpath="build/compiled tests" $(PYTEST_ARGS) --ignore tests/core/test_outbox.py \
 		tests/core tests/dhcp tests/swarm tests/daemon tests/scenarios
 
@@ -140,15 +140,15 @@ build/kea.stamp: tools/debian-root
 	@tools/debian-root trixie $$(dpkg --print-architecture) build/roots/kea kea-dhcp4-server kea-admin
 	@touch $@
 
-bench: compiled build/kea.stamp ## measure this server and its peers side by side (as root)
+bench: compiled build/kea.stamp ## benchmark ddhcp against other DHCP servers (as root)
 	@tools/unpack bench
 	@$(BIN)/python -m bench $(BENCH_ARGS)
 
-performance: venv-dev ## write what the latest `make bench` measured into docs/performance.md
+performance: venv-dev ## write the results of the latest `make bench` into docs/performance.md
 	@$(BIN)/python -m bench.document
 
 KILLS ?= 1000
-kill-test: venv-dev ## kill the daemon under load, KILLS=1000 times; is every acknowledged lease still there?
+kill-test: venv-dev ## kill the daemon under load, KILLS=1000 times, and check that no acknowledged lease is lost
 	@$(BIN)/python -m bench.kills --kills $(KILLS)
 
 FUZZ_ARGS ?=
@@ -157,10 +157,10 @@ fuzz: venv-dev ## fuzz every parser, guided by coverage (FUZZ_ARGS="--minutes 30
 	@$(BIN)/python tests/fuzz/guided.py $(FUZZ_ARGS)
 
 PACKETS ?= 1000000
-flood: venv-dev ## a million malformed packets (PACKETS=20000 for fewer) on both links of a daemon that logs everything (as root)
+flood: venv-dev ## send a daemon a million malformed packets (PACKETS=20000 for fewer; as root)
 	@$(BIN)/python -m bench.flood --debug --packets $(PACKETS)
 
-soak: venv-dev ## an hour each of a mesh and of a pair under faults (SOAK_ARGS="--minutes 5" for a short one)
+soak: venv-dev ## run a mesh and a pair under faults for an hour each (SOAK_ARGS="--minutes 5" for a short one)
 	@tools/unpack test
 	@$(BIN)/python -m ddhcp.testbed.soak $(SOAK_ARGS)
 	@$(BIN)/python -m ddhcp.testbed.soak --pair $(SOAK_ARGS)
@@ -169,7 +169,7 @@ $(VENV)/docs.stamp: requirements-docs.lock $(VENV)/dev.stamp
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements-docs.lock
 	@touch $@
 
-site: $(VENV)/docs.stamp ## build the documents as a site, in site/
+site: $(VENV)/docs.stamp ## build the manual as HTML in site/
 	@mkdir -p build
 	@NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict >build/site.log 2>&1 || { cat build/site.log >&2; exit 1; }
 

@@ -1,8 +1,8 @@
-"""The build: what packets pass becomes a C extension, made by mypyc, and the Python files are there as well.
+"""Build ddhcp, compiling the packet path to C extensions with mypyc.
 
-Without its ``.so`` files the package is pure, and so it is under a Python for which it was not compiled.
-DDHCP_COMPILE says what to build: "0" pure Python; "1" a compiled package or none; "simulator" one whose simulator is
-compiled as well. Unset, it is compiled where that is quick and can be done, else pure.
+The Python sources are always included, so the package also runs on a Python for which it was not compiled.
+DDHCP_COMPILE selects the build: "0" pure Python; "1" compile or fail; "simulator" compile the simulator too. If it is
+unset, the build compiles where possible and falls back to pure Python.
 """
 
 from __future__ import annotations
@@ -23,34 +23,33 @@ from setuptools import Distribution, Extension, setup
 from setuptools.command.build_ext import build_ext
 
 SOURCE = Path("src/ddhcp")
-# What packets pass: packages, with those below them, but for some of their modules, and modules of others. The rest is
-# not worth the compiler's time and stays Python.
+# The packet path: PACKAGES (recursively) without EXCLUDED, plus MODULES. Compiling the rest would gain little.
 PACKAGES = ("core", "dhcp", "swarm")
-NOT_PASSED = {"dhcp": "_aliases _table _text _values"}  # these read and write settings
+EXCLUDED = {"dhcp": "_aliases _table _text _values"}  # only used to parse and print the configuration
 MODULES = {
     ".": "histogram",
     "daemon": "effect_runner",
     "daemon/links": "client_link datagrams links prober receive_queue routed_link server_link",
     "daemon/logs": "event_log",
     "store": "changes committer lease_rows",
-    "sim": "outbox",  # it derives from a class of the core
+    "sim": "outbox",  # subclasses a compiled class
 }
 SIMULATOR = {"sim": "classic clock disk engine host machine network observer"}
 
-KIND = os.environ.get("DDHCP_COMPILE", "")
-KINDS = ("", "0", "1", "simulator")
-QUICK_MACHINES = ("x86_64", "aarch64")  # others are slow, or have no mypy that is compiled itself
-PURE = "ddhcp is built as pure Python, which takes twice the processor time: {}"
-# Nothing but the entry point is seen from outside, so that calls within need no table. Warnings are for who writes C.
+BUILD_MODE = os.environ.get("DDHCP_COMPILE", "")
+BUILD_MODES = ("", "0", "1", "simulator")
+FAST_ARCHITECTURES = ("x86_64", "aarch64")  # others are slow, or have no compiled mypy
+FALLBACK_NOTICE = "ddhcp is built as pure Python, which takes twice the CPU time: {}"
+# Hidden symbols let internal calls bypass the PLT. Warnings about generated C are of no use.
 C_FLAGS = ["-fvisibility=hidden", "-w"]
 LINK_FLAGS = ["-s"]
 
 
 def compiled_paths() -> list[str]:
-    """The files to compile."""
+    """Return the source files that mypyc compiles."""
     paths = {path for package in PACKAGES for path in (SOURCE / package).rglob("*.py") if path.name != "__init__.py"}
-    paths |= _paths(MODULES) | (_paths(SIMULATOR) if KIND == "simulator" else set())
-    return sorted(map(str, paths - _paths(NOT_PASSED)))
+    paths |= _paths(MODULES) | (_paths(SIMULATOR) if BUILD_MODE == "simulator" else set())
+    return sorted(map(str, paths - _paths(EXCLUDED)))
 
 
 def _paths(modules: dict[str, str]) -> set[Path]:
@@ -60,9 +59,9 @@ def _paths(modules: dict[str, str]) -> set[Path]:
     return paths
 
 
-def lack() -> str:
-    """What keeps the package from being compiled, "" if nothing does."""
-    if platform.machine() not in QUICK_MACHINES:
+def missing_prerequisite() -> str:
+    """Return the reason why this host cannot compile the package, or ""."""
+    if platform.machine() not in FAST_ARCHITECTURES:
         return f"compiling takes long on {platform.machine()}"
     compiler = shlex.split(os.environ.get("CC") or sysconfig.get_config_var("CC") or "cc")[0]
     if shutil.which(compiler) is None:
@@ -72,48 +71,48 @@ def lack() -> str:
 
 
 @functools.cache
-def is_wanted() -> bool:
-    """Whether the package is to be compiled."""
-    if KIND not in KINDS:
-        sys.exit(f"DDHCP_COMPILE is {KIND!r}; it may be {', '.join(KINDS[1:])}, or unset")
-    if KIND:
-        return KIND != "0"
-    if reason := lack():
-        print(PURE.format(reason), file=sys.stderr)
+def should_compile() -> bool:
+    """Decide from DDHCP_COMPILE and the host whether to compile the package."""
+    if BUILD_MODE not in BUILD_MODES:
+        sys.exit(f"DDHCP_COMPILE is {BUILD_MODE!r}; it may be {', '.join(BUILD_MODES[1:])}, or unset")
+    if BUILD_MODE:
+        return BUILD_MODE != "0"
+    if reason := missing_prerequisite():
+        print(FALLBACK_NOTICE.format(reason), file=sys.stderr)
     return not reason
 
 
-def mypy() -> str:
-    """The version of mypy that the tests were run with."""
+def mypy_requirement() -> str:
+    """Return the pinned mypy requirement from the lock file."""
     found = re.search(r"^mypy==[\w.]+", Path("requirements-dev.lock").read_text(), re.MULTILINE)
     assert found is not None
     return found[0]
 
 
-class Package(Distribution):
-    """Has extensions, which are not known before they are built."""
+class MypycDistribution(Distribution):
+    """A distribution whose C extensions are known only after mypyc has run."""
 
     def has_ext_modules(self) -> bool:
-        return is_wanted()
+        return should_compile()
 
 
-class Build(build_ext):
-    """Translates the files to C, then compiles as many at a time as there are processors."""
+class MypycBuild(build_ext):
+    """Translates the modules to C with mypyc, and compiles them in parallel."""
 
     def run(self) -> None:
         if self.editable_mode:
-            return  # what is edited has to run as it is
+            return  # extensions would hide edits to the sources
         try:
             self.distribution.ext_modules = self._translate()
-            places = self.build_lib, self.build_temp
+            directories = self.build_lib, self.build_temp
             self.reinitialize_command(self)  # it was set up for a package without extensions
-            self.build_lib, self.build_temp = places
+            self.build_lib, self.build_temp = directories
             self.ensure_finalized()
             super().run()
         except (Exception, SystemExit) as error:
-            if KIND:
+            if BUILD_MODE:
                 raise
-            print(PURE.format(f"compiling failed: {error}"), file=sys.stderr)
+            print(FALLBACK_NOTICE.format(f"compiling failed: {error}"), file=sys.stderr)
             for extension in self.distribution.ext_modules or []:
                 Path(self.get_ext_fullpath(extension.name)).unlink(missing_ok=True)
             self.extensions = []
@@ -122,35 +121,35 @@ class Build(build_ext):
         from mypyc.build import mypycify
 
         os.makedirs(self.build_temp, exist_ok=True)
-        # What is not compiled may import libraries that are not there while the package is built.
+        # Uncompiled modules may import libraries that are absent at build time.
         options = ["--config-file", "", "--follow-imports", "silent"]
         modules: list[Extension] = mypycify(
             [*options, *compiled_paths()], opt_level="1", debug_level="0", multi_file=True,
             group_name="ddhcp", target_dir=self.build_temp,
         )  # fmt: skip
         for module in modules:
-            module.extra_compile_args = [*module.extra_compile_args, *C_FLAGS]  # a list that they share
+            module.extra_compile_args = [*module.extra_compile_args, *C_FLAGS]  # copy: the modules share one list
             module.extra_link_args = [*module.extra_link_args, *LINK_FLAGS]
         return modules
 
     def build_extensions(self) -> None:
         self.parallel = len(os.sched_getaffinity(0))
-        compile_in_turn = self.compiler.compile
+        compile_serially = self.compiler.compile
 
-        def compile_at_once(sources: list[str], **options: object) -> list[str]:
+        def compile_in_parallel(sources: list[str], **options: object) -> list[str]:
             with ThreadPoolExecutor(self.parallel) as pool:
                 return [
                     made
-                    for one in pool.map(lambda source: compile_in_turn([source], **options), sources)
+                    for one in pool.map(lambda source: compile_serially([source], **options), sources)
                     for made in one
                 ]
 
-        self.compiler.compile = compile_at_once
+        self.compiler.compile = compile_in_parallel
         super().build_extensions()
 
 
 setup(
-    distclass=Package,
-    cmdclass={"build_ext": Build},
-    setup_requires=[mypy()] if is_wanted() and find_spec("mypyc") is None else [],
+    distclass=MypycDistribution,
+    cmdclass={"build_ext": MypycBuild},
+    setup_requires=[mypy_requirement()] if should_compile() and find_spec("mypyc") is None else [],
 )

@@ -1,4 +1,4 @@
-"""Writes the man pages and the shell completions, from the very definitions that ``--help`` prints.
+"""Generate the man pages and shell completions from the argument parsers and the settings schema.
 
 Usage: python packaging/pages.py DIRECTORY
 """
@@ -21,13 +21,13 @@ from ddhcp.daemon.cli import build_parser as daemon_parser
 from ddhcp.install import build_parser as install_parser
 from ddhcp.migrate.main import build_parser as import_parser
 from ddhcp.plan.main import build_parser as plan_parser
-from ddhcp.settings.render import default_of
-from ddhcp.settings.schema import ENTRIES, SETTINGS, TABLES
+from ddhcp.settings.render import default_of, needs_restart, settings_in
+from ddhcp.settings.schema import ENTRIES, TABLES
 from ddhcp.settings.setting import Setting
 from ddhcp.sim.main import build_parser as sim_parser
 from ddhcp.testbed.main import build_parser as testbed_parser
 
-# Program, its parser, and the manual's section: 8 for what an administrator runs, 1 for everybody's.
+# Name, argument parser, man section (8: administration, 1: user commands) and summary.
 PROGRAMS: tuple[tuple[str, Callable[[], argparse.ArgumentParser], int, str], ...] = (
     ("ddhcp", daemon_parser, 8, "distributed DHCP server"),
     ("ddhcpctl", ctl_parser, 8, "inspect and manage a running ddhcp swarm"),
@@ -53,7 +53,7 @@ network = "10.0.0.0/16"'''
 
 
 def man_page(parser: argparse.ArgumentParser, section: int, description: str) -> str:
-    """The manual page of one program, in roff."""
+    """Render one program's man page as roff."""
     examples, parser.epilog = parser.epilog, None
     page = Manpage(parser)
     if examples:
@@ -61,25 +61,23 @@ def man_page(parser: argparse.ArgumentParser, section: int, description: str) ->
         page.add_section("examples", ">", f".nf\n{literal}\n.fi")
     page.description, page.section = description, section
     page.source, page.manual = f"ddhcp {__version__}", "ddhcp manual"
-    text = str(page).replace(_roff(page.date), page.date, 1)  # a date is no text
+    text = str(page).replace(_roff(page.date), page.date, 1)  # mandoc cannot parse an escaped date
     another_usage = f"... {parser.prog} ["
     text = text.replace(another_usage, another_usage.replace(f" {parser.prog} ", f"\n.br\n.B {parser.prog}\n"), 1)
     return f'{text}.SH "SEE ALSO"\n{SEE_ALSO}\n'
 
 
 def settings_page() -> str:
-    """The manual page of ddhcp.toml, in roff, from the definitions of the settings."""
+    """Render the man page ddhcp.toml(5) from the settings schema."""
     lines = [
         f'.TH DDHCP.TOML "5" "{get_reproducible_date()}" "ddhcp {__version__}" "ddhcp manual"',
         ".SH NAME", r"ddhcp.toml \- configuration of ddhcp", ".SH DESCRIPTION", _roff(SETTINGS_INTRODUCTION),
         ".SH EXAMPLE", ".nf", _roff(SETTINGS_EXAMPLE), ".fi",
     ]  # fmt: skip
     for table, about in TABLES.items():
-        own = [
-            setting for setting in SETTINGS if setting.key == table or (setting.table == table and table != setting.key)
-        ]
+        own = settings_in(table)
         if own:
-            lines += [f".SH {_roff(f'[{table}]' if table else 'AT THE TOP OF THE FILE')}", _roff(about or "")]
+            lines += [f".SH {_roff(f'[{table}]' if table else 'TOP-LEVEL SETTINGS')}", _roff(about or "")]
             lines += [line for setting in own for line in _setting_lines(setting)]
     for entries in ENTRIES:
         lines += [f".SH {_roff(f'[[{entries.name}]]')}", _roff(f"{entries.help}.".replace("..", "."))]
@@ -89,8 +87,8 @@ def settings_page() -> str:
 
 def _setting_lines(setting: Setting[object]) -> list[str]:
     flags = f" Flags: {', '.join(setting.flags)}." if setting.flags else ""
-    reload = " Reloadable." if setting.reloadable else ""
-    text = f"{setting.help}. Value: {setting.kind.describe()}. Default: {default_of(setting)}.{flags}{reload}"
+    restart = " Needs a restart." if needs_restart(setting) else ""
+    text = f"{setting.help}. Value: {setting.kind.describe()}. Default: {default_of(setting)}.{flags}{restart}"
     return [".TP", f".B {_roff(setting.name)}", _roff(text)]
 
 
@@ -100,12 +98,12 @@ def _roff(text: str) -> str:
     return "\n".join(rf"\&{line}" if line[:1] in (".", "'") else line for line in escaped.splitlines())
 
 
-def completing(parser: argparse.ArgumentParser) -> argparse.ArgumentParser:
+def with_completions(parser: argparse.ArgumentParser) -> argparse.ArgumentParser:
     """Annotate the parser's options with file and keyword completions."""
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
             for each in action.choices.values():
-                completing(each)
+                with_completions(each)
         elif isinstance(action.metavar, str) and action.metavar.startswith(PATHS):
             action.complete = shtab.FILE  # type: ignore[attr-defined]  # shtab looks for it
         elif isinstance(action.metavar, str) and CHOICE.fullmatch(action.metavar):
@@ -114,7 +112,7 @@ def completing(parser: argparse.ArgumentParser) -> argparse.ArgumentParser:
 
 
 def write_all(directory: Path) -> list[Path]:
-    """Write every page and completion below ``directory``; returns the files."""
+    """Write all man pages and completions below ``directory``, and return their paths."""
     written = []
     settings = directory / "man" / "ddhcp.toml.5"
     settings.parent.mkdir(parents=True, exist_ok=True)
@@ -122,10 +120,10 @@ def write_all(directory: Path) -> list[Path]:
     written.append(settings)
     for name, make_parser, section, description in PROGRAMS:
         pages = {f"man/{name}.{section}": man_page(make_parser(), section, description)}
-        for shell, place in COMPLETIONS.items():
-            pages[f"completions/{place.format(name)}"] = shtab.complete(completing(make_parser()), shell)
-        for place, text in pages.items():
-            path = directory / place
+        for shell, relative_path in COMPLETIONS.items():
+            pages[f"completions/{relative_path.format(name)}"] = shtab.complete(with_completions(make_parser()), shell)
+        for relative_path, text in pages.items():
+            path = directory / relative_path
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text)
             written.append(path)

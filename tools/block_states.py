@@ -15,7 +15,7 @@ _MEANINGS = {
     BlockState.BLOCKED: "contains no address that can be leased",
     BlockState.ORPHAN: "the claim has expired, but leases may still run",
 }
-# Where each state stands in the drawing, as an angle in degrees.
+# Position of each state in the diagram, as an angle in degrees.
 _ANGLES = {
     BlockState.FREE: 180,
     BlockState.TENTATIVE: 240,

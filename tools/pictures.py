@@ -67,8 +67,8 @@ ranges = ["192.168.20.104-192.168.20.167"]
 """
 COLUMNS = 100
 ROWS = 34
-PATIENCE_S = 30
-FIRST_LOOK_S = 75  # until the charts have several samples
+TIMEOUT_S = 30
+WARM_UP_S = 75  # until the charts have several samples
 ARGUMENTS = ("-L", "-t", "2", "-b", "3")
 
 
@@ -86,7 +86,7 @@ def clients(realm: int) -> list[DhcpClient]:
     ]
 
 
-def live(crowds: list[Crowd], seconds: float) -> None:
+def run_clients(crowds: list[Crowd], seconds: float) -> None:
     """Run all clients for ``seconds``."""
     until = time.monotonic() + seconds
     while time.monotonic() < until:
@@ -109,7 +109,7 @@ def connect_client_links() -> None:
 
 
 @contextlib.contextmanager
-def mesh_at_work(directory: Path) -> Iterator[tuple[Mesh, str]]:
+def running_mesh(directory: Path) -> Iterator[tuple[Mesh, str]]:
     """Yield a running mesh with a denied and a roamed client, and the latter's address."""
     key = directory / "key"
     key.touch(0o600)
@@ -119,7 +119,7 @@ def mesh_at_work(directory: Path) -> Iterator[tuple[Mesh, str]]:
         for realm, name in enumerate(NODES):
             http = ("--http", f"unix:{directory}/http.sock") if realm == 0 else ()
             mesh.start(realm, *ARGUMENTS, "--name", name, "--key-file", str(key), *http)
-        mesh.wait_for_blocks(PATIENCE_S)
+        mesh.wait_for_blocks(TIMEOUT_S)
         daemon = Daemon(mesh.nodes[0].socket)
         daemon.ask("config-apply", toml=SETTINGS)
         daemon.ask("reserve-host", mac=clients(2)[1].mac.hex(":"), address="10.0.0.17", name="attic-printer")
@@ -128,13 +128,13 @@ def mesh_at_work(directory: Path) -> Iterator[tuple[Mesh, str]]:
         for crowd in (*crowds, denied):
             for client in crowd.clients.values():
                 client.start(time.monotonic())
-                live([*crowds, denied], 0.4)
-        live([*crowds, denied], 6)
+                run_clients([*crowds, denied], 0.4)
+        run_clients([*crowds, denied], 6)
         mover = next(iter(crowds[0].clients.values()))
         elsewhere = stack.enter_context(contextlib.closing(Crowd("clt2", [mover])))
         mover.renew(time.monotonic())
-        live([elsewhere], 1)
-        live([*crowds[1:], denied], FIRST_LOOK_S)
+        run_clients([elsewhere], 1)
+        run_clients([*crowds[1:], denied], WARM_UP_S)
         yield mesh, dotted(mover.address)
 
 
@@ -189,13 +189,13 @@ def dashboard(url: str) -> None:
 
 
 def main() -> None:
-    """Make every picture."""
+    """Take all screenshots."""
     kernel.isolate()
     with Netlink() as netlink:
         netlink.set_up(netlink.links()["lo"].index)
     with tempfile.TemporaryDirectory() as directory, ThreadPoolExecutor(1) as elsewhere:
         place = Path(directory)
-        work = mesh_at_work(place)
+        work = running_mesh(place)
         mesh, moved = elsewhere.submit(work.__enter__).result()
         try:
             forwarder = Forwarder(place / "http.sock")

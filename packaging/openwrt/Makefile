@@ -1,4 +1,4 @@
-# The OpenWrt package of this checkout, pure Python for all processors. docs/how-to/openwrt.md says how to build it.
+# The OpenWrt package of this checkout, pure Python for all architectures. docs/how-to/openwrt.md says how to build it.
 include $(TOPDIR)/rules.mk
 
 CHECKOUT:=$(realpath $(CURDIR)/../..)
@@ -24,8 +24,8 @@ define Package/ddhcp
 endef
 
 define Package/ddhcp/description
-  Every node of a mesh runs its own DHCP server. They agree who leases which addresses, and a client keeps its
-  address when it moves. Takes the place of the classic ddhcpd, with its configuration file.
+  A highly available, distributed DHCPv4 server: nodes share one address pool, and a roaming client keeps its
+  address. Replaces ddhcpd and reads its configuration file.
 endef
 
 define Package/ddhcp/conffiles
@@ -33,7 +33,7 @@ define Package/ddhcp/conffiles
 /etc/ddhcpd.hook
 endef
 
-# What a router has no use for: the dashboard, and the programs for trying things out.
+# Omitted to save flash: the dashboard, installer, importer, planner, simulator and testbed.
 LEFT_OUT:=daemon/http/static install.py migrate plan sim testbed
 
 define Build/Prepare

@@ -4,7 +4,7 @@ __version__ = "0.3.0"
 
 
 def build() -> str:
-    """Return the build type of the packet path: "compiled" or "pure Python"."""
+    """Return "compiled" if ddhcp runs with its mypyc C extensions, otherwise "pure Python"."""
     from .core import pool  # either the extension module or the source
 
     return "pure Python" if str(pool.__file__).endswith((".py", ".pyc")) else "compiled"

@@ -1,4 +1,4 @@
-"""Clocks: monotonic boot time for the core, and wall time for the store and for display."""
+"""Clocks: monotonic boot time for protocol timers, and wall time for stored leases and for display."""
 
 import time
 from pathlib import Path

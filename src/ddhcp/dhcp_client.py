@@ -64,7 +64,7 @@ class LeaseClient(Generic[Source]):
 
     @property
     def is_served(self) -> bool:
-        """Whether the client has a lease and is being served normally."""
+        """Whether the DHCP client holds a lease: it is BOUND, RENEWING or REBINDING."""
         return self.state in SERVED
 
     # --- subclass hooks -----------------------------------------------------------------------------
@@ -86,16 +86,16 @@ class LeaseClient(Generic[Source]):
         return {}
 
     def offered(self, source: Source) -> None:
-        """Called on an OFFER, before the client requests it."""
+        """Subclass hook: the client received a DHCPOFFER and is about to request its address."""
 
     def bound(self, was: ClientState, now: float, source: Source) -> None:
-        """Called when a lease is granted or renewed. ``was``: the previous state."""
+        """Subclass hook: a DHCPACK granted or renewed the lease. ``was``: the client's previous state."""
 
     def refused(self, now: float, source: Source) -> None:
-        """Called on a NAK, before the address is dropped."""
+        """Subclass hook: the client received a DHCPNAK and is about to drop its address."""
 
     def expired(self, now: float) -> None:
-        """Called when the lease expires, before the address is dropped."""
+        """Subclass hook: the client's lease expired and its address is about to be dropped."""
 
     # --- user actions -------------------------------------------------------------------------------
 
@@ -107,7 +107,7 @@ class LeaseClient(Generic[Source]):
         self.ask(now)
 
     def discover(self, now: float) -> None:
-        """Start over with a DISCOVER."""
+        """Restart address acquisition with a DHCPDISCOVER."""
         self.begin(ClientState.SELECTING, now)
 
     def go_off(self) -> None:
@@ -116,14 +116,14 @@ class LeaseClient(Generic[Source]):
         self.wake_at(math.inf)
 
     def release(self, now: float) -> None:
-        """Send a RELEASE and switch off."""
+        """Send a DHCPRELEASE and stop the client."""
         if self.address and self.lease_ends_at > now and self.is_served:
             self.send(self.message(c.RELEASE, now, ciaddr=self.address, server_id=self.server_id), is_unicast=True)
             self.drop()
         self.go_off()
 
     def decline(self, now: float) -> None:
-        """Send a DECLINE, and start over after a delay."""
+        """Send a DHCPDECLINE, and restart address acquisition after a delay."""
         self.send(self.message(c.DECLINE, now, requested=self.address, server_id=self.server_id), is_unicast=False)
         self.drop()
         self._start_over(now + DECLINE_WAIT_S)
@@ -167,7 +167,7 @@ class LeaseClient(Generic[Source]):
         return base_s + self.rng.uniform(-1.0, 1.0)
 
     def _request(self, now: float) -> Message:
-        """Build the message for the current state (RFC 2131 table 4)."""
+        """Build the DHCP message for the client's current state (RFC 2131 table 4)."""
         state = self.state
         if state is ClientState.SELECTING:
             return self.message(c.DISCOVER, now, requested=self.preferred_address())

@@ -17,7 +17,7 @@ _SERVICE = {
     "ddhcp.sysusers": Path("/etc/sysusers.d/ddhcp.conf"),
     "ddhcp.tmpfiles": Path("/etc/tmpfiles.d/ddhcp.conf"),
 }
-_AFTERWARDS = (["systemd-sysusers"], ["systemd-tmpfiles", "--create"], ["systemctl", "daemon-reload"])
+_POST_INSTALL_COMMANDS = (["systemd-sysusers"], ["systemd-tmpfiles", "--create"], ["systemctl", "daemon-reload"])
 _PACKAGED_PROGRAMS = "/usr/bin/"  # the path in the Debian package's unit
 _OTHERS_READ = 0o005
 _HIDDEN = (Path("/home"), Path("/root"), Path("/tmp"))  # from the service, by ProtectHome= and PrivateTmp=
@@ -27,7 +27,7 @@ Run it again after an upgrade. Then write /etc/ddhcp/lan.toml, and start it:
 
 
 def build_parser() -> argparse.ArgumentParser:
-    """The parser of the command line."""
+    """Build the argument parser of ``ddhcp-install``."""
     parser = argparse.ArgumentParser(
         prog="ddhcp-install",
         description="Install the ddhcp@ systemd unit, man pages and shell completions after an\n"
@@ -45,10 +45,10 @@ def build_parser() -> argparse.ArgumentParser:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run ``ddhcp-install`` and return its exit status."""
-    given = build_parser().parse_args(arguments)
+    options = build_parser().parse_args(arguments)
     try:
         programs = Path(sys.executable).parent
-        if not given.remove:
+        if not options.remove:
             _require_readable(programs)
         files = dict(_files())
         if not files:
@@ -56,16 +56,16 @@ def main(arguments: Sequence[str] | None = None) -> int:
                 "this installation includes no unit or man pages; install the wheel that `make wheel` builds"
             )
         for source, target in files.items():
-            target = given.root / target.relative_to("/")
-            if given.remove:
+            target = options.root / target.relative_to("/")
+            if options.remove:
                 target.unlink(missing_ok=True)
             elif target.resolve() != source.resolve():
                 target.parent.mkdir(parents=True, exist_ok=True)
                 target.write_text(source.read_text().replace(_PACKAGED_PROGRAMS, f"{programs}/"))
-        if given.root == Path("/") and Path("/run/systemd/system").is_dir():  # systemd runs
-            for command in _AFTERWARDS[-1:] if given.remove else _AFTERWARDS:
+        if options.root == Path("/") and Path("/run/systemd/system").is_dir():  # systemd runs
+            for command in _POST_INSTALL_COMMANDS[-1:] if options.remove else _POST_INSTALL_COMMANDS:
                 subprocess.run(command, check=True)
-        print(f"The unit ddhcp@, man pages and completions are {'removed' if given.remove else 'installed'}.")
+        print(f"The unit ddhcp@, man pages and completions are {'removed' if options.remove else 'installed'}.")
     except (ValueError, OSError, subprocess.SubprocessError) as error:
         print(f"ddhcp-install: {error}", file=sys.stderr)
         return 2
@@ -83,13 +83,13 @@ def _files() -> Iterator[tuple[Path, Path]]:
 
 def _require_readable(programs: Path) -> None:
     """Raise :class:`ValueError` if the service user cannot access the programs or their interpreter."""
-    for path, cure in (
+    for path, remedy in (
         (programs, "install ddhcp elsewhere, as the manual says (PIPX_HOME, UV_TOOL_DIR)"),
         (Path(sys.executable).resolve().parent, "install ddhcp with the system's Python (pipx --python, uv --python)"),
     ):
         for directory in (path, *path.parents):
             if directory.stat().st_mode & _OTHERS_READ != _OTHERS_READ or directory in _HIDDEN:
-                raise ValueError(f"the service runs as user ddhcp, who cannot access {directory}; {cure}")
+                raise ValueError(f"the service runs as user ddhcp, who cannot access {directory}; {remedy}")
 
 
 if __name__ == "__main__":

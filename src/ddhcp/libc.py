@@ -21,7 +21,7 @@ def function(name: str, *types: type[ctypes._SimpleCData]) -> Callable[..., int]
 
 
 def checked(result: int, path: str | None = None) -> int:
-    """Return ``result``, or raise OSError from errno (naming ``path``) if it is negative."""
+    """Return a libc call's ``result``, or raise OSError from errno (naming ``path``) if it is negative."""
     if result < 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number), path)

@@ -1,4 +1,4 @@
-"""The subcommands against a control socket that answers as a daemon does, a classic one included."""
+"""ddhcpctl subcommands against a fake ddhcp or ddhcpd control socket."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ CLASSIC = {
     Command.STATISTICS: (CAPTURES / "classic-ctl-s.txt").read_bytes(),
 }
 EVIL = "\x1b[2J[bold red]x[/]\u202e<img>"
-ESCAPE = re.compile(r"[\x00-\x09\x0b-\x1f\x7f-\x9f\u202e]")  # anything a terminal might obey, a line's end aside
+ESCAPE = re.compile(r"[\x00-\x09\x0b-\x1f\x7f-\x9f\u202e]")  # control characters other than newline
 
 STATUS: dict[str, Any] = {
     "api": 1, "version": "0.1.0", "instance": "cafe", "uptime_s": 90, "node_id": "02ddc00200000000",
@@ -147,8 +147,8 @@ for arguments in json.loads(sys.argv[2]):
 """
 
 
-def test_without_rich_the_same_is_shown(run: Run, daemon: Daemon) -> None:
-    """A router has nothing but Python."""
+def test_output_is_the_same_without_rich(run: Run, daemon: Daemon) -> None:
+    """OpenWrt has only the standard library."""
     commands = [words for words in COMMANDS if words[0] != "top"]
     found = subprocess.run(
         [sys.executable, "-c", WITHOUT_RICH, str(daemon.path), json.dumps(commands)], capture_output=True, text=True,
@@ -166,7 +166,7 @@ def test_every_command_shows_its_answer_in_80_plain_columns(run: Run, arguments:
     assert (status, err) == (0, "")
     assert out.strip()
     assert not ESCAPE.search(out)
-    if arguments != ["events"]:  # whose lines are left whole
+    if arguments != ["events"]:  # event lines are not wrapped
         assert max(map(len, out.splitlines())) <= 80
 
 
@@ -177,13 +177,13 @@ def test_every_command_has_json(run: Run, arguments: list[str]) -> None:
     assert isinstance(json.loads(out), dict)
 
 
-def test_what_a_client_calls_itself_stays_text(run: Run) -> None:
+def test_client_host_names_are_escaped(run: Run) -> None:
     _, out, _ = run("leases")
     assert "\\x1b[2J[bold" in "".join(out.split())
     assert "<img>" in "".join(out.split())
 
 
-def test_options_go_by_the_names_of_the_configuration(run: Run, daemon: Daemon) -> None:
+def test_options_use_configuration_names(run: Run, daemon: Daemon) -> None:
     _, out, _ = run("options")
     assert [line.split() for line in out.splitlines()[-2:]] == [
         ["6", "dns-servers", "10.0.0.53"], ["15", "domain-name", "mesh"],
@@ -205,7 +205,7 @@ def test_options_go_by_the_names_of_the_configuration(run: Run, daemon: Daemon) 
     ]
 
 
-def test_the_map_has_a_sign_for_every_owner(run: Run) -> None:
+def test_pool_map_has_a_symbol_per_owner(run: Run) -> None:
     _, out, _ = run("blocks", "--map")
     first, second = out.splitlines()[:2]
     assert first.split() == ["10.0.0.0", "···#" + "·" * 60]
@@ -214,13 +214,13 @@ def test_the_map_has_a_sign_for_every_owner(run: Run) -> None:
     assert "a fe80::2" in out
 
 
-def test_status_says_what_is_wrong(run: Run) -> None:
+def test_status_lists_problems(run: Run) -> None:
     _, out, _ = run("status")
     assert "warning: No other node was heard." in out
     assert "128 blocks of 32" in out
 
 
-def test_lists_are_asked_page_by_page(run: Run, daemon: Daemon) -> None:
+def test_lists_are_paginated(run: Run, daemon: Daemon) -> None:
     first = (["10.0.0.97"], "10.0.0.98")
     pages = {None: first, "10.0.0.97": first, "10.0.0.98": ([], "10.0.1.0"), "10.0.1.0": (["10.0.1.5"], None)}
 
@@ -236,7 +236,7 @@ def test_lists_are_asked_page_by_page(run: Run, daemon: Daemon) -> None:
     assert "--limit 0" in err
 
 
-def test_an_event_has_its_date_unless_it_is_of_today_and_a_long_list_is_cut(run: Run, daemon: Daemon) -> None:
+def test_events_show_past_dates_and_abbreviate_long_lists(run: Run, daemon: Daemon) -> None:
     events = [EVENT | {"time": at, "fields": {"blocks": list(range(100, 300))}} for at in (86400.0 * 365, time.time())]
     found = {"instance": "cafe", "events": events, "missed": 0, "latest": 7}
     daemon.answer = lambda request: json.dumps(found).encode()
@@ -250,7 +250,7 @@ def test_an_event_has_its_date_unless_it_is_of_today_and_a_long_list_is_cut(run:
 @pytest.mark.parametrize(
     "arguments", [["blocks"], ["events"], ["events", "--follow"], ["status", "--json"]], ids=" ".join
 )
-def test_it_ends_when_nobody_reads_on(daemon: Daemon, arguments: list[str]) -> None:
+def test_broken_pipe_exits_quietly(daemon: Daemon, arguments: list[str]) -> None:
     quiet = json.dumps(ANSWERS["events"] | {"events": []}).encode()
     daemon.answer = lambda request: quiet if "after" in request.arguments else modern(request)
     command = [sys.executable, "-m", "ddhcp.ctl.main", "-C", str(daemon.path), *arguments]
@@ -264,7 +264,7 @@ def test_it_ends_when_nobody_reads_on(daemon: Daemon, arguments: list[str]) -> N
     assert process.returncode == EXIT_BROKEN_PIPE
 
 
-def test_following_events_goes_on_after_a_restart(run: Run, daemon: Daemon) -> None:
+def test_event_follow_survives_a_daemon_restart(run: Run, daemon: Daemon) -> None:
     after: list[object] = []
 
     def answer(request: Request) -> bytes:
@@ -272,7 +272,7 @@ def test_following_events_goes_on_after_a_restart(run: Run, daemon: Daemon) -> N
         match len(after):
             case 1:
                 return modern(request)
-            case 2 | 3:  # another start: it counts from 1 again
+            case 2 | 3:  # after a restart, sequence numbers start at 1
                 events = [EVENT | {"seq": 1, "event": "started"}] if len(after) == 3 else []
                 return json.dumps({"instance": "beef", "events": events, "missed": 0, "latest": 1}).encode()
             case _:
@@ -310,7 +310,7 @@ def test_following_events_goes_on_after_a_restart(run: Run, daemon: Daemon) -> N
         (["options", "set", "6:4:1.2.3.4"], "Leases last"),
     ],
 )
-def test_a_classic_daemon_answers_as_far_as_it_can(run: Run, daemon: Daemon, arguments: list[str], words: str) -> None:
+def test_subcommands_supported_by_ddhcpd(run: Run, daemon: Daemon, arguments: list[str], words: str) -> None:
     daemon.answer = classic
     if arguments[0] == "explain":
         _, out, _ = run("blocks", "--json")
@@ -320,14 +320,14 @@ def test_a_classic_daemon_answers_as_far_as_it_can(run: Run, daemon: Daemon, arg
     assert words in out
 
 
-def test_explain_shows_what_was_decided_before(run: Run) -> None:
+def test_explain_shows_recent_decisions(run: Run) -> None:
     _, out, _ = run("explain", "10.0.0.97")
     for word in ("1m 15s", "02:00:00:00:00:01", "REQUEST", "refused", "(3 times)", "another client holds the address"):
         assert word in " ".join(out.split()), word
 
 
 def test_a_client_is_explained_by_its_name(run: Run, daemon: Daemon) -> None:
-    """Many are called alike: then the addresses are told."""
+    """An ambiguous name lists the matching addresses."""
     names = ["printer", "Phone", "phone", "printer-2"]
     rows = [LEASE | {"address": f"10.0.0.{number}", "hostname": name} for number, name in enumerate(names, 1)]
 
@@ -344,15 +344,15 @@ def test_a_client_is_explained_by_its_name(run: Run, daemon: Daemon) -> None:
     status, _, error = run("explain", "phone")
     assert status == 2
     assert "10.0.0.2, 10.0.0.3" in error
-    assert "no client is called that" in run("explain", "nobody")[2]
+    assert "no client has that name" in run("explain", "nobody")[2]
 
 
-def test_draining_a_node_that_is_alone_says_that_nobody_takes_its_blocks(run: Run) -> None:
+def test_drain_without_peers_warns(run: Run) -> None:
     assert "No other ddhcp node is known" in run("drain")[1]
 
 
 @pytest.mark.parametrize("arguments", [["leases"], ["events"], ["drain"], ["reload"], ["release", "10.0.0.5"], ["top"]])
-def test_what_a_classic_daemon_cannot_tell_is_said(run: Run, daemon: Daemon, arguments: list[str]) -> None:
+def test_subcommands_unsupported_by_ddhcpd_fail_with_one_line(run: Run, daemon: Daemon, arguments: list[str]) -> None:
     daemon.answer = classic
     status, out, err = run(*arguments)
     assert (status, out) == (2, "")
@@ -386,7 +386,7 @@ def test_wrong_command_lines_are_one_line_and_status_2(run: Run, arguments: list
 
 @pytest.mark.parametrize("answer", [b"[]", b"{}", b"gibberish", b'{"blocks": 5, "pool": []}', b'"x"'])
 @pytest.mark.parametrize("command", ["status", "blocks", "peers", "stats"])
-def test_an_answer_of_another_shape_is_told_in_one_line(run: Run, daemon: Daemon, command: str, answer: bytes) -> None:
+def test_malformed_reply_fails_with_one_line(run: Run, daemon: Daemon, command: str, answer: bytes) -> None:
     daemon.answer = lambda request: answer
     status, out, err = run(command)
     assert (status, out) == (2, "")
@@ -394,7 +394,7 @@ def test_an_answer_of_another_shape_is_told_in_one_line(run: Run, daemon: Daemon
     assert err.count("\n") == 1
 
 
-def test_a_refusal_is_shown_without_what_a_terminal_would_obey(run: Run, daemon: Daemon) -> None:
+def test_daemon_error_text_is_escaped(run: Run, daemon: Daemon) -> None:
     daemon.answer = lambda request: ERROR_PREFIX + EVIL.encode() + b"\n"
     status, out, err = run("release", "10.0.0.5")
     assert (status, out) == (2, "")
@@ -409,7 +409,7 @@ def test_durations(seconds: float | None, shown: str) -> None:
     assert duration(seconds) == shown
 
 
-def test_nothing_unprintable_passes() -> None:
+def test_unprintable_characters_are_escaped() -> None:
     assert safe("a\x1b\n\x9b\u202e\u200bü€") == "a\\x1b\\n\\x9b\\u202e\\u200bü€"
 
 
@@ -433,4 +433,4 @@ def test_top_fills_a_terminal_until_q(daemon: Daemon) -> None:
     assert "per s" in text
     assert "no-peers" not in text
     assert "No other node was heard." in text
-    assert not re.search(r"[\x00-\x09\x0b\x0c\x0e-\x1f\x7f-\x9f\u202e]", text)  # of what clients call themselves
+    assert not re.search(r"[\x00-\x09\x0b\x0c\x0e-\x1f\x7f-\x9f\u202e]", text)  # from client host names

@@ -1,4 +1,4 @@
-"""ddhcpctl against a real UNIX stream socket that answers as a daemon does."""
+"""ddhcpctl's classic flags, socket discovery and error handling, against a fake daemon."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_each_action_sends_the_classic_bytes_and_prints_the_answer_untouched(
     assert daemon.requests == [sent]
 
 
-def test_bytes_that_are_no_text_pass_through(daemon: Daemon, capfdbinary: pytest.CaptureFixture[bytes]) -> None:
+def test_binary_response_passes_through(daemon: Daemon, capfdbinary: pytest.CaptureFixture[bytes]) -> None:
     daemon.answer = lambda request: b"\xff\xfe\x00"
     assert ctl.main(["-C", str(daemon.path), "-s"]) == 0
     assert capfdbinary.readouterr().out == b"\xff\xfe\x00"
@@ -92,7 +92,7 @@ def test_options_and_statistics_as_json(run: Run) -> None:
     assert json.loads(out)["mcast.recv_pkg"] == 48
 
 
-def test_a_change_says_that_it_was_made(run: Run) -> None:
+def test_successful_change_prints_ok_only_as_json(run: Run) -> None:
     assert run("-r", "3") == (0, "", "")
     status, out, _ = run("-r", "3", "--json")
     assert (status, json.loads(out)) == (0, {"ok": True})
@@ -129,7 +129,7 @@ def test_status_is_a_json_request(run: Run, daemon: Daemon) -> None:
         (["--no-such"], b"", "unrecognized"),
     ],
 )
-def test_what_goes_wrong_is_one_line_and_status_2(run: Run, arguments: list[str], answer: bytes, words: str) -> None:
+def test_errors_are_one_line_and_status_2(run: Run, arguments: list[str], answer: bytes, words: str) -> None:
     status, out, err = run(*arguments, answer=answer)
     assert (status, out) == (2, "")
     assert err.startswith("ddhcpctl: ")
@@ -138,7 +138,7 @@ def test_what_goes_wrong_is_one_line_and_status_2(run: Run, arguments: list[str]
     assert words in err
 
 
-def test_no_socket_there(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_missing_socket(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert ctl.main(["-C", str(tmp_path / "nothing"), "-b"]) == 2
     assert "is the daemon running?" in capsys.readouterr().err
 
@@ -147,10 +147,10 @@ def test_a_stale_socket(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> N
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as left_over:
         left_over.bind(str(tmp_path / "ctl"))
     assert ctl.main(["-C", str(tmp_path / "ctl"), "-b"]) == 2
-    assert "nobody listens" in capsys.readouterr().err
+    assert "connection refused" in capsys.readouterr().err
 
 
-def test_who_is_not_root_is_told_who_may_ask_the_daemon_of_the_machine(
+def test_unprivileged_user_is_advised_to_use_root(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.delenv("DDHCP_RUNTIME_DIR", raising=False)
@@ -162,7 +162,7 @@ def test_who_is_not_root_is_told_who_may_ask_the_daemon_of_the_machine(
     assert capsys.readouterr().err.endswith("run as root to reach the system daemon\n")
 
 
-def test_a_path_that_no_socket_can_have(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_overlong_socket_path(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert ctl.main(["-C", str(tmp_path / ("x" * 200)), "-b"]) == 2
     assert capsys.readouterr().err.count("\n") == 1
 
@@ -172,7 +172,7 @@ def default_socket_at(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection, "default_socket_path", lambda: path)
 
 
-def test_a_directory_that_the_environment_names_is_the_only_one(
+def test_runtime_dir_variable_disables_the_ddhcpd_fallback(
     daemon: Daemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("DDHCP_RUNTIME_DIR", str(tmp_path / "none"))
@@ -182,7 +182,7 @@ def test_a_directory_that_the_environment_names_is_the_only_one(
     assert f"no control socket at {tmp_path}/none/ddhcp.sock;" in capsys.readouterr().err
 
 
-def test_without_a_socket_of_ours_the_classic_one_is_asked_and_named(
+def test_fallback_to_the_ddhcpd_socket_is_reported(
     daemon: Daemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfdbinary: pytest.CaptureFixture[bytes]
 ) -> None:
     default_socket_at(tmp_path / "none", monkeypatch)
@@ -195,7 +195,7 @@ def test_without_a_socket_of_ours_the_classic_one_is_asked_and_named(
     assert err.count(b"\n") == 1
 
 
-def test_a_socket_of_ours_goes_before_a_classic_one(
+def test_ddhcp_socket_is_preferred_to_the_ddhcpd_socket(
     daemon: Daemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     default_socket_at(daemon.path, monkeypatch)
@@ -207,7 +207,7 @@ def test_a_socket_of_ours_goes_before_a_classic_one(
 
 
 @pytest.mark.parametrize("arguments", [["-b"], ["-C", "mesh", "-b"]])
-def test_the_daemon_of_a_swarm_is_found_by_its_name_or_because_no_other_runs(
+def test_only_instance_is_found_with_or_without_its_name(
     arguments: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfdbinary: pytest.CaptureFixture[bytes]
 ) -> None:
     default_socket_at(tmp_path / "ddhcp.sock", monkeypatch)
@@ -218,7 +218,7 @@ def test_the_daemon_of_a_swarm_is_found_by_its_name_or_because_no_other_runs(
     daemon.close()
 
 
-def test_of_several_daemons_the_name_has_to_be_given(
+def test_several_instances_require_a_name(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     default_socket_at(tmp_path / "ddhcp.sock", monkeypatch)
@@ -226,10 +226,10 @@ def test_of_several_daemons_the_name_has_to_be_given(
         (tmp_path / name).mkdir()
         (tmp_path / name / "ddhcp.sock").touch()
     assert ctl.main(["-b"]) == 2
-    assert "say which with -C NAME: lab, mesh" in capsys.readouterr().err
+    assert "select one with -C NAME: lab, mesh" in capsys.readouterr().err
 
 
-def test_a_swarm_that_does_not_run_is_looked_for_where_it_would_be(
+def test_error_names_the_socket_of_a_stopped_instance(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("DDHCP_RUNTIME_DIR", str(tmp_path))
@@ -238,7 +238,7 @@ def test_a_swarm_that_does_not_run_is_looked_for_where_it_would_be(
 
 
 @pytest.mark.parametrize("planted", ["a file", "a stranger's socket", "a link"])
-def test_what_a_stranger_may_have_put_in_place_of_the_classic_socket_is_not_trusted(
+def test_untrusted_file_at_the_ddhcpd_socket_path_is_ignored(
     daemon: Daemon,
     planted: str,
     tmp_path: Path,
@@ -263,7 +263,7 @@ def test_what_a_stranger_may_have_put_in_place_of_the_classic_socket_is_not_trus
     assert f"no control socket at {tmp_path}/none;" in capsys.readouterr().err
 
 
-def test_a_stuck_daemon_is_given_up(tmp_path: Path) -> None:
+def test_stuck_daemon_times_out(tmp_path: Path) -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as listener:
         listener.bind(str(tmp_path / "ctl"))
         listener.listen()
@@ -271,21 +271,21 @@ def test_a_stuck_daemon_is_given_up(tmp_path: Path) -> None:
             list(connection.ask(tmp_path / "ctl", Request(Command.SHOW_BLOCKS), timeout_s=0.05))
 
 
-def test_an_answer_without_end_is_not_collected(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_oversized_response_is_rejected(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection, "MAX_ANSWER", 1000)
     status, _, err = run("-s", "--json", answer=b"x" * 100_000)
     assert status == 2
     assert "longer than 1000 bytes" in err
 
 
-def test_help_bears_any_default_path(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_help_escapes_percent_in_the_default_path(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DDHCP_RUNTIME_DIR", "/100%s")
     status, out, _ = run("--help")
     assert status == 0
     assert "/100%s/ddhcp.sock" in out
 
 
-def test_help_teaches_by_example(run: Run) -> None:
+def test_help_has_examples(run: Run) -> None:
     status, out, _ = run("--help")
     assert status == 0
     for word in ("--blocks", "--set-option", "--json", "examples:", "-o 6:4:10.0.0.53", "block states"):
@@ -298,7 +298,7 @@ def test_version(run: Run) -> None:
     assert out.startswith("ddhcpctl ")
 
 
-def test_a_reader_that_leaves_early_causes_no_traceback(daemon: Daemon) -> None:
+def test_broken_pipe_causes_no_traceback(daemon: Daemon) -> None:
     daemon.answer = lambda request: BLOCKS * 10_000
     reading, writing = os.pipe()
     os.close(reading)
@@ -316,7 +316,7 @@ def test_a_reader_that_leaves_early_causes_no_traceback(daemon: Daemon) -> None:
     assert (finished.returncode, finished.stderr) == (141, b"")
 
 
-def test_an_output_that_takes_no_more_is_one_line_and_status_2(daemon: Daemon) -> None:
+def test_write_error_is_one_line_and_status_2(daemon: Daemon) -> None:
     daemon.answer = lambda request: BLOCKS
     with open("/dev/full", "wb") as full:
         finished = subprocess.run(

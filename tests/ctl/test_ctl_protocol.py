@@ -1,4 +1,4 @@
-"""Requests on the control socket: what classic tools send, and everything else that may arrive."""
+"""Encoding and parsing of control socket requests."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ requests = st.one_of(
         ("40" + b'{"command":"status"}'.hex(), Request(Command.JSON, arguments={"command": "status"})),
     ],
 )
-def test_each_request_has_these_bytes(data: str, request_: Request) -> None:
+def test_request_wire_format(data: str, request_: Request) -> None:
     assert parse_request(bytes.fromhex(data)) == request_
     assert parse_request(request_.encode()) == request_
 
@@ -82,14 +82,14 @@ def test_a_classic_tool_may_send_its_whole_buffer() -> None:
         pytest.param(b"\x01" * (MAX_REQUEST + 1), "longer", id="too-long"),
     ],
 )
-def test_what_is_not_a_request_is_refused_with_a_reason(data: bytes, reason: str) -> None:
+def test_malformed_request_is_rejected_with_a_reason(data: bytes, reason: str) -> None:
     with pytest.raises(ValueError, match=reason) as caught:
         parse_request(data)
     assert "\n" not in str(caught.value)
 
 
 @given(requests)
-def test_every_request_survives_the_socket(request_: Request) -> None:
+def test_request_round_trip(request_: Request) -> None:
     assert parse_request(request_.encode()) == request_
 
 
@@ -145,7 +145,7 @@ class TestOptionSpec:
             "3:1:" + "9" * 5000,
         ],
     )
-    def test_anything_else_is_refused_in_one_short_line(self, spec: str) -> None:
+    def test_malformed_option_is_rejected_in_one_short_line(self, spec: str) -> None:
         with pytest.raises(ValueError, match=r"option|byte|length") as caught:
             parse_option_spec(spec)
         assert len(str(caught.value)) < 120
@@ -183,9 +183,7 @@ def test_the_lease_time_is_option_51_in_network_order() -> None:
         ({}, 7, "/home/u/.cache/ddhcp/ddhcp.sock"),
     ],
 )
-def test_the_socket_stands_where_only_its_owner_can_write(
-    environment: dict[str, str], uid: int, path: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_default_socket_path(environment: dict[str, str], uid: int, path: str, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("DDHCP_RUNTIME_DIR", "XDG_RUNTIME_DIR"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("HOME", "/home/u")

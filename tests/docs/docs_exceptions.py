@@ -1,60 +1,60 @@
-"""Commands in the documents that are not run as they stand, each with its reason."""
+"""Commands in the manual that the tests skip or replace, with the reasons."""
 
 from __future__ import annotations
 
-ITSELF = "it runs this very test"
-BUILT = "./ddhcp-0.3.0-py3-none-manylinux_2_36_x86_64.whl"
+RECURSIVE = "it runs this very test"
+WHEEL_FILE = "./ddhcp-0.3.0-py3-none-manylinux_2_36_x86_64.whl"
 WHEEL = "tests/packaging/test_wheel.py takes it from the page and runs it"
-CI = "CI runs it in front of the tests"
-CI_BEHIND = "CI runs it behind the tests"
+CI_BEFORE = "CI runs it before the tests"
+CI_AFTER = "CI runs it after the tests"
 ROUTER = "it needs OpenWrt; tests/packaging/test_openwrt.py runs what the package installs"
 ENGINE = "it needs a container engine; tests/packaging/test_platforms.py runs what the container runs"
 SECOND_HOST = "it needs a second host; tests/ctl/test_ctl_key.py imports a key"
-HOURS = "it takes minutes to hours; its parts have tests of their own: "
+TOO_SLOW = "it takes minutes to hours; its parts have tests of their own: "
 
-# What is not run.
+# Skipped commands.
 NOT_RUN = {
     "ssh NODE ddhcpctl key import < /etc/ddhcp/swarm.key": SECOND_HOST,
     "ssh NODE ddhcpctl key import /etc/ddhcp/keys/2026-11 < /etc/ddhcp/keys/2026-11": SECOND_HOST,
-    "make test": ITSELF,
-    "make test-all": ITSELF,
-    "make check": ITSELF,
-    "make site": CI,
-    "make deb": "made in front of the tests; tests/packaging installs what it makes",
-    "make wheel": "made in front of the tests; tests/packaging installs what it makes",
-    "make demo": "tests/testbed/test_demo.py sees every step of it",
-    "make docs": "tests/test_documents.py holds what it writes against what is there",
-    "make scenarios": "it rewrites what tests/scenarios holds the code against",
+    "make test": RECURSIVE,
+    "make test-all": RECURSIVE,
+    "make check": RECURSIVE,
+    "make site": CI_BEFORE,
+    "make deb": "built before the tests; tests/packaging installs the result",
+    "make wheel": "built before the tests; tests/packaging installs the result",
+    "make demo": "tests/testbed/test_demo.py checks each step",
+    "make docs": "tests/test_documents.py checks that the generated pages are current",
+    "make scenarios": "it rewrites the expected output of tests/scenarios",
     "make sim": "`make check` runs it, tests/sim tests what it does",
-    "make bench": f"{HOURS}tests/bench",
-    "make performance": "it rewrites a page by what `make bench` measured; tests/bench/test_document.py",
-    'make bench BENCH_ARGS="--runs 5"': f"{HOURS}tests/bench",
-    "python -m bench --only ddhcp --only kea-2 --runs 5": f"{HOURS}tests/bench",
-    "python -m bench --clients 10000 --window 256": f"{HOURS}tests/bench",
-    "python -m bench --avalanche 0 --no-node": f"{HOURS}tests/bench",
-    "make compiled": CI,
-    "make test-compiled": CI_BEHIND,
-    "DDHCP_COMPILE=simulator pip install --no-deps --target build/simulator .": "a compiler's minutes",
-    "make evaluation": f"{HOURS}tests/sim",
-    "make fuzz": f"{HOURS}tests/fuzz",
-    'make fuzz FUZZ_ARGS="--minutes 30 session"': f"{HOURS}tests/fuzz",
-    "make flood": f"{HOURS}tests/netns/test_flood.py",
-    "make soak": f"{HOURS}tests/testbed/test_soak.py",
-    "make kill-test": f"{HOURS}tests/bench/test_kills.py",
-    "./network-test lifecycle": "it takes two minutes; the page that tells of it runs it for less",
-    "python -m bench.failover": f"{HOURS}tests/bench/test_failover_bench.py",
-    "python -m bench.outages": f"{HOURS}tests/netns/test_outages.py",
-    "python -m bench.sites": f"{HOURS}tests/bench/test_sites_bench.py",
+    "make bench": f"{TOO_SLOW}tests/bench",
+    "make performance": "it rewrites a page from benchmark results; tests/bench/test_document.py",
+    'make bench BENCH_ARGS="--runs 5"': f"{TOO_SLOW}tests/bench",
+    "python -m bench --only ddhcp --only kea-2 --runs 5": f"{TOO_SLOW}tests/bench",
+    "python -m bench --clients 10000 --window 256": f"{TOO_SLOW}tests/bench",
+    "python -m bench --avalanche 0 --no-node": f"{TOO_SLOW}tests/bench",
+    "make compiled": CI_BEFORE,
+    "make test-compiled": CI_AFTER,
+    "DDHCP_COMPILE=simulator pip install --no-deps --target build/simulator .": "compiling takes minutes",
+    "make evaluation": f"{TOO_SLOW}tests/sim",
+    "make fuzz": f"{TOO_SLOW}tests/fuzz",
+    'make fuzz FUZZ_ARGS="--minutes 30 session"': f"{TOO_SLOW}tests/fuzz",
+    "make flood": f"{TOO_SLOW}tests/netns/test_flood.py",
+    "make soak": f"{TOO_SLOW}tests/testbed/test_soak.py",
+    "make kill-test": f"{TOO_SLOW}tests/bench/test_kills.py",
+    "./network-test lifecycle": "it takes two minutes; the tutorial's test runs a shorter measurement",
+    "python -m bench.failover": f"{TOO_SLOW}tests/bench/test_failover_bench.py",
+    "python -m bench.outages": f"{TOO_SLOW}tests/netns/test_outages.py",
+    "python -m bench.sites": f"{TOO_SLOW}tests/bench/test_sites_bench.py",
     "python -m bench.subnets": "tests/bench/test_subnets_bench.py",
     "python -m bench.authentication": "tests/bench/test_authentication_bench.py",
     "python -m bench.simulator": "it simulates for minutes; tests/sim run what it measures",
-    "apt install make python3-venv iproute2 isc-dhcp-client": "what the machine that runs the tests starts from",
+    "apt install make python3-venv iproute2 isc-dhcp-client": "a prerequisite of the tests",
     "apt install etcd-server python3-etcd3gw": "tests/netns/test_etcd_setup.py does the same with three members",
-    "systemctl restart etcd": "tests/docs/before/how-to/sites.sh starts one member",
+    "systemctl restart etcd": "tests/docs/setup/how-to/sites.sh starts one member",
     "systemctl edit ddhcp@mesh": "it opens an editor",
-    "./network-test ctl 0 top": "it stays until a key is pressed; tests/ctl/test_ctl_commands.py does",
-    f"PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install '{BUILT}[http]'": WHEEL,
-    f"UV_TOOL_DIR=/opt/uv UV_TOOL_BIN_DIR=/usr/local/bin uv tool install '{BUILT}[http]'": WHEEL,
+    "./network-test ctl 0 top": "it is interactive; tests/ctl/test_ctl_commands.py runs it in a terminal",
+    f"PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx install '{WHEEL_FILE}[http]'": WHEEL,
+    f"UV_TOOL_DIR=/opt/uv UV_TOOL_BIN_DIR=/usr/local/bin uv tool install '{WHEEL_FILE}[http]'": WHEEL,
     "ddhcp-install": WHEEL,
     'apt install ./dist/ddhcp_*_"$(dpkg --print-architecture)".deb': WHEEL,
     'pipx install "$(ls dist/ddhcp-*manylinux*.whl)[http]"': WHEEL,
@@ -78,7 +78,7 @@ NOT_RUN = {
     "pip install rich": ROUTER,
 }
 
-# What is run in a shorter form, or so that it ends.
+# Replacements that finish sooner, or at all.
 RUN_INSTEAD = {
     "ddhcp-sim --seeds 1000 --jobs 4": "ddhcp-sim --seeds 2 --jobs 2",
     "ddhcp-sim --family rush --seeds 500 --jobs 4": "ddhcp-sim --family rush --seeds 2 --jobs 2",
@@ -86,10 +86,10 @@ RUN_INSTEAD = {
     "ddhcp-sim --family full --seeds 20 --compare /tmp/old": "ddhcp-sim --family full --seeds 2 --compare $WORK/old",
     "ddhcp-sim --older ../ddhcp-0.1": "ddhcp-sim --older .",
     "ddhcp-sim --scenario all": "ddhcp-sim --scenario S1",
-    # Without a remedy runs fail, which is what one is to see.
+    # Disabling a safety mechanism is expected to fail.
     "ddhcp-sim --seeds 50 --without promise": "! ddhcp-sim --seeds 2 --without promise",
     "curl -N http://127.0.0.1:8067/api/v1/events/stream": (
-        "curl --fail --max-time 1 -N http://127.0.0.1:8067/api/v1/events/stream || [ $? = 28 ]"  # the time is over
+        "curl --fail --max-time 1 -N http://127.0.0.1:8067/api/v1/events/stream || [ $? = 28 ]"  # curl's timeout
     ),
     "dhclient -sf /dev/null -d -v clt1": "dhclient -1 -sf /dev/null -v clt1",  # -d stays in the foreground
     "./network-test lifecycle --seconds 120": "./network-test lifecycle --seconds 2",

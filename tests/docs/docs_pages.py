@@ -1,4 +1,4 @@
-"""What the documents tell the reader to type."""
+"""Extract commands and code blocks from the manual's pages."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ _FENCE = re.compile(r"^( *)```([^\n]*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 _TITLE = re.compile(r'\btitle="([^"]+)"')
 _SPAN = re.compile(r"(?<!`)`([^`]+)`(?!`)")
 _ASSIGNMENT = re.compile(r"\w+=\S*$")
-# A word in capitals, dots or a choice stand for something that the reader has to fill in.
-_FORM = re.compile(r"(?<![\w=@-])[A-Z]+(?![\w=])|_[A-Z]+_|\.\.\.|…|\|| \[")
+# Capitals, an ellipsis or alternatives mark a placeholder.
+_PLACEHOLDER = re.compile(r"(?<![\w=@-])[A-Z]+(?![\w=])|_[A-Z]+_|\.\.\.|…|\|| \[")
 
-# The first words of what is a command wherever it stands.
+# Text that starts with one of these names counts as a command.
 PROGRAMS = {
     "apt", "apt-get", "base64", "batctl", "chgrp", "chmod", "chown", "cp", "curl", "ddhcp", "ddhcp-import",
     "ddhcp-install", "ddhcp-plan", "ddhcp-sim", "ddhcpctl", "ddhcpd", "ddhcpdctl", "dhclient", "dhcpcd", "dnsmasq",
@@ -32,7 +32,7 @@ PROGRAMS = {
 
 @dataclass(frozen=True)
 class Block:
-    """A fenced block: what is typed (``sh``), a file (with a title), or something that is shown."""
+    """A Markdown code block: commands (``sh``), a file's content (with a title), or sample output."""
 
     language: str
     title: str | None
@@ -40,7 +40,7 @@ class Block:
 
 
 def name(page: Path) -> str:
-    """How a page is called in tests."""
+    """Return a manual page's test ID."""
     return str(page.relative_to(ROOT)).removeprefix("docs/")
 
 
@@ -60,7 +60,7 @@ def prose(page: Path) -> str:
 
 
 def lines(text: str) -> list[str]:
-    """The command lines of a script: continued lines are one, comments and what is handed to a command are left out."""
+    """Split a shell script into commands, joining continued lines and dropping comments and here-documents."""
     found: list[str] = []
     end = None
     for line in re.sub(r"\\\n\s*", "", text).splitlines():
@@ -83,14 +83,14 @@ def program(line: str) -> str:
     return words[0].rpartition("/")[2] if words else ""
 
 
-def typed(page: Path) -> list[str]:
+def block_commands(page: Path) -> list[str]:
     """The command lines of a page's blocks."""
     return [line for block in blocks(page) if block.language == "sh" for line in lines(block.text)]
 
 
-def spans(page: Path) -> Iterator[str]:
-    """The commands within a page's sentences: with an argument, and nothing to be filled in."""
+def inline_commands(page: Path) -> Iterator[str]:
+    """Yield the commands in a page's inline code that have arguments and no placeholders."""
     for span in _SPAN.findall(prose(page)):
         text = " ".join(span.split())
-        if " " in text and program(text) in PROGRAMS and not _FORM.search(text):
+        if " " in text and program(text) in PROGRAMS and not _PLACEHOLDER.search(text):
             yield text

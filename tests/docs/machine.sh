@@ -1,9 +1,8 @@
 # Usage: unshare --net --mount --pid ... bash machine.sh SCRIPT
-# A machine such as the pages have in mind, and a script run on it in the checkout: empty /run, /etc/ddhcp and /var/lib/ddhcp, the
-# programs in the PATH, two Ethernet ports with a cable in each and a radio. What not every kernel has is stood in for: batctl makes
-# bat0 a bridge, and so is a VLAN.
-# With INIT=systemd it is a machine that systemd has booted, with the Debian package at hand in the current directory. Where systemd
-# cannot run as init, systemctl and journalctl are stood in for, too, and run what the package's unit runs.
+# Runs SCRIPT in the checkout on a simulated host: empty /run, /etc/ddhcp and /var/lib/ddhcp, ddhcp in the PATH, and three
+# interfaces with carrier. Bridges replace batman-adv and VLANs, which not every kernel has.
+# With INIT=systemd the host is booted by systemd, with the Debian package in the current directory. Where systemd cannot
+# run as init, stubs of systemctl and journalctl imitate the packaged unit.
 set -eu
 cd "$ROOT"
 mount --make-rprivate /
@@ -51,7 +50,7 @@ if [ "${INIT:-}" = systemd ]; then
     "$PYTHON" "$ROOT/tests/support/machine.py" "$WORK/machine" "$WORK/bin" "$1" || status=$?
     [ "$status" = 125 ] || exit "$status"
     umount --lazy "$WORK/machine"
-    echo "systemd cannot run as init here; going on with stand-ins" >&2
+    echo "systemd cannot run as init here; using stubs" >&2
 fi
 [ -z "${INIT:-}" ] || cd dist
 cat >"$WORK/bin/systemctl" <<'STUB'

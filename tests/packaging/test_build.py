@@ -1,4 +1,4 @@
-"""What `pip install` of a checkout builds where nothing can be compiled."""
+"""`pip install` of a checkout without a working C compiler."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SOURCES = ("setup.py", "pyproject.toml", "README.md", "requirements-dev.lock")
 
 
 @pytest.mark.parametrize("compiler", ["/there/is/none", "false"], ids=["none", "broken"])
-def test_it_is_pure_python_and_says_so(compiler: str, tmp_path: Path) -> None:
+def test_build_falls_back_to_pure_python_with_a_notice(compiler: str, tmp_path: Path) -> None:
     checkout, target = tmp_path / "checkout", tmp_path / "target"
     shutil.copytree(ROOT / "src", checkout / "src", ignore=shutil.ignore_patterns("__pycache__", "*.egg-info"))
     for name in SOURCES:

@@ -30,7 +30,7 @@ UNIT = "/lib/systemd/system/ddhcp@.service"
 DENIED = "02:00:00:00:00:66"
 PORT = 8067
 NAMES = "/run/ddhcp/names/hosts"
-PATIENCE_S = 30
+TIMEOUT_S = 30
 CONFIGURATION = 'server-interface = "server0"\nclient-interfaces = ["client0"]\nnetwork = "10.0.0.0/20"\n'
 
 
@@ -62,7 +62,7 @@ def test_programs_pages_and_completions_are_installed(machine: Machine) -> None:
     assert completed == "explain\n"
 
 
-def test_the_programs_use_what_the_package_brings(machine: Machine) -> None:
+def test_programs_use_the_bundled_libraries(machine: Machine) -> None:
     launcher = machine.path("/usr/bin/ddhcp").read_text()
     (start,) = re.findall(r"^sys\.exit\(.*$", launcher, re.MULTILINE)
     probe = launcher.replace(start, "import ddhcp, rich; print(ddhcp.__file__, rich.__file__)")
@@ -80,7 +80,7 @@ def test_the_examples_are_valid(machine: Machine) -> None:
         machine.run("/usr/bin/ddhcp", "--check-config", f"/usr/share/doc/ddhcp/examples/{name}")
 
 
-def test_what_the_pages_link_to_is_there(machine: Machine) -> None:
+def test_links_in_the_installed_manual_resolve(machine: Machine) -> None:
     pages = list(machine.path("/usr/share/doc/ddhcp").rglob("*.md"))
     assert len(pages) > 20
     for page in pages:
@@ -133,16 +133,15 @@ def lease(directory: Path) -> str:
         "ip", "netns", "exec", "client", "dhclient", "-1", "-v", "-sf", "/bin/true",
         "-lf", str(leases), "-pf", str(pid_file), "clt0",
     )  # fmt: skip
-    # Written by the dhclient that stays, maybe after its parent has ended.
+    # The background dhclient may write the PID file after its parent has exited.
     os.kill(int(wait_until(lambda: pid_file.exists() and pid_file.read_text(), 10, "dhclient's pid file")), 15)
     found = re.search(r"fixed-address (10\.0\.[0-9.]+);", leases.read_text())
     assert found is not None
     return found[1]
 
 
-def test_the_service_lives_from_boot_to_boot(machine: Machine, links: None, tmp_path: Path) -> None:
-    """A configuration and one command; a client, what is seen of it, a crash, a drain, a reboot. Where systemd cannot
-    run as init, as much of it as can be without."""
+def test_service_life_cycle(machine: Machine, links: None, tmp_path: Path) -> None:
+    """Start, lease, reload, crash, drain and reboot. Only start and lease where systemd cannot run as init."""
     fast = machine.path("/etc/systemd/system/ddhcp@.service.d/fast.conf")
     fast.parent.mkdir(parents=True)
     fast.write_text("[Service]\nRestartSec=100ms\n")
@@ -154,7 +153,7 @@ def test_the_service_lives_from_boot_to_boot(machine: Machine, links: None, tmp_
         machine.boot()
     except NoInit as problem:
         warnings.warn(f"systemd cannot run as init here: {problem}", stacklevel=1)
-        as_systemd_would(machine, tmp_path)
+        run_without_systemd(machine, tmp_path)
         return
     run_there = machine.run
 
@@ -177,60 +176,60 @@ def test_the_service_lives_from_boot_to_boot(machine: Machine, links: None, tmp_
         "cat",
         NAMES,
     )  # as a name server does
-    wait_until(lambda: there("test", "-e", NAMES), PATIENCE_S, "the file of names")
+    wait_until(lambda: there("test", "-e", NAMES), TIMEOUT_S, "the file of names")
     assert "ddhcp" in run_there(*read_names)
 
     denied = DhcpClient(bytes.fromhex(DENIED.replace(":", "")), random.Random(1))
     with kernel.entered(Path("/run/netns/client")), closing(Crowd("clt0", [denied])) as crowd:
         denied.start(time.monotonic())
-        crowd.run(lambda: DENIED.upper() in run_there("ddhcpctl", "events"), PATIENCE_S)
+        crowd.run(lambda: DENIED.upper() in run_there("ddhcpctl", "events"), TIMEOUT_S)
     assert "dhcp.deny" in run_there("ddhcpctl", "explain", DENIED)
 
-    run_there("rm", "--force", "/bin/kill", "/usr/bin/kill")  # which are procps's
+    run_there("rm", "--force", "/bin/kill", "/usr/bin/kill")  # reload must not depend on procps
     configuration = machine.path("/etc/ddhcp/mesh.toml")
     configuration.write_text(configuration.read_text().replace("[dhcp]", "[dhcp]\nlease-time = 240"))
     run_there("systemctl", "reload", "ddhcp@mesh")
     assert "lease-time" in run_there("journalctl", "DDHCP_EVENT=reloaded")
     configuration.write_text(f"{configuration.read_text()}[nonsense]\n")
-    assert not there("systemctl", "reload", "ddhcp@mesh"), "a mistake in the file is told"
+    assert not there("systemctl", "reload", "ddhcp@mesh"), "an invalid file must fail the reload"
     configuration.write_text(configuration.read_text().replace("[nonsense]", ""))
 
     run_there("systemctl", "kill", "--signal=KILL", "ddhcp@mesh")
-    wait_until(lambda: state(machine) == ("active", "1"), PATIENCE_S, "systemd to start it again")
+    wait_until(lambda: state(machine) == ("active", "1"), TIMEOUT_S, "systemd to start it again")
     assert address in run_there("ddhcpctl", "leases")
 
     run_there("ddhcpctl", "drain")
-    wait_until(lambda: state(machine) == ("inactive", "1"), PATIENCE_S, "it to be drained, and to stay so")
+    wait_until(lambda: state(machine) == ("inactive", "1"), TIMEOUT_S, "it to be drained, and to stay so")
 
     machine.reboot()
-    wait_until(lambda: state(machine) == ("active", "0"), PATIENCE_S, "it to be started at boot")
+    wait_until(lambda: state(machine) == ("active", "0"), TIMEOUT_S, "it to be started at boot")
     assert address in run_there("ddhcpctl", "leases")
     run_there("systemctl", "stop", "ddhcp@mesh")
     assert machine.path("/var/lib/ddhcp/mesh/leases.sqlite").stat().st_size > 0
 
 
 def state(machine: Machine) -> tuple[str, str]:
-    """Whether the service is active, and how often systemd has started it again."""
+    """Return the systemd unit's state and restart count."""
     shown = machine.run("systemctl", "show", "--property=ActiveState,NRestarts", "ddhcp@mesh")
     found = dict(line.split("=", 1) for line in shown.splitlines())
     return found["ActiveState"], found["NRestarts"]
 
 
 def process(machine: Machine) -> str:
-    """What the kernel says of the service's process."""
+    """Return /proc/PID/status of the service's main process."""
     pid = machine.run("systemctl", "show", "--property=MainPID", "--value", "ddhcp@mesh").strip()
     return machine.run("cat", f"/proc/{pid}/status")
 
 
 def fetch(path: str) -> str:
-    """What the daemon answers over HTTP."""
-    with urllib.request.urlopen(f"http://127.0.0.1:{PORT}{path}", timeout=PATIENCE_S) as answer:
+    """Return the body of an HTTP GET from the daemon."""
+    with urllib.request.urlopen(f"http://127.0.0.1:{PORT}{path}", timeout=TIMEOUT_S) as answer:
         text: str = answer.read().decode()
     return text
 
 
-def as_systemd_would(machine: Machine, directory: Path) -> None:
-    """ExecStart as its user, with its capabilities and directories, told when it is ready."""
+def run_without_systemd(machine: Machine, directory: Path) -> None:
+    """Run the unit's ExecStart with its user, capabilities and directories, and lease an address."""
     lines = (line for line in machine.path(UNIT).read_text().splitlines() if "=" in line and not line.startswith("#"))
     settings = {key: value.replace("%i", "mesh") for key, _, value in (line.partition("=") for line in lines)}
     machine.run("install", "-d", "-o", "ddhcp", "-g", "ddhcp", "-m", "0750", "/run/ddhcp/mesh", "/var/lib/ddhcp/mesh")
@@ -243,7 +242,7 @@ def as_systemd_would(machine: Machine, directory: Path) -> None:
     )  # fmt: skip
     environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "NOTIFY_SOCKET": "/run/notify"}
     with closing(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)) as notify, (directory / "log").open("wb") as log:
-        notify.settimeout(PATIENCE_S)
+        notify.settimeout(TIMEOUT_S)
         notify.bind(str(machine.path("/run/notify")))
         machine.run("chmod", "666", "/run/notify")
         daemon = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -255,11 +254,11 @@ def as_systemd_would(machine: Machine, directory: Path) -> None:
             assert lease(directory) in machine.run("/usr/bin/ddhcpctl", "-C", "/run/ddhcp/mesh/ddhcp.sock", "leases")
         finally:
             daemon.terminate()
-            assert daemon.wait(timeout=PATIENCE_S) == 0, (directory / "log").read_text()
+            assert daemon.wait(timeout=TIMEOUT_S) == 0, (directory / "log").read_text()
 
 
 def test_the_package_can_be_removed(machine: Machine, links: None) -> None:
-    """Its nodes are stopped, and purging it leaves nothing but what the operator wrote."""
+    """Removal stops the nodes, and purging keeps only the operator's configuration."""
     if machine.is_booted:
         machine.run("systemctl", "enable", "--now", "ddhcp@mesh")
     machine.run("dpkg", "--remove", "ddhcp")

@@ -1,4 +1,4 @@
-"""The service of the OpenWrt package, run by the shell that OpenWrt has."""
+"""The OpenWrt package's dependencies and init script, run in BusyBox sh."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ ROOT = Path(__file__).resolve().parents[2]
 RECIPE = ROOT / "packaging" / "openwrt"
 FILES = RECIPE / "files"
 
-# What the service calls of /lib/functions.sh and /lib/functions/procd.sh. A configuration file is a shell script there
-# as well, with these commands. The words of the daemon's command line are printed, one a line.
+# Stubs of /lib/functions.sh and /lib/functions/procd.sh. As on OpenWrt, the UCI file is sourced as a shell script.
+# The chosen procd parameter is printed, one word per line.
 OPENWRT = r"""
 config() { section=${2:-unnamed$((count += 1))}; sections="$sections $1=$section"; }
 option() { eval "value_${section}_$1=\$2"; }
@@ -82,7 +82,7 @@ def started(configuration: str, directory: Path, parameter: str = "command") -> 
 
 
 def settings(words: list[str]) -> dict[str, str]:
-    """What the daemon makes of its arguments, by key."""
+    """Return the effective settings of a ddhcp command line, by key."""
     command = [sys.executable, "-m", "ddhcp.daemon.main", *words[1:], "--print-config"]
     printed = subprocess.run(command, capture_output=True, text=True, check=True).stdout
     pairs = (line.partition("#")[0].partition("=") for line in printed.splitlines() if "=" in line)
@@ -127,18 +127,18 @@ def test_reload_watches_the_configuration_file(tmp_path: Path) -> None:
     assert started(configuration, tmp_path, "file") == ["/etc/ddhcp.toml"]
 
 
-def test_one_interface_may_be_both(tmp_path: Path) -> None:
+def test_server_interface_defaults_to_the_client_bridge(tmp_path: Path) -> None:
     found = settings(started("config ddhcpd 'settings'\n", tmp_path))
     assert found["server-interface"] == '"br-client"'
 
 
 @pytest.mark.parametrize("script", ["ddhcpd.init", "ddhcpd.hook"])
-def test_the_shell_of_openwrt_reads_the_scripts(script: str) -> None:
+def test_scripts_parse_in_busybox_sh(script: str) -> None:
     subprocess.run(["busybox", "sh", "-n", str(FILES / script)], check=True)
 
 
 @pytest.mark.parametrize("program", ["ddhcp", "ddhcpctl"])
-def test_it_runs_with_the_standard_library_and_without_what_is_left_out(program: str, tmp_path: Path) -> None:
+def test_packaged_files_run_with_only_the_standard_library(program: str, tmp_path: Path) -> None:
     package = tmp_path / "ddhcp"
     shutil.copytree(ROOT / "src" / "ddhcp", package, ignore=shutil.ignore_patterns("__pycache__"))
     for name in recipe_words("LEFT_OUT"):

@@ -24,7 +24,7 @@ from support.machine import run
 pytestmark = [pytest.mark.netns, pytest.mark.usefixtures("links")]
 
 ROOT = Path(__file__).resolve().parents[2]
-PATIENCE_S = 120  # emulated, and byte-compiled at its first start
+TIMEOUT_S = 120  # emulated, and byte-compiled at its first start
 START = "import sys; sys.path.insert(0, {!r}); from ddhcp.daemon.main import main; sys.exit(main())"
 FROM_SOURCE = START.format(str(ROOT / "src"))
 DDHCP = [sys.executable, "-c", FROM_SOURCE]
@@ -55,12 +55,12 @@ def running(command: list[str], log: Path, ready: str = "blocks-claimed") -> Ite
     with log.open("wb") as output:
         server = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
     try:
-        wait_until(lambda: ready in log.read_text() or server.poll() is not None, PATIENCE_S, ready)
+        wait_until(lambda: ready in log.read_text() or server.poll() is not None, TIMEOUT_S, ready)
         assert server.poll() is None, log.read_text()
         yield
     finally:
         server.terminate()
-        assert server.wait(PATIENCE_S) == 0, log.read_text()
+        assert server.wait(TIMEOUT_S) == 0, log.read_text()
     assert "Traceback" not in log.read_text()
 
 
@@ -74,7 +74,7 @@ def lease(interface: str = "clt0") -> int:
     client = DhcpClient(bytes.fromhex(MAC.replace(":", "")), random.Random(1))
     with closing(Crowd(interface, [client])) as crowd:
         client.start(time.monotonic())
-        crowd.run(lambda: bool(client.address), PATIENCE_S)
+        crowd.run(lambda: bool(client.address), TIMEOUT_S)
     assert client.address
     return client.address
 
@@ -87,7 +87,7 @@ def lease_an_address(daemon: list[str], directory: Path) -> None:
     with running([*daemon, *flags(directory), "-H", str(hook), "--hook-event", "claim"], directory / "log"):
         lease()
         assert MAC in run(sys.executable, "-m", "ddhcp.ctl.main", "-C", str(directory / "ctl"), "leases")
-        wait_until((directory / "hook.claim").exists, PATIENCE_S, "the hook")
+        wait_until((directory / "hook.claim").exists, TIMEOUT_S, "the hook")
     assert (directory / "leases.sqlite").stat().st_size > 0
 
 
@@ -103,7 +103,7 @@ def built(name: str) -> Path:
     [("armhf", "qemu-arm-static", ""), ("armhf", "qemu-arm-static", BEFORE_3_13), ("s390x", "qemu-s390x-static", "")],
     ids=["armhf", "armhf-ctypes", "s390x"],
 )
-def test_other_processors(processor: str, emulator: str, before: str, tmp_path: Path) -> None:
+def test_other_architectures(processor: str, emulator: str, before: str, tmp_path: Path) -> None:
     system = built(f"roots/{processor}")
     python = [emulator, "-L", str(system), str(system / "usr/bin/python3")]
     lease_an_address([*python, "-s", "-c", before + FROM_SOURCE], tmp_path)
@@ -152,7 +152,7 @@ def test_beside_a_dnsmasq_for_another_interface(is_dnsmasq_first: bool, tmp_path
 def test_a_port_that_cannot_be_shared_is_refused_with_advice(other: str, tmp_path: Path) -> None:
     second = [*DDHCP, "-i", "lan0", "-c", "client0", "--store", "memory", "-C", str(tmp_path / "second")]
     with running(dnsmasq(tmp_path) if other == "dnsmasq" else [*DDHCP, *flags(tmp_path)], tmp_path / "log", "started"):
-        result = subprocess.run(second, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+        result = subprocess.run(second, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert result.returncode == 2
     assert re.search("port 67 is taken.*bind-dynamic", result.stderr)
 
@@ -176,7 +176,7 @@ def test_the_containers_command_capabilities_and_health_check(tmp_path: Path) ->
         lease()
         assert is_healthy()
         run("ip", "link", "set", "client0", "down")
-        wait_until(lambda: not is_healthy(), PATIENCE_S, "a failing health check")
+        wait_until(lambda: not is_healthy(), TIMEOUT_S, "a failing health check")
 
 
 def test_the_configuration_is_printed_as_utf_8_in_an_ascii_locale(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Keys and tokens that are made as the manual says, read by the user that the packaged service runs as."""
+"""Permissions of keys and tokens created with the manual's commands."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from ddhcp.daemon.process.swarm_keys import load_keys
 from ddhcp.errors import StartError
 
 ROOT = Path(__file__).resolve().parents[2]
-SERVICE, STRANGER = 12345, 12346  # a user, and the group of the same number
+SERVICE, OTHER_USER = 12345, 12346  # a user, and the group of the same number
 
-pytestmark = [pytest.mark.netns, pytest.mark.slow]  # only root makes files for others
+pytestmark = [pytest.mark.netns, pytest.mark.slow]  # chown needs root
 
 
 @pytest.fixture
 def etc() -> Iterator[Path]:
-    """The package's /etc/ddhcp, where every user could look for it."""
+    """A copy of the package's /etc/ddhcp in a world-readable directory."""
     mode = re.search(r"^d /etc/ddhcp (\d+) root ddhcp ", (ROOT / "packaging/systemd/ddhcp.tmpfiles").read_text(), re.M)
     assert mode is not None
     with tempfile.TemporaryDirectory(dir="/tmp") as directory:
@@ -63,7 +63,7 @@ def can(user: int, read: Callable[[], object]) -> bool:
         ("security.md", "keys", lambda path: load_keys(path, is_mixed=False)),
     ],
 )
-def test_the_service_reads_what_the_manual_has_made(
+def test_only_the_service_user_can_read_secrets(
     page: str, file: str, read: Callable[[Path], object], etc: Path
 ) -> None:
     commands = re.findall(r"^(?:mkdir|\(umask|ddhcpctl key generate) .*", (ROOT / "docs" / page).read_text(), re.M)
@@ -75,4 +75,4 @@ def test_the_service_reads_what_the_manual_has_made(
         script = f"mount --bind {groups} /etc/group; {command.replace('/etc/ddhcp', str(etc))}"
         subprocess.run(["unshare", "--mount", "sh", "-ec", script], check=True, env=environment)
     assert can(SERVICE, lambda: read(etc / file))
-    assert not can(STRANGER, lambda: read(etc / file))
+    assert not can(OTHER_USER, lambda: read(etc / file))

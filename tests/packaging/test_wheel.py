@@ -1,4 +1,4 @@
-"""The wheel, installed by pipx and by uv as the documents say, without a network, and made a service of."""
+"""Offline installation of the wheel with the manual's pipx and uv commands, and ``ddhcp-install``."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def test_the_readme_installs_the_compiled_build_with_http(installer: str, progra
 
 
 @pytest.mark.parametrize("installer", ["pipx", "uv"])
-def test_the_wheel_becomes_a_service_in_two_lines(installer: str, machine: Machine) -> None:
+def test_ddhcp_install_sets_up_the_service(installer: str, machine: Machine) -> None:
     (command,) = re.findall(rf"^.*\b{installer} (?:tool )?install .*$", PAGE.read_text(), re.MULTILINE)
     install(machine, ROOT / "dist", command)
 
@@ -75,7 +75,7 @@ def test_the_wheel_becomes_a_service_in_two_lines(installer: str, machine: Machi
     assert machine.run(python, "-c", DASHBOARD) == "<!doctype html>\n"
 
     machine.run("/usr/local/bin/ddhcp-install")
-    machine.run("systemd-sysusers")  # which it does itself where systemd runs
+    machine.run("systemd-sysusers")  # ddhcp-install does this only under a running systemd
     machine.run("systemd-tmpfiles", "--create", "ddhcp.conf")
     assert machine.run("getent", "passwd", "ddhcp").startswith("ddhcp:x:")
     assert machine.path("/etc/ddhcp").is_dir()
@@ -90,8 +90,8 @@ def test_the_wheel_becomes_a_service_in_two_lines(installer: str, machine: Machi
     assert not machine.path(UNIT).exists()
 
 
-def test_a_service_needs_programs_that_it_can_read(machine: Machine) -> None:
-    """Its user is none who may look into the home of another one."""
+def test_ddhcp_install_rejects_programs_that_the_service_cannot_read(machine: Machine) -> None:
+    """The service user cannot read other users' home directories."""
     machine.run("chmod", "700", "/root")
     machine.run("sh", "-c", f"! {sys.executable} -m ddhcp.install 2>/tmp/said")
     assert "user ddhcp" in machine.path("/tmp/said").read_text()

@@ -1,4 +1,4 @@
-"""ddhcp-plan: what it recommends works out, and what cannot be is said in one line."""
+"""Recommendations and input validation of ddhcp-plan."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ DEMANDS = st.builds(
 
 
 @given(DEMANDS)
-def test_the_pool_holds_what_is_expected_at_the_busiest_time(demand: Demand) -> None:
+def test_pool_covers_peak_demand(demand: Demand) -> None:
     plan = make_plan(demand)
     needed_by_clients = plan.held_addresses
     kept_spare = demand.nodes * demand.spares
@@ -53,17 +53,17 @@ def test_more_clients_never_need_a_smaller_pool(demand: Demand) -> None:
 
 
 @pytest.mark.parametrize(
-    ("demand", "said"),
+    ("demand", "message"),
     [
         ({"nodes": 0, "clients": 1}, "nodes: 0 is not positive"),
         ({"nodes": 1, "clients": 10, "busiest": 11}, "busiest: 11 is not between 1 and the 10 clients"),
         ({"nodes": 1, "clients": 1, "lease_s": 59}, "lease: 59 s is not between 60 and"),
-        ({"nodes": 1, "clients": 1, "lease_s": 40_000}, "the longest that a claim can cover"),
+        ({"nodes": 1, "clients": 1, "lease_s": 1 << 32}, "is not between 60 and"),
         ({"nodes": 1, "clients": 1, "spares": -1}, "spares: -1 is negative"),
     ],
 )
-def test_a_demand_that_makes_no_sense_is_refused(demand: dict[str, int], said: str) -> None:
-    with pytest.raises(PlanError, match=said):
+def test_invalid_demand_is_rejected(demand: dict[str, int], message: str) -> None:
+    with pytest.raises(PlanError, match=message):
         Demand(**demand)
 
 
@@ -72,20 +72,32 @@ def test_more_than_a_private_network_is_refused() -> None:
         make_plan(Demand(nodes=10, clients=15_000_000))
 
 
-@pytest.mark.parametrize(("text", "seconds"), [("90", 90), ("90s", 90), ("15m", 900), ("4h", 14400), ("2d", 172800)])
-def test_times_are_written_as_people_write_them(text: str, seconds: int) -> None:
+@pytest.mark.parametrize(
+    ("text", "seconds"),
+    [
+        ("90", 90),
+        ("90s", 90),
+        ("15m", 900),
+        ("4h", 14400),
+        ("2d", 172800),
+        ("1.5h", 5400),
+        ("30min", 1800),
+        ("1w", 604800),
+    ],
+)
+def test_durations_accept_units(text: str, seconds: int) -> None:
     assert duration_s(text) == seconds
 
 
-@pytest.mark.parametrize("argument", ["", "h", "1.5h", "-1", "٣", "9" * 12])
-def test_other_times_are_refused(argument: str, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize("argument", ["", "h", "1.5s", "-1", "٣", "9" * 12])
+def test_invalid_durations_are_rejected(argument: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as stopped:
         main(["--nodes", "1", "--clients", "1", f"--stay={argument}"])
     assert stopped.value.code == 2
     assert "is not a time; write it as" in capsys.readouterr().err
 
 
-def test_output_for_people_and_for_programs(capsys: pytest.CaptureFixture[str]) -> None:
+def test_text_and_json_output(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--nodes", "40", "--clients", "300"]) == 0
     text = capsys.readouterr().out
     assert max(map(len, text.splitlines())) <= 80
@@ -94,14 +106,14 @@ def test_output_for_people_and_for_programs(capsys: pytest.CaptureFixture[str]) 
     assert json.loads(capsys.readouterr().out)["pool"] == "10.0.0.0/22"
 
 
-def test_what_cannot_be_planned_exits_with_2(capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_demand_exits_with_2(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--nodes", "40", "--clients", "0"]) == 2
     assert capsys.readouterr().err == "ddhcp-plan: clients: 0 is not positive; give 1 or more\n"
 
 
 @pytest.mark.slow
-def test_life_cycle_packets_are_as_planned() -> None:
-    """An idle swarm whose every node has a client says as much as the plan predicts."""
+def test_idle_traffic_matches_the_estimate() -> None:
+    """An idle swarm with one client per node sends the predicted number of packets."""
     plan = make_plan(Demand(nodes=5, clients=5, lease_s=300))
     config = NodeConfig(Pool(0x0A000000, 20, 32), tentative_timeout_s=3, learning_phase=False, lease_time_s=300)
     swarm = VirtualSwarm(5, config, seed=1)
@@ -133,8 +145,13 @@ def _lease(swarm: VirtualSwarm, number: int) -> None:
     assert ack.message_type == c.ACK
 
 
-def test_the_command_line_is_one_that_ddhcp_takes(capsys: pytest.CaptureFixture[str]) -> None:
+def test_ddhcp_accepts_the_recommended_flags(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--nodes", "10", "--clients", "500", "--lease", "10m"]) == 0
     program, *flags = shlex.split(capsys.readouterr().out.splitlines()[-1])
     assert program == "ddhcp"
     assert parse(flags).settings()[dhcp.GLOBAL_LEASE_TIME] == 600
+
+
+def test_leases_may_outlast_the_longest_claim() -> None:
+    plan = make_plan(Demand(nodes=2, clients=50, lease_s=7 * 86400))
+    assert 0 < plan.refresh_period_s < plan.promise_s == 65535

@@ -45,7 +45,7 @@ def is_in_order(column: str, *, is_descending: bool) -> bool:
 
 
 def with_vendor(row: Row) -> Row:
-    """Add the vendor to a client row, and defaults for the location fields that older daemons omit."""
+    """Add the MAC vendor to a client's lease record, and default the fields that older daemons omit."""
     return {"node": None, "there_s": None, "heard_ago_s": None} | row | {"maker": vendor_of(row["mac"])}
 
 
@@ -68,7 +68,7 @@ def matcher(text: str) -> Callable[[Row], bool]:
 
 
 class Ranking:
-    """Keeps the top ``count`` client rows by one column, in bounded memory."""
+    """Sorts the client list by one column, keeping only the first ``count`` rows to bound memory."""
 
     def __init__(self, column: str, count: int | None, *, is_descending: bool = False) -> None:
         self._key, self._count = COLUMNS[column], count
@@ -79,7 +79,7 @@ class Ranking:
         self.total = 0
 
     def add(self, rows: Iterable[Row]) -> None:
-        """Merge more client rows into the sorted list of top rows."""
+        """Add clients to the list, discarding those that sort beyond the row limit."""
         for row in rows:
             self.total += 1
             (self._others if self._key(row) is None else self._valued).append(row)
@@ -93,7 +93,7 @@ class Ranking:
         return choose(count, self._valued, key=lambda row: (self._key(row), self._address(row)))
 
     def rows(self) -> list[Row]:
-        """Return the top client rows in order."""
+        """Return the sorted clients, up to the row limit."""
         rows = [*self._first(len(self._valued)), *self._others]
         return rows if self._count is None else rows[: self._count]
 
@@ -129,23 +129,23 @@ def address_of(name: str, called: Sequence[Row]) -> str | None:
 
 
 def with_location(explained: Row, clients: Iterable[Row]) -> Row:
-    """Add the client's location in the swarm to a ``ddhcpctl explain`` result."""
+    """Add the node that currently serves the client to a ``ddhcpctl explain`` result."""
     found = [row for row in clients if row["node"] is not None or row.get("lessor")]
-    told = []
+    locations = []
     for row in found:
         who = row["hostname"] or row["mac"]
         who += f" ({row['maker']})" if row["maker"] else ""
         if row["state"] != "leased":
-            told.append(f"{row['address']} was last leased to {who}; that lease is {row['state']}.")
+            locations.append(f"{row['address']} was last leased to {who}; that lease is {row['state']}.")
             continue
         if row["node"] is None:
             lessor = row.get("lessor_name") or row["lessor"]
-            told.append(f"{who} has {row['address']} from {lessor}, which does not report the client's location.")
+            locations.append(f"{who} has {row['address']} from {lessor}, which does not report the client's location.")
             continue
         since = "" if row["there_s"] is None else f" for {duration(row['there_s'])}"
         heard = "" if row["heard_ago_s"] is None else f", and was last heard {duration(row['heard_ago_s'])} ago"
-        told.append(f"{who} has {row['address']}. It has been at {row['node']}{since}{heard}.")
+        locations.append(f"{who} has {row['address']}. It has been at {row['node']}{since}{heard}.")
     is_somewhere = any(row["state"] == "leased" for row in found)
-    moot = explained.get("if_nowhere", ()) if is_somewhere else ()
-    because = [*told, *(reason for reason in explained["because"] if reason not in moot)]
+    superseded = explained.get("if_nowhere", ()) if is_somewhere else ()
+    because = [*locations, *(reason for reason in explained["because"] if reason not in superseded)]
     return explained | {"because": because, "clients": found}

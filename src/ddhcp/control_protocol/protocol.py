@@ -116,8 +116,10 @@ def request_is_complete(data: bytes | bytearray) -> bool:
 
 
 def parse_option_spec(spec: str) -> tuple[int, bytes]:
-    """Read ``CODE:LEN:B1.B2…`` (decimal), the classic way to write a DHCP option: ``"3:4:10.0.0.1"`` gives
-    ``(3, b"\\x0a\\x00\\x00\\x01")``. Raises :class:`ValueError` with a one-line reason."""
+    """Parse a DHCP option in ddhcpd's decimal syntax ``CODE:LEN:B1.B2…`` into code and value.
+
+    An example is ``3:4:10.0.0.1``. Raises :class:`ValueError` with a one-line reason.
+    """
     parts = spec.split(":")
     if len(parts) != 3:
         raise ValueError(f"option {spec!r} is not CODE:LEN:B1.B2... (for example 3:4:10.0.0.1)")
@@ -136,7 +138,7 @@ def parse_option_code(text: str) -> int:
 
 
 def lease_time_request(seconds: int) -> Request:
-    """Set the lease time (1 to 2^32 - 1 seconds), which is DHCP option 51. Raises :class:`ValueError`."""
+    """Build the control request that sets the lease time (DHCP option 51). Raises :class:`ValueError`."""
     if not 1 <= seconds <= MAX_LEASE_TIME_S:
         raise ValueError(f"lease time {seconds} s is not between 1 and {MAX_LEASE_TIME_S}")
     return Request(Command.SET_OPTION, code=LEASE_TIME_OPTION, payload=seconds.to_bytes(4, "big"))

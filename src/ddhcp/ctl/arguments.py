@@ -14,6 +14,8 @@ from .cluster_arguments import CLIENT_HELP, add_client_commands, add_config_comm
 from .commands import DEFAULT_ROWS, EXIT_FAILURE, Handler
 
 MAX_MISTYPED = 100  # characters considered for a suggestion
+# Column headings that differ from the API's sort keys. --sort accepts both.
+_SORT_KEYS = {"vendor": "maker", "connected": "there", "seen": "heard", "expires": "left"}
 
 
 class Parser(argparse.ArgumentParser):
@@ -30,7 +32,7 @@ class Parser(argparse.ArgumentParser):
 
 def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     """Add all ddhcpctl subcommands. ``common`` holds the options that each accepts."""
-    made = parser.add_subparsers(
+    subparsers = parser.add_subparsers(
         title="commands",
         metavar="COMMAND",
         dest="subcommand",
@@ -40,7 +42,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
 
     def add(name: str, handler: Handler | None, summary: str, examples: str = "") -> argparse.ArgumentParser:
         epilog = f"examples:\n{examples}" if examples else None
-        sub: argparse.ArgumentParser = made.add_parser(
+        sub: argparse.ArgumentParser = subparsers.add_parser(
             name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.", epilog=epilog, parents=[common],
             formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False,
         )  # fmt: skip
@@ -68,7 +70,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "  ddhcpctl leases printer            search by name\n"
         "  ddhcpctl leases 02:00:00           search by MAC address\n"
         "  ddhcpctl leases roof-west          search by node\n"
-        "  ddhcpctl leases --sort heard       most recently seen first\n"
+        "  ddhcpctl leases --sort seen         most recently seen first\n"
         "  ddhcpctl leases --state leased     active leases only\n"
         "  ddhcpctl leases --csv > leases.csv",
     )  # fmt: skip
@@ -76,8 +78,8 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "search", nargs="?", metavar="TEXT", help="part of an address, MAC address, name, vendor or node"
     )
     leases.add_argument(
-        "--sort", choices=COLUMNS, default="address", metavar="COLUMN",
-        help=f"sort by {', '.join(COLUMNS)} (default address)",
+        "--sort", choices=COLUMNS, type=lambda name: _SORT_KEYS.get(name, name), default="address", metavar="COLUMN",
+        help=f"sort by address (default), name, mac, state, node, {', '.join(_SORT_KEYS)}",
     )  # fmt: skip
     leases.add_argument("--reverse", action="store_true", help="reverse the order")
     leases.add_argument("--here", action="store_true", help="leases of this node's blocks only")
@@ -99,7 +101,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     )  # fmt: skip
     events.add_argument("-f", "--follow", action="store_true", help="keep printing new events")
     events.add_argument(
-        "-n", "--lines", type=_whole, default=50, metavar="COUNT", help="number of past events (default 50)"
+        "-n", "--lines", type=_parse_count, default=50, metavar="COUNT", help="number of past events (default 50)"
     )
     explain = add(
         "explain", commands.explain, "explain the decisions about an address or client",
@@ -109,7 +111,9 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
         "subject", metavar="ADDRESS|MAC|NAME", help="an IPv4 address, a MAC address or a client's full name"
     )
     top = add("top", commands.top, "show a live, full-screen view", "  ddhcpctl top        q or Ctrl-C ends it")
-    top.add_argument("--interval", type=_seconds, default=1.0, metavar="SECONDS", help="refresh interval (default 1)")
+    top.add_argument(
+        "--interval", type=_parse_interval, default=1.0, metavar="SECONDS", help="refresh interval (default 1)"
+    )
     top.add_argument("--once", action="store_true", help="print one frame and exit")
     add_client_commands(add)
     history = add(
@@ -120,7 +124,7 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     )  # fmt: skip
     history.add_argument("subject", metavar="CLIENT", help=CLIENT_HELP)
     history.add_argument(
-        "--at", type=_instant, metavar="TIME", help='show the holder at this time: 14:12, or "2026-05-01 14:12"'
+        "--at", type=_parse_time, metavar="TIME", help='show the holder at this time: 14:12, or "2026-05-01 14:12"'
     )
     add_config_commands(add, common)
     options = add(
@@ -149,23 +153,25 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
 
 def _add_limit(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "--limit", type=_whole, default=DEFAULT_ROWS, metavar="COUNT",
+        "--limit", type=_parse_count, default=DEFAULT_ROWS, metavar="COUNT",
         help=f"maximum rows, 0 for all (default {DEFAULT_ROWS})",
     )  # fmt: skip
 
 
-def _whole(text: str) -> int:
+def _parse_count(text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 9):
         raise argparse.ArgumentTypeError(f"{text[:20]!r} is not a whole number")
     return int(text)
 
 
-def _instant(text: str) -> int:
+def _parse_time(text: str) -> int:
     """Parse a date and time as Unix time. A time of day means its most recent occurrence."""
     now = datetime.now().astimezone()
     try:
         if re.fullmatch(r"\d{1,2}:\d\d(:\d\d)?", text, re.ASCII):
-            at = datetime.combine(now.date(), time_of_day.fromisoformat(text.zfill(5)), now.tzinfo)
+            at = datetime.combine(
+                now.date(), time_of_day.fromisoformat(text if text[2] == ":" else f"0{text}"), now.tzinfo
+            )
             at -= timedelta(days=at > now)
         else:
             at = datetime.fromisoformat(text).astimezone()
@@ -174,7 +180,7 @@ def _instant(text: str) -> int:
         raise argparse.ArgumentTypeError(f"{text[:30]!r} is not a time such as 14:12 or 2026-05-01 14:12") from None
 
 
-def _seconds(text: str) -> float:
+def _parse_interval(text: str) -> float:
     try:
         seconds = float(text)
     except ValueError:

@@ -1,4 +1,4 @@
-"""Prints what a change of the shared configuration did and which nodes confirmed it."""
+"""Print the diff of a change to the shared configuration, and the nodes that confirmed it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _REASONS = {
 }
 
 
-def say(*lines: str) -> None:
+def print_lines(*lines: str) -> None:
     """Print lines with control characters escaped."""
     from .formatting import safe
 
@@ -75,13 +75,13 @@ def _names(nodes: Sequence[Object]) -> str:
 
 def summary(config: Object) -> str:
     """Describe the state of the shared configuration (status field ``config``) in one line."""
-    from .formatting import moment
+    from .formatting import date_and_time
 
     if not config["enabled"]:
         return "local only (opted out)"
     if not config["version"]:
         return "nothing shared"
-    when = f" {moment(config['changed_at'])}" if config["changed_at"] else ""
+    when = f" {date_and_time(config['changed_at'])}" if config["changed_at"] else ""
     overridden = f"; {config['overridden']} not in force here" if config["overridden"] else ""
     entries = f"{config['entries']} shared {'entry' if config['entries'] == 1 else 'entries'}"
     return f"{entries}, changed{when} on {config['changed_by']}{overridden}"

@@ -1,4 +1,4 @@
-"""``ddhcpctl reserve``, ``deny``, ``release`` and ``history``, which work across the swarm."""
+"""The subcommands ``ddhcpctl reserve``, ``deny``, ``release`` and ``history``, which act on all nodes."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import argparse
 import sys
 
 from ..durations import duration
-from .change_report import confirmations, say
+from .change_report import confirmations, print_lines
 from .client_lookup import ClientLookup
 from .config_commands import change, read_input
 from .connection import CtlError
@@ -16,7 +16,7 @@ from .lease_commands import show, warn_missing
 
 def _report(options: argparse.Namespace, reply: Object, *lines: str) -> Object:
     if not options.json:
-        say(*lines, *confirmations(reply))
+        print_lines(*lines, *confirmations(reply))
     return reply
 
 
@@ -92,7 +92,7 @@ def _import(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def deny(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """List denied devices, deny one, or serve it again."""
+    """Show the deny list of MAC addresses, or add or remove a client."""
     if options.subject is None:
         if options.remove:
             raise CtlError("which device? for example: ddhcpctl deny --remove 02:00:00:00:00:01")
@@ -118,7 +118,7 @@ def release(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def history(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """Show who had an address, or which addresses a device had."""
+    """Show the past leases of an IP address or client."""
     from . import views
 
     client = ClientLookup(daemon, options.subject)

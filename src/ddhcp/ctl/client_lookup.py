@@ -6,13 +6,16 @@ from functools import cached_property
 
 from .connection import CtlError
 from .daemon_client import Daemon, Object
-from .lease_commands import ask_all_nodes, warn_missing
+from .lease_commands import query_all_nodes, warn_missing
 
 _MAX_LISTED = 5
 
 
 class ClientLookup:
-    """Searches reservations and the leases of all nodes. ``address`` or ``mac`` is set if the subject is one."""
+    """Finds a client in the reservations and in the leases of all nodes.
+
+    ``address`` or ``mac`` is set if the search text is an IP or MAC address.
+    """
 
     def __init__(self, daemon: Daemon, subject: str) -> None:
         from ..settings.addresses import read_ipv4, read_mac
@@ -32,14 +35,14 @@ class ClientLookup:
 
     @cached_property
     def reservations(self) -> list[Object]:
-        """The client's reservations, including shared ones that are not in force on this node."""
+        """The client's host reservations, including those from the shared configuration that this node overrides."""
         found = self._daemon.reservations()
         rows = found["hosts"] + [row | {"macs": [row["mac"]]} for row in found.get("shared", ()) if not row["in_force"]]
         return [row for row in rows if self._matches(row["address"], row["macs"], row["name"], row.get("hostname"))]
 
     @cached_property
     def _all_leases(self) -> list[Object]:
-        self._nodes = ask_all_nodes(self._daemon)
+        self._nodes = query_all_nodes(self._daemon)
         return list(self._daemon.rows("leases", "leases", everywhere=True))
 
     def addresses_of(self, macs: list[str]) -> list[tuple[str, str]]:
@@ -49,7 +52,7 @@ class ClientLookup:
     def macs(self, *, prefer_reservation: bool = False) -> list[str]:
         """Return the MAC addresses of the one matching device. Raises :class:`CtlError` for none or several.
 
-        A reserved name counts before one that a client chose, and an address's current holder before its reservation.
+        A reserved host name outranks one that a client sent; an address's current holder outranks its reservation.
         """
         if self.mac:
             return [self.mac]

@@ -1,4 +1,4 @@
-"""Command-line syntax and help of the ddhcpctl subcommands that manage the whole swarm."""
+"""Command-line syntax and help of the ddhcpctl subcommands that manage all nodes."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
     action("status", config_commands.status, "show up-to-date nodes, overrides and conflicts (default)")
     show = action("show", config_commands.show, "print the shared configuration as TOML")
     show.add_argument("--effective", action="store_true", help="include the policy of this node's own file and flags")
-    apply = action("apply", config_commands.apply, "replace it with the DHCP policy of a file")
+    apply = action("apply", config_commands.apply, "replace the shared configuration with a file")
     apply.add_argument("file", metavar="FILE", help="a configuration file; - for standard input")
     apply.add_argument(
         "--prune", action="store_true", help="remove reservations and denied devices even if the file lists none"
@@ -83,7 +83,7 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
     rollback = action("rollback", config_commands.rollback, "undo the most recent change; repeat to redo it")
     for parser in (apply, assign, unset, rollback):
         parser.add_argument("-n", "--dry-run", action="store_true", help=_DRY_RUN_HELP)
-    action("resolve", config_commands.resolve, "accept the winners of concurrent edits")
+    action("resolve", config_commands.resolve, "clear edit conflicts, keeping the later edits")
 
     key = add(
         "key", None, "generate or import the swarm key",

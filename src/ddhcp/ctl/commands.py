@@ -18,13 +18,14 @@ from ..control_protocol.client_search import about, address_of, name_filter, onl
 from ..control_protocol.protocol import Command, Request
 from ..durations import duration
 from .connection import CtlError, find_socket
-from .daemon_client import PAGE, ClassicDaemon, Daemon, map_of_blocks
+from .daemon_client import MAX_PAGE_SIZE, Daemon, UnsupportedByClassic, map_of_blocks
 from .lease_commands import (
-    ask_all_nodes,
+    classic_leases_error,
     export_leases,
-    leases_everywhere,
-    no_classic_leases,
+    local_leases,
+    query_all_nodes,
     show,
+    show_swarm_leases,
     warn_missing,
 )
 from .streaming import print_json, show_rows
@@ -32,7 +33,7 @@ from .streaming import print_json, show_rows
 Object = dict[str, Any]
 Handler = Callable[[Daemon, argparse.Namespace], Object | None]
 
-FOLLOW_EVERY_S = 0.5  # polling interval
+POLL_INTERVAL_S = 0.5  # polling interval
 DEFAULT_ROWS = 1000  # default of --limit
 MAP_CELLS = 1024
 EXIT_FAILURE = 2
@@ -63,7 +64,7 @@ def status(daemon: Daemon, options: argparse.Namespace) -> Object:
 
     try:
         found = daemon.ask("status")
-    except ClassicDaemon:
+    except UnsupportedByClassic:
         found = daemon.classic_blocks()
         show(options, lambda: views.classic_status(found))
         return found
@@ -79,7 +80,7 @@ def blocks(daemon: Daemon, options: argparse.Namespace) -> Object | None:
         network, block_size = status["pool"]["network"], status["pool"]["block_size"]
         pool = daemon.map(MAP_CELLS)
         source = iter(()) if options.map else daemon.rows("blocks", "blocks")
-    except ClassicDaemon:
+    except UnsupportedByClassic:
         table = daemon.classic_blocks()
         network, block_size = table.get("network", "0.0.0.0/0"), table.get("block_size", 1)
         pool = map_of_blocks(table, MAP_CELLS)
@@ -119,16 +120,15 @@ def leases(daemon: Daemon, options: argparse.Namespace) -> Object | None:
         export_leases(daemon, options)
         return None
     if not (options.here or options.copies):
-        return leases_everywhere(daemon, options)
-    filters = {"search": options.search, "state": options.state, "copies": options.copies}
-    rows = daemon.rows("leases", "leases", options.limit or None, **filters)
+        return show_swarm_leases(daemon, options)
     try:
+        rows = local_leases(daemon, options)
         if options.json:
             return {"leases": list(rows)}
         is_search = bool(options.search or options.state)
         _show_list(options, rows, lambda few: views.leases(few, is_search), views.LEASE_COLUMNS, views.lease_cells)
-    except ClassicDaemon:
-        raise no_classic_leases() from None
+    except UnsupportedByClassic:
+        raise classic_leases_error() from None
     return None
 
 
@@ -145,7 +145,7 @@ def peers(daemon: Daemon, options: argparse.Namespace) -> Object:
 
     try:
         found = daemon.ask("peers")
-    except ClassicDaemon:
+    except UnsupportedByClassic:
         table = daemon.classic_blocks()
         show(options, lambda: views.classic_peers(table))
         return {"owners": sorted({row["owner"] for row in table["blocks"]})}
@@ -160,7 +160,7 @@ def stats(daemon: Daemon, options: argparse.Namespace) -> Object:
 
     try:
         found = daemon.ask("statistics")
-    except ClassicDaemon:
+    except UnsupportedByClassic:
         found = daemon.classic_statistics()
     show(options, lambda: views.statistics(found["statistics"]))
     return found
@@ -171,9 +171,9 @@ def events(daemon: Daemon, options: argparse.Namespace) -> Object | None:
     from .formatting import console
 
     try:
-        found = daemon.ask("events", limit=max(1, min(PAGE, options.lines)))
-    except ClassicDaemon:
-        raise ClassicDaemon("a classic daemon reports no events; see its log (syslog, or ddhcpd -D)") from None
+        found = daemon.ask("events", limit=max(1, min(MAX_PAGE_SIZE, options.lines)))
+    except UnsupportedByClassic:
+        raise UnsupportedByClassic("a classic daemon reports no events; see its log (syslog, or ddhcpd -D)") from None
     if options.json and not options.follow:
         return found
     screen = console()
@@ -188,7 +188,7 @@ def events(daemon: Daemon, options: argparse.Namespace) -> Object | None:
 
     emit(found)
     if not found["events"] and not options.follow:
-        screen.print("Nothing has happened yet.")
+        screen.print("No events yet.")
     if options.follow:
         _follow(daemon, found, emit)
     return None
@@ -199,14 +199,14 @@ def _follow(daemon: Daemon, found: Object, emit: Callable[[Object], None]) -> No
     instance, latest = found["instance"], found["latest"]
     is_away = False
     while True:
-        time.sleep(FOLLOW_EVERY_S)
+        time.sleep(POLL_INTERVAL_S)
         output.require_reader()
         try:
-            found = daemon.ask("events", after=latest, limit=PAGE)
+            found = daemon.ask("events", after=latest, limit=MAX_PAGE_SIZE)
             if found["instance"] != instance:
                 print("ddhcpctl: the daemon was restarted", file=sys.stderr)
                 instance, latest = found["instance"], 0
-                found = daemon.ask("events", after=latest, limit=PAGE)
+                found = daemon.ask("events", after=latest, limit=MAX_PAGE_SIZE)
         except CtlError as error:
             if not is_away:
                 print(f"ddhcpctl: {error}; waiting for it", file=sys.stderr)
@@ -223,9 +223,9 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
     from . import views
 
     try:
-        found = _explained(daemon, options.subject)
+        found = _request_explanation(daemon, options.subject)
         is_ours = (found.get("lease") or {}).get("state") == "leased"  # then other nodes add nothing
-        nodes = None if is_ours else ask_all_nodes(daemon)
+        nodes = None if is_ours else query_all_nodes(daemon)
         if (address := only_address(found)) is not None:
             clients = iter(daemon.ask("leases", everywhere=True, after=address, limit=1)["leases"])
         else:
@@ -233,27 +233,27 @@ def explain(daemon: Daemon, options: argparse.Namespace) -> Object:
         found = with_location(found, filter(about(found), map(with_vendor, clients)))
         if nodes is not None and not found["clients"]:
             warn_missing(nodes)
-    except ClassicDaemon:
+    except UnsupportedByClassic:
         found = _explain_classic(daemon, options.subject)
     show(options, lambda: views.explanation(found))
     return found
 
 
-def _explained(daemon: Daemon, subject: str) -> Object:
+def _request_explanation(daemon: Daemon, subject: str) -> Object:
     """Ask the daemon to explain the lease state of an address, MAC address or client name."""
     try:
         return daemon.ask("explain", subject=subject)
-    except ClassicDaemon:
+    except UnsupportedByClassic:
         raise
     except CtlError as refusal:
-        ask_all_nodes(daemon)
+        query_all_nodes(daemon)
         called = list(filter(name_filter(subject), daemon.rows("leases", "leases", everywhere=True)))
         try:
             address = address_of(subject, called)
         except ValueError as error:
             raise CtlError(str(error)) from None
         if address is None:
-            raise CtlError(f"{refusal}, and no client is called that") from None
+            raise CtlError(f"{refusal}, and no client has that name") from None
     return daemon.ask("explain", subject=address)
 
 
@@ -264,7 +264,7 @@ def _explain_classic(daemon: Daemon, subject: str) -> Object:
     try:
         address = IPv4Address(subject)
     except AddressValueError:
-        raise ClassicDaemon("a classic daemon can only say who owns an address; give an IPv4 address") from None
+        raise UnsupportedByClassic("a classic daemon can only say who owns an address; give an IPv4 address") from None
     for row in daemon.classic_blocks()["blocks"]:
         if IPv4Address(row["first"]) <= address <= IPv4Address(row["last"]):
             who = "this node" if row["state_name"] == "ours" else f"node {row['owner']}"
@@ -274,7 +274,7 @@ def _explain_classic(daemon: Daemon, subject: str) -> Object:
                 "block": row,
                 "because": [*because, "A classic daemon reports no further details."],
             }
-    return {"address": subject, "block": None, "because": ["Nobody claims its block, as far as this node knows."]}
+    return {"address": subject, "block": None, "because": ["No node claims its block, as far as this node knows."]}
 
 
 def top(daemon: Daemon, options: argparse.Namespace) -> Object | None:
@@ -284,16 +284,18 @@ def top(daemon: Daemon, options: argparse.Namespace) -> Object | None:
         raise CtlError("top has no JSON output; use status --json")
     try:
         run_top(daemon, options.interval, once=options.once)
-    except ClassicDaemon:
-        raise ClassicDaemon("a classic daemon cannot feed a live view; use: watch ddhcpctl blocks") from None
+    except UnsupportedByClassic:
+        raise UnsupportedByClassic("a classic daemon cannot feed a live view; use: watch ddhcpctl blocks") from None
     return None
 
 
-def _act(daemon: Daemon, options: argparse.Namespace, command: str, text: str, **arguments: object) -> Object:
+def _run_and_report(
+    daemon: Daemon, options: argparse.Namespace, command: str, text: str, **arguments: object
+) -> Object:
     try:
         found = daemon.ask(command, **arguments)
-    except ClassicDaemon:
-        raise ClassicDaemon(f"a classic daemon does not know {command!r}") from None
+    except UnsupportedByClassic:
+        raise UnsupportedByClassic(f"a classic daemon does not know {command!r}") from None
     if not options.json:
         from .formatting import safe
 
@@ -304,14 +306,14 @@ def _act(daemon: Daemon, options: argparse.Namespace, command: str, text: str, *
 def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Declare a peer down, so that its free addresses can be taken over."""
     done = "The peer at {address} is declared down."
-    found = _act(daemon, options, "peer-down", done, node=options.node)
+    found = _run_and_report(daemon, options, "peer-down", done, node=options.node)
     if not options.json and not found["already_down"]:
         print(f"Its free addresses are taken over after the lead time ({duration(found['lead_time_s'])}).")
     return found
 
 
 def drain(daemon: Daemon, options: argparse.Namespace) -> Object:
-    found = _act(
+    found = _run_and_report(
         daemon, options, "drain", "The daemon is flushing its leases to replicas and stopping. Blocks: {blocks}."
     )
     if not options.json and found["blocks"] and found.get("takers") == 0:
@@ -320,7 +322,7 @@ def drain(daemon: Daemon, options: argparse.Namespace) -> Object:
 
 
 def reload(daemon: Daemon, options: argparse.Namespace) -> Object:
-    found = _act(daemon, options, "reload", "The configuration was reloaded.")
+    found = _run_and_report(daemon, options, "reload", "The configuration was reloaded.")
     if not options.json:
         from .formatting import safe
 
@@ -351,7 +353,7 @@ def dhcp_options(daemon: Daemon, options: argparse.Namespace) -> Object:
         command, arguments = "remove-option", {"code": code}
     try:
         found = daemon.ask(command, **arguments)
-    except ClassicDaemon:
+    except UnsupportedByClassic:
         found = daemon.classic_options(request)
     show(options, lambda: views.options(found))
     if options.change is not None and not options.json:

@@ -6,7 +6,7 @@ import argparse
 import sys
 
 from ..control_protocol.protocol import MAX_REQUEST
-from .change_report import MAX_CHANGES, confirmations, difference, say, summary
+from .change_report import MAX_CHANGES, confirmations, difference, print_lines, summary
 from .connection import CtlError
 from .daemon_client import Daemon, Object
 
@@ -26,21 +26,21 @@ def read_input(name: str) -> bytes:
 
 
 def change(daemon: Daemon, options: argparse.Namespace, command: str, **arguments: object) -> Object:
-    """Send a configuration change and print its difference and confirmations."""
+    """Send a configuration change and print its diff and the nodes that confirmed it."""
     reply = daemon.ask(command, dry_run=options.dry_run, **arguments)
     if options.json:
         return reply
-    say(*difference(reply, None if options.dry_run else MAX_CHANGES))
+    print_lines(*difference(reply, None if options.dry_run else MAX_CHANGES))
     if reply.get("ignored"):
-        say(f"Local settings, not shared: {', '.join(reply['ignored'])}")
+        print_lines(f"Local settings, not shared: {', '.join(reply['ignored'])}")
     if reply.get("kept"):
-        say(f"Kept {reply['kept']} reserved or denied device(s): the file lists none. --prune removes them.")
-    say(*(["Dry run: nothing was changed."] if options.dry_run else confirmations(reply)))
+        print_lines(f"Kept {reply['kept']} reserved or denied device(s): the file lists none. --prune removes them.")
+    print_lines(*(["Dry run: nothing was changed."] if options.dry_run else confirmations(reply)))
     return reply
 
 
 def apply(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """Put the DHCP policy of a file in force on all nodes."""
+    """Apply a file's DHCP policy to all nodes."""
     from ..settings.toml_syntax import decode
 
     try:
@@ -89,21 +89,23 @@ def status(daemon: Daemon, options: argparse.Namespace) -> Object:
     reply = daemon.ask("config-status")
     if options.json:
         return reply
-    say(f"Configuration: {summary(reply['config'])}", *(confirmations(reply) if reply["config"]["enabled"] else ()))
+    print_lines(
+        f"Configuration: {summary(reply['config'])}", *(confirmations(reply) if reply["config"]["enabled"] else ())
+    )
     if reply["inactive"]:
-        say("", "Not in force on this node:", *(f"  {row['key']}: {row['why']}" for row in reply["inactive"]))
+        print_lines("", "Not in force on this node:", *(f"  {row['key']}: {row['why']}" for row in reply["inactive"]))
     for row in reply["conflicts"]:
-        say("", f"Concurrent edits of {row['key']}:")
+        print_lines("", f"Concurrent edits of {row['key']}:")
         for label, edit in (("in force", row["winner"]), ("lost", row["loser"])):
-            say(f"  {label}, from {edit['node']}: {edit['value'] or 'removed'}")
+            print_lines(f"  {label}, from {edit['node']}: {edit['value'] or 'removed'}")
     if reply["conflicts"]:
-        say("", "Repeat an edit that lost, or accept the result with: ddhcpctl config resolve")
+        print_lines("", "Repeat an edit that lost, or accept the result with: ddhcpctl config resolve")
     return reply
 
 
 def resolve(daemon: Daemon, options: argparse.Namespace) -> Object:
-    """Accept the winners of concurrent edits of the shared configuration."""
+    """Clear the conflict warnings of the shared configuration, keeping the later of any two concurrent edits."""
     reply = daemon.ask("config-resolve")
     if not options.json:
-        say("No conflicts remain.", *confirmations(reply))
+        print_lines("No conflicts remain.", *confirmations(reply))
     return reply

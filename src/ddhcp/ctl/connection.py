@@ -19,7 +19,7 @@ SYSTEM_DIRECTORY = Path("/run/ddhcp")  # where daemons that root started have th
 
 
 class CtlError(Exception):
-    """An error with a message for the operator."""
+    """A ddhcpctl failure, with a message for the operator."""
 
 
 def ask(path: Path, request: Request, timeout_s: float = TIMEOUT_S) -> Iterator[bytes]:
@@ -35,22 +35,22 @@ def ask(path: Path, request: Request, timeout_s: float = TIMEOUT_S) -> Iterator[
             if request.command is Command.JSON:
                 # Classic requests end by length; only JSON needs the half-close.
                 connection.shutdown(socket.SHUT_WR)
-            beginning = b""
-            while len(beginning) < len(ERROR_PREFIX) and (chunk := connection.recv(CHUNK)):
-                beginning += chunk
-            if beginning.startswith(ERROR_PREFIX):
-                raise CtlError(_error_line(connection, beginning))
-            while beginning:
-                yield beginning
-                beginning = connection.recv(CHUNK)
+            received = b""
+            while len(received) < len(ERROR_PREFIX) and (chunk := connection.recv(CHUNK)):
+                received += chunk
+            if received.startswith(ERROR_PREFIX):
+                raise CtlError(_error_line(connection, received))
+            while received:
+                yield received
+                received = connection.recv(CHUNK)
     except TimeoutError:
         raise CtlError(f"the daemon at {path} did not answer within {timeout_s:g} s") from None
     except OSError as error:
-        raise CtlError(_explain(path, error)) from None
+        raise CtlError(_describe_socket_error(path, error)) from None
 
 
 def find_socket(given: str | None = None) -> Path:
-    """Resolve a socket path, or the NAME of the service ddhcp@NAME.
+    """Find the control socket, given its path or the NAME of the systemd unit ddhcp@NAME.
 
     Without either, try the default path, then the only running ddhcp@NAME (several raise :class:`CtlError`), then a
     classic daemon's socket. That one is in a world-writable directory, so it must belong to root or the caller.
@@ -64,7 +64,7 @@ def find_socket(given: str | None = None) -> Path:
         running = sorted(path.parent.glob(f"*/{path.name}"))
         if len(running) > 1:
             names = ", ".join(each.parent.name for each in running)
-            raise CtlError(f"several daemons run here; say which with -C NAME: {printable(names)}")
+            raise CtlError(f"several daemons are running; select one with -C NAME: {printable(names)}")
         if running:
             return running[0]
         if RUNTIME_DIR_VARIABLE not in os.environ:
@@ -87,10 +87,10 @@ def collect(chunks: Iterator[bytes]) -> bytes:
     return bytes(answer)
 
 
-def _error_line(connection: socket.socket, beginning: bytes) -> str:
-    while len(beginning) < CHUNK and b"\n" not in beginning and (chunk := connection.recv(CHUNK)):
-        beginning += chunk
-    line = beginning[len(ERROR_PREFIX) :].split(b"\n", 1)[0]
+def _error_line(connection: socket.socket, received: bytes) -> str:
+    while len(received) < CHUNK and b"\n" not in received and (chunk := connection.recv(CHUNK)):
+        received += chunk
+    line = received[len(ERROR_PREFIX) :].split(b"\n", 1)[0]
     return printable(line.decode(errors="replace")) or "the daemon refused the request"
 
 
@@ -99,14 +99,14 @@ def printable(text: str) -> str:
     return "".join(character if character.isprintable() else "?" for character in text).strip()
 
 
-def _explain(path: Path, error: OSError) -> str:
+def _describe_socket_error(path: Path, error: OSError) -> str:
     match error:
         case FileNotFoundError() if os.geteuid() != 0 and path == default_socket_path() and SYSTEM_DIRECTORY.exists():
             return f"no control socket for this user at {path}; run as root to reach the system daemon"
         case FileNotFoundError():
             return f"no control socket at {path}; is the daemon running? (-C names another one)"
         case ConnectionRefusedError():
-            return f"nobody listens at {path}; the daemon is not running"
+            return f"connection refused at {path}; the daemon is not running"
         case PermissionError():
             return f"no permission to open {path}; run as the daemon's user or as root"
         case ConnectionResetError() | BrokenPipeError():

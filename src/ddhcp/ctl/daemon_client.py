@@ -13,18 +13,18 @@ from ..control_protocol.protocol import Command, Request
 from .connection import TIMEOUT_S, CtlError, ask, collect
 
 Object = dict[str, Any]
-PAGE = 1000  # the daemon's maximum page size
-ROWS_AT_ONCE = 250  # page size for long lists, so that DHCP clients are not delayed
+MAX_PAGE_SIZE = 1000  # the daemon's maximum page size
+STREAMING_PAGE_SIZE = 250  # page size for long lists, so that DHCP clients are not delayed
 LONG_TIMEOUT_S = 120.0
 _SLOW_PREFIXES = ("reload", "config-", "import-hosts", "reserve-host", "unreserve-host", "deny", "allow")
 
 
-class ClassicDaemon(CtlError):
-    """The daemon is a classic (ddhcpd) one and lacks the JSON commands."""
+class UnsupportedByClassic(CtlError):
+    """The control socket belongs to the C daemon ddhcpd, which lacks the requested JSON command."""
 
 
 class Daemon:
-    """The daemon behind a control socket. All methods raise :class:`CtlError`."""
+    """A client for the daemon's control socket. All methods raise :class:`CtlError`."""
 
     def __init__(self, path: Path, timeout_s: float = TIMEOUT_S) -> None:
         self.path = path
@@ -36,13 +36,13 @@ class Daemon:
         timeout_s = max(self._timeout_s, LONG_TIMEOUT_S if command.startswith(_SLOW_PREFIXES) else 0.0)
         answer = collect(ask(self.path, Request(Command.JSON, arguments={"command": command, **given}), timeout_s))
         if not answer:
-            raise ClassicDaemon(f"the classic daemon at {self.path} does not support {command!r}")
+            raise UnsupportedByClassic(f"the classic daemon at {self.path} does not support {command!r}")
         try:
             value = json.loads(answer)
         except (ValueError, RecursionError):
             value = None
         if not isinstance(value, dict):
-            raise CtlError(f"the daemon at {self.path} answers something that is not a JSON object")
+            raise CtlError(f"the daemon at {self.path} sent a reply that is not a JSON object")
         return value
 
     def rows(self, command: str, key: str, limit: int | None = None, **arguments: object) -> Iterator[Object]:
@@ -50,7 +50,10 @@ class Daemon:
         after, left = None, limit
         while left is None or left > 0:
             answer = self.ask(
-                command, after=after, limit=ROWS_AT_ONCE if left is None else min(ROWS_AT_ONCE, left), **arguments
+                command,
+                after=after,
+                limit=STREAMING_PAGE_SIZE if left is None else min(STREAMING_PAGE_SIZE, left),
+                **arguments,
             )
             rows = answer.get(key, [])
             yield from rows
@@ -60,7 +63,7 @@ class Daemon:
                 return
 
     def reservations(self) -> Object:
-        """Fetch all pages of the reservations."""
+        """Fetch all host reservations from the daemon, page by page."""
         found = self.ask("reservations")
         while (following := found.pop("next", None)) is not None:
             page = self.ask("reservations", skip=following)
@@ -68,11 +71,11 @@ class Daemon:
         return found
 
     def count_clients(self, first: str) -> int:
-        """Count the swarm's leases from address ``first`` on. Older daemons return the rows instead."""
+        """Count the leases of all nodes, starting at IP address ``first``."""
         total, after = 0, first
         while after is not None:
-            answer = self.ask("leases", everywhere=True, count=True, after=after, limit=PAGE)
-            total += answer.get("count", len(answer["leases"]))
+            answer = self.ask("leases", everywhere=True, count=True, after=after, limit=MAX_PAGE_SIZE)
+            total += answer.get("count", len(answer["leases"]))  # older daemons return rows, not a count
             after = answer["next"]
         return total
 
@@ -105,7 +108,7 @@ class Daemon:
         ]
         return whole
 
-    # --- what a classic daemon can answer --------------------------------------------------------
+    # --- text commands of the classic daemon -----------------------------------------------------
 
     def classic_blocks(self) -> Object:
         """Fetch the block table in ddhcpd's format and add each block's address range."""

@@ -30,8 +30,8 @@ __all__ = [
     "clock",
     "console",
     "count",
+    "date_and_time",
     "duration",
-    "moment",
     "safe",
     "table",
     "text",
@@ -60,7 +60,7 @@ def clock(at: float) -> str:
     return time.strftime("%H:%M:%S" if is_today else "%Y-%m-%d %H:%M:%S", then)
 
 
-def moment(at: float) -> str:
+def date_and_time(at: float) -> str:
     """Format a Unix time as date and time."""
     return time.strftime("%Y-%m-%d %H:%M", time.localtime(at))
 
@@ -70,7 +70,7 @@ def count(value: object) -> str:
     return f"{value:,}".replace(",", " ") if isinstance(value, int) else safe(value)
 
 
-class _Screen(Console):
+class _Console(Console):
     def on_broken_pipe(self) -> None:
         """Raise instead of exiting, so that the caller chooses the exit status."""
         raise BrokenPipeError
@@ -79,12 +79,12 @@ class _Screen(Console):
 def console() -> Console:
     """Return a console for standard output that wraps long lines and honours NO_COLOR."""
     width = None if sys.stdout.isatty() or "COLUMNS" in os.environ else 80
-    return _Screen(highlight=False, markup=False, emoji=False, soft_wrap=False, width=width)
+    return _Console(highlight=False, markup=False, emoji=False, soft_wrap=False, width=width)
 
 
 def table(*columns: str, right: tuple[str, ...] = ()) -> Table:
     """Create an empty table. ``right`` names the right-aligned columns."""
-    made = Table(box=None, pad_edge=False, header_style="bold", padding=(0, 2, 0, 0))
+    result = Table(box=None, pad_edge=False, header_style="bold", padding=(0, 2, 0, 0))
     for column in columns:
-        made.add_column(column, justify="right" if column in right else "left", overflow="fold")
-    return made
+        result.add_column(column, justify="right" if column in right else "left", overflow="fold")
+    return result

@@ -5,11 +5,11 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from ..control_protocol.client_search import Ranking, is_in_order, matcher, with_vendor
-from .daemon_client import ClassicDaemon, Daemon
+from .daemon_client import Daemon, UnsupportedByClassic
 from .streaming import show_rows
 
 Object = dict[str, Any]
@@ -23,13 +23,13 @@ def show(options: argparse.Namespace, render: Callable[[], Any]) -> None:
         console().print(render())
 
 
-def no_classic_leases() -> ClassicDaemon:
+def classic_leases_error() -> UnsupportedByClassic:
     """Return the error for requesting leases from a classic (ddhcpd) daemon."""
-    return ClassicDaemon("a classic daemon reports only lease counts per block: ddhcpctl blocks")
+    return UnsupportedByClassic("a classic daemon reports only lease counts per block: ddhcpctl blocks")
 
 
-def leases_everywhere(daemon: Daemon, options: argparse.Namespace) -> Object | None:
-    """Show the clients of all nodes."""
+def show_swarm_leases(daemon: Daemon, options: argparse.Namespace) -> Object | None:
+    """Print the leases of all nodes, filtered and sorted as the command line says."""
     from . import views
 
     is_search = bool(options.search or options.state)
@@ -38,11 +38,11 @@ def leases_everywhere(daemon: Daemon, options: argparse.Namespace) -> Object | N
     ranking = Ranking(options.sort, most, is_descending=options.reverse)
     matches = matcher(options.search or "")
     try:
-        nodes = ask_all_nodes(daemon)
+        nodes = query_all_nodes(daemon)
         rows = map(with_vendor, daemon.rows("leases", "leases", most if is_presorted else None, everywhere=True))
         ranking.add(row for row in rows if matches(row) and options.state in (None, row["state"]))
-    except ClassicDaemon:
-        raise no_classic_leases() from None
+    except UnsupportedByClassic:
+        raise classic_leases_error() from None
     found = ranking.rows()
     if options.json:  # "leases" keeps its meaning from version 0.1: this node only
         own = daemon.rows("leases", "leases", options.limit or None, search=options.search, state=options.state)
@@ -59,13 +59,23 @@ def leases_everywhere(daemon: Daemon, options: argparse.Namespace) -> Object | N
     return None
 
 
+def local_leases(daemon: Daemon, options: argparse.Namespace) -> Iterator[Object]:
+    """Return this node's own or replicated leases, filtered and sorted as the command line says."""
+    filters = {"search": options.search, "state": options.state, "copies": options.copies}
+    if is_in_order(options.sort, is_descending=options.reverse):
+        return daemon.rows("leases", "leases", options.limit or None, **filters)
+    ranking = Ranking(options.sort, options.limit or None, is_descending=options.reverse)
+    ranking.add(map(with_vendor, daemon.rows("leases", "leases", None, **filters)))
+    return iter(ranking.rows())
+
+
 def export_leases(daemon: Daemon, options: argparse.Namespace) -> None:
     """Print all matching leases as CSV."""
-    from .formatting import moment
+    from .formatting import date_and_time
     from .spreadsheet import write
 
     is_local = options.here or options.copies
-    nodes = {} if is_local else ask_all_nodes(daemon)
+    nodes = {} if is_local else query_all_nodes(daemon)
     rows = map(with_vendor, daemon.rows("leases", "leases", everywhere=not is_local, copies=options.copies))
     ranking, matches = Ranking(options.sort, None, is_descending=options.reverse), matcher(options.search or "")
     ranking.add(row for row in rows if matches(row) and options.state in (None, row["state"]))
@@ -73,7 +83,7 @@ def export_leases(daemon: Daemon, options: argparse.Namespace) -> None:
     write(
         sys.stdout,
         ("address", "mac", "name", "state", "node", "vendor", "expires"),
-        ([*map(row.get, fields), moment(now + row["expires_in_s"])] for row in ranking.rows()),
+        ([*map(row.get, fields), date_and_time(now + row["expires_in_s"])] for row in ranking.rows()),
     )
     warn_missing(nodes)
 
@@ -86,8 +96,8 @@ def warn_missing(nodes: Object) -> None:
         print(f"ddhcpctl: {line}", file=sys.stderr)
 
 
-def ask_all_nodes(daemon: Daemon) -> Object:
-    """Run a swarm-wide lease query, showing progress on a terminal. Returns which nodes replied."""
+def query_all_nodes(daemon: Daemon) -> Object:
+    """Query all nodes for their leases, showing progress on a terminal. Returns which nodes replied."""
     shows_progress = False
     while True:
         nodes: Object = daemon.ask("leases", everywhere=True, limit=1).get("nodes", {})

@@ -14,7 +14,7 @@ OTHERS = "*"
 OURS, FREE, TENTATIVE, CLAIMING, BLOCKED = "#", "·", "?", "+", "x"
 COLOURS = ("cyan", "yellow", "magenta", "blue", "red", "bright_cyan", "bright_yellow", "bright_magenta", "bright_blue")
 
-_STATE_SIGNS = {1: TENTATIVE, 3: CLAIMING, 5: BLOCKED}
+_STATE_SYMBOLS = {1: TENTATIVE, 3: CLAIMING, 5: BLOCKED}
 
 
 class PoolMap:
@@ -29,47 +29,49 @@ class PoolMap:
             for slot, state, blocks in owners:
                 if state in (2, 4):
                     self.blocks[slot] += blocks
-        self.signs: dict[int, tuple[str, str]] = {}
+        self.symbols: dict[int, tuple[str, str]] = {}
         rank = 0
         for slot in sorted(range(len(self.blocks)), key=lambda slot: -self.blocks[slot]):
             if found["owners"][slot]["self"]:
-                self.signs[slot] = OURS, "bold green"
+                self.symbols[slot] = OURS, "bold green"
             elif self.blocks[slot]:
                 letter = LETTERS[rank] if rank < len(LETTERS) else OTHERS
-                self.signs[slot] = letter, COLOURS[rank % len(COLOURS)]
+                self.symbols[slot] = letter, COLOURS[rank % len(COLOURS)]
                 rank += 1
 
     def rows(self) -> list[Text]:
         """Render the rows of the block ownership map, each labelled with its first address."""
         size = self._found["cell_size"]
         cells = -(-(self._found["end"] - self._found["first"]) // size)
-        signs = [(FREE, "dim")] * cells
+        symbols = [(FREE, "dim")] * cells
         for cell, owners in self._found["cells"]:
             if cell < cells:
-                signs[cell] = self._sign(owners)
+                symbols[cell] = self._symbol(owners)
         rows = []
         base = int(self._network.network_address) + self._found["first"] * self._block_size
         for start in range(0, cells, COLUMNS):
             row = Text(f"{IPv4Address(base + start * size * self._block_size)!s:15} ", style="default", no_wrap=True)
-            for sign, style in signs[start : start + COLUMNS]:
-                row.append(sign, style=style)
+            for symbol, style in symbols[start : start + COLUMNS]:
+                row.append(symbol, style=style)
             rows.append(row)
         return rows
 
-    def _sign(self, owners: list[list[int]]) -> tuple[str, str]:
-        """Choose a pool map cell's symbol by its main owner; confirmed address block claims outrank tentative ones."""
+    def _symbol(self, owners: list[list[int]]) -> tuple[str, str]:
+        """Choose the character for one cell of the pool map: that of the node that owns most of its address blocks."""
         slot, state, _ = max(owners, key=lambda row: (row[1] in (2, 4), row[2]))
-        if state in _STATE_SIGNS:
-            return _STATE_SIGNS[state], "dim"
-        return self.signs.get(slot, (OTHERS, "default"))
+        if state in _STATE_SYMBOLS:
+            return _STATE_SYMBOLS[state], "dim"
+        return self.symbols.get(slot, (OTHERS, "default"))
 
     def legend(self) -> list[Text]:
         """Return one legend line of the pool map per owning node, largest first."""
         lines = []
-        for slot, (sign, style) in sorted(self.signs.items(), key=lambda item: -self.blocks[item[0]])[: len(LETTERS)]:
+        for slot, (symbol, style) in sorted(self.symbols.items(), key=lambda item: -self.blocks[item[0]])[
+            : len(LETTERS)
+        ]:
             owner = self._found["owners"][slot]
             who = owner.get("name") or owner["address"] or owner["node_id"]
-            line = Text(f"{sign} ", style=style)
+            line = Text(f"{symbol} ", style=style)
             line.append(f"{safe(who)}{' (this node)' if owner['self'] else ''}  ", style="default")
             line.append(f"{self.blocks[slot]} block{'' if self.blocks[slot] == 1 else 's'}", style="dim")
             lines.append(line)
@@ -77,7 +79,7 @@ class PoolMap:
         one = "one block" if size == 1 else f"{size} blocks"
         lines.append(
             Text(
-                f"{FREE} free   {TENTATIVE} inquired by a peer   {CLAIMING} being claimed by this node   cell: {one}",
+                f"{FREE} free   {TENTATIVE} peer is claiming   {CLAIMING} this node is claiming   cell: {one}",
                 style="dim",
             )
         )

@@ -34,7 +34,7 @@ class Text:
 
 
 class Group:
-    """Texts and tables stacked vertically."""
+    """A plain replacement for rich's Group, which stacks texts and tables vertically."""
 
     def __init__(self, *parts: object) -> None:
         self._parts = parts
@@ -58,9 +58,9 @@ class Table:
     @classmethod
     def grid(cls, *, padding: tuple[int, int, int, int]) -> Table:
         """Create a table without a header."""
-        made = cls(padding=padding)
-        made.show_header = False
-        return made
+        result = cls(padding=padding)
+        result.show_header = False
+        return result
 
     def add_column(self, name: str, *, justify: str, overflow: str) -> None:
         """Append a column to the table."""

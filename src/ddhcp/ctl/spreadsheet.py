@@ -30,7 +30,7 @@ Row = tuple[int, list[str]]  # its number in the spreadsheet, and its cells
 
 
 def read_reservations(data: bytes, source: str) -> list[dict[str, str]]:
-    """Parse rows of MAC address, IP address and host name. Raises :class:`CtlError` naming the bad rows."""
+    """Parse CSV rows of MAC address, IP address and host name. Raises :class:`CtlError` naming the bad rows."""
     columns, rows = _find_table(_text(data, source), source)
     hosts, errors = [], []
     first_use: dict[str, int] = {}
@@ -60,7 +60,7 @@ def _text(data: bytes, source: str) -> str:
 
 
 def _find_table(text: str, source: str) -> tuple[dict[str, int], list[Row]]:
-    """Find the delimiter that yields the most columns; return their positions and the data rows."""
+    """Detect the CSV delimiter, and return the column positions and the data rows."""
     tables = []
     for delimiter in _DELIMITERS:
         reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter, skipinitialspace=True)
@@ -79,7 +79,7 @@ def _find_table(text: str, source: str) -> tuple[dict[str, int], list[Row]]:
 
 
 def _split_heading(rows: list[Row]) -> tuple[dict[str, int], list[Row]]:
-    """Skip title rows. Identify the columns by their headings or, without any, by the first data row."""
+    """Identify CSV columns by heading, or else by the first data row; return them and the data rows."""
     columns: dict[str, int] = {}
     start = 0
     for position, (_, cells) in enumerate(rows[:_MAX_TITLE_ROWS]):
@@ -132,8 +132,8 @@ def write(file: TextIO, headings: Sequence[str], rows: Iterable[Sequence[object]
     """Write RFC 4180 CSV. Text that a spreadsheet would evaluate as a formula gets a leading apostrophe."""
     writer = csv.writer(file)
     writer.writerow(headings)
-    writer.writerows([_inert(cell) if isinstance(cell, str) else cell for cell in row] for row in rows)
+    writer.writerows([_escape_formula(cell) if isinstance(cell, str) else cell for cell in row] for row in rows)
 
 
-def _inert(text: str) -> str:
+def _escape_formula(text: str) -> str:
     return _FORMULA.sub(r"\1'", "".join(char if char.isprintable() else "?" for char in text))

@@ -19,7 +19,7 @@ def show_rows(
     columns: Sequence[tuple[str, int]],
     cells: Callable[[Object], Sequence[str]],
 ) -> int:
-    """Print rows and return their number.
+    """Print a list of leases or address blocks, and return the number of rows.
 
     Short lists go to ``table``. Long ones are streamed as ``cells``, under the headings and widths in ``columns``.
     """

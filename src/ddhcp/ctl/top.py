@@ -21,7 +21,7 @@ from rich.text import Text
 
 from . import views
 from .connection import CtlError
-from .daemon_client import ClassicDaemon, Daemon
+from .daemon_client import Daemon, UnsupportedByClassic
 from .formatting import console, count, duration, safe, table, text
 from .pool_map import PoolMap
 
@@ -31,15 +31,15 @@ EVENTS = 100  # fetched; the screen may show fewer
 PEERS = 6
 BAR = 24  # characters
 _RATES = (
-    ("requests", ("dhcp.recv_pkg",)), ("answers", ("dhcp.send_pkg",)),
-    ("from nodes", ("mcast.recv_pkg", "direct.recv_pkg")), ("to nodes", ("mcast.send_pkg", "direct.send_pkg")),
+    ("requests", ("dhcp.recv_pkg",)), ("replies", ("dhcp.send_pkg",)),
+    ("from peers", ("mcast.recv_pkg", "direct.recv_pkg")), ("to peers", ("mcast.send_pkg", "direct.send_pkg")),
 )  # fmt: skip
 _QUIT = frozenset("qQ\x03\x1b")
 
 
 @dataclass
 class Snapshot:
-    """The daemon's state at one instant."""
+    """The daemon's status, pool map, peers and events for one refresh of ``ddhcpctl top``."""
 
     at: float
     status: Object
@@ -64,20 +64,20 @@ def render(now: Snapshot, before: Snapshot | None, height: int) -> RenderableTyp
     status = now.status
     drawn = PoolMap(now.map, IPv4Network(status["pool"]["network"]), status["pool"]["block_size"])
     parts: list[RenderableType] = [
-        _head(status), Text(""), _gauges(status), _rates(now, before), Rule(style="dim"), *drawn.rows(),
+        _header(status), Text(""), _gauges(status), _rates(now, before), Rule(style="dim"), *drawn.rows(),
         *drawn.legend()[:4], Rule(style="dim"), views.peers(now.peers), Rule(style="dim"),
     ]  # fmt: skip
     parts[1:1] = views.problem_lines(status["problems"])[:2]
     used = len(drawn.rows()) + min(4, len(drawn.legend())) + len(now.peers) + 11 + 2 * len(status["problems"][:2])
     room = max(3, height - used)
-    lines = [views.event(event) for event in now.events[-room:][::-1]] or [Text("Nothing has happened yet.", "dim")]
+    lines = [views.event(event) for event in now.events[-room:][::-1]] or [Text("No events yet.", "dim")]
     for line in lines:
         line.no_wrap, line.overflow = True, "ellipsis"
     parts += lines
     return Group(*parts)
 
 
-def _head(status: Object) -> Text:
+def _header(status: Object) -> Text:
     line = Text("ddhcp ", "bold")
     who = safe(status.get("name") or status["node_id"])
     line.append(f"{who}  {status['pool']['network']}  up {duration(status['uptime_s'])}  ", "default")
@@ -90,19 +90,19 @@ def _head(status: Object) -> Text:
 
 def _gauges(status: Object) -> RenderableType:
     pool, blocks, leases = status["pool"], status["blocks"], status["leases"]
-    made = table("", "", "")
-    made.show_header = False
+    result = table("", "", "")
+    result.show_header = False
     taken = pool["blocks"] - blocks["free"]
-    made.add_row(
+    result.add_row(
         text("blocks", "dim"), _bar(taken, pool["blocks"], blocks["ours"]),
         text(f"{count(blocks['ours'])} ours, {count(taken)} of {count(pool['blocks'])} taken"),
     )  # fmt: skip
     used = leases["leased"] + leases["offered"]
-    made.add_row(
+    result.add_row(
         text("leases", "dim"), _bar(used, used + leases["free"], used),
         text(f"{count(leases['leased'])} leased, {count(leases['free'])} free, {count(leases['waiting'])} waiting"),
     )  # fmt: skip
-    return made
+    return result
 
 
 def _bar(part: int, whole: int, ours: int) -> Text:
@@ -131,7 +131,7 @@ def _counter(snapshot: Snapshot, name: str) -> int:
 
 
 @contextlib.contextmanager
-def _keys() -> Iterator[None]:
+def _cbreak_mode() -> Iterator[None]:
     """Put the terminal in cbreak mode."""
     before = termios.tcgetattr(sys.stdin)
     try:
@@ -159,7 +159,7 @@ def run_top(daemon: Daemon, interval_s: float, *, once: bool) -> None:
         return
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         raise CtlError("top needs a terminal; ddhcpctl top --once prints one frame")
-    with _keys(), Live(console=screen, screen=True, auto_refresh=False) as live:
+    with _cbreak_mode(), Live(console=screen, screen=True, auto_refresh=False) as live:
         before: Snapshot | None = None
         while True:
             live.update(render(now, before, screen.height), refresh=True)
@@ -167,7 +167,7 @@ def run_top(daemon: Daemon, interval_s: float, *, once: bool) -> None:
                 return
             try:
                 before, now = now, take_snapshot(daemon)
-            except ClassicDaemon:
+            except UnsupportedByClassic:
                 raise
             except CtlError as error:
                 live.update(Group(render(now, None, screen.height - 1), text(f"{error}; waiting", "red")), refresh=True)

@@ -9,7 +9,6 @@ from typing import Any
 
 from .change_report import summary
 from .formatting import (
-    Console,
     Group,
     RenderableType,
     Table,
@@ -17,8 +16,8 @@ from .formatting import (
     clock,
     console,
     count,
+    date_and_time,
     duration,
-    moment,
     safe,
     table,
     text,
@@ -35,17 +34,17 @@ LEVEL_STYLES = {"warning": "yellow", "error": "red", "critical": "red"}
 
 def pairs(rows: Iterable[tuple[str, RenderableType]]) -> RenderableType:
     """Render names and values in two columns."""
-    made = table("", "")
-    made.show_header = False
+    result = table("", "")
+    result.show_header = False
     for name, value in rows:
-        made.add_row(text(name, "dim"), value)
-    return made
+        result.add_row(text(name, "dim"), value)
+    return result
 
 
 def status(found: Object) -> RenderableType:
     """Render the node's status."""
     blocks, leases, peers = found["blocks"], found["leases"], found["peers"]
-    state = "stopping" if found["stopping"] else _waits(found) or "serving"
+    state = "stopping" if found["stopping"] else _startup_state(found) or "serving"
     clients = ", ".join(map(safe, found["client_interfaces"])) or "none"
     others = peers["known"] - peers["ddhcp"] - peers["classic"]  # known from others, or from before a restart
     unclear = f", {others} unidentified" if others > 0 else ""
@@ -98,7 +97,7 @@ def _redundancy(found: Object) -> list[tuple[str, RenderableType]]:
     return rows
 
 
-def _waits(found: Object) -> str:
+def _startup_state(found: Object) -> str:
     """Describe what the node waits for before it can serve clients; empty if nothing."""
     waits = found.get("waits")
     if not waits:
@@ -148,14 +147,16 @@ def blocks(rows: Sequence[Object]) -> RenderableType:
     """Render address blocks as a table."""
     if not rows:
         return Text("No block of the pool is in use.", "dim")
-    made = table("block", "first address", "state", "owner", "leases", "left", right=("block", "leases", "left"))
+    result = table(
+        "block", "first address", "state", "owner", "leases", "expires", right=("block", "leases", "expires")
+    )
     for row in rows:
         index, first, state, *others = block_cells(row)
-        made.add_row(index, first, Text(state, STATE_STYLES.get(state, "")), *others)
-    return made
+        result.add_row(index, first, Text(state, STATE_STYLES.get(state, "")), *others)
+    return result
 
 
-BLOCK_COLUMNS = (("block", 7), ("first address", 15), ("state", 9), ("owner", 24), ("leases", 6), ("left", 7))
+BLOCK_COLUMNS = (("block", 7), ("first address", 15), ("state", 9), ("owner", 24), ("leases", 6), ("expires", 7))
 
 
 def block_cells(row: Object) -> tuple[str, ...]:
@@ -174,45 +175,45 @@ def leases(rows: Sequence[Object], is_search: bool) -> RenderableType:
     """Render leases as a table."""
     if not rows:
         return Text("No lease matches." if is_search else "This node has no leases.", "dim")
-    made = table("address", "hardware address", "state", "left", "where", "name", right=("left",))
+    result = table("address", "MAC address", "state", "expires", "node", "name", right=("expires",))
     for row in rows:
         address, mac, state, left, where, name = lease_cells(row)
         state_style, where_style = STATE_STYLES.get(state, "dim"), "dim" if where == HERE else ""
-        made.add_row(address, mac, Text(state, state_style), left, Text(where, where_style), name)
-    return made
+        result.add_row(address, mac, Text(state, state_style), left, Text(where, where_style), name)
+    return result
 
 
-_NAMED = 8  # items listed per line
+_MAX_LISTED = 8  # items listed per line
 HERE = "here"
-LEASE_COLUMNS = (("address", 15), ("hardware address", 17), ("state", 8), ("left", 7), ("where", 24), ("name", 0))
+LEASE_COLUMNS = (("address", 15), ("MAC address", 17), ("state", 8), ("expires", 7), ("node", 24), ("name", 0))
 
 
 def lease_cells(row: Object) -> tuple[str, ...]:
-    """Format a lease's columns. Its location is the node of the last renewal, or the owner of a replica."""
+    """Format a lease's table cells, including the node that last renewed or granted it."""
     left = duration(row["expires_in_s"] if row["state"] in ("leased", "offered", "kept", "declined") else None)
     where = row.get("at_name") or row.get("at") or row.get("lessor_name") or row.get("lessor") or HERE
     return tuple(map(safe, (row["address"], row["mac"], row["state"], left, where, row["hostname"])))
 
 
 CLIENT_COLUMNS = (
-    ("address", 15), ("name", 16), ("vendor", 13), ("node", 12), ("there for", 9), ("heard", 7),
-    ("hardware address", 0),
+    ("address", 15), ("name", 16), ("vendor", 13), ("node", 12), ("connected", 9), ("seen", 7),
+    ("MAC address", 0),
 )  # fmt: skip
 VENDOR_CHARACTERS = 12  # width of the vendor column
 _WIDE = 100  # terminal width from which MAC addresses are shown
 
 
 def clients(rows: Sequence[Object], is_search: bool) -> RenderableType:
-    """Render the swarm's clients as a table."""
+    """Render the clients of all nodes as a table."""
     if not rows:
         return Text("No client matches." if is_search else "No node has a lease.", "dim")
     names = [name for name, _ in CLIENT_COLUMNS]
     is_wide = console().width >= _WIDE
-    made = table(*(names if is_wide else names[:-1]), right=("there for", "heard"))
+    result = table(*(names if is_wide else names[:-1]), right=("connected", "seen"))
     for row in rows:
         cells = client_cells(row)
-        made.add_row(*(cells if is_wide else cells[:-1]), style="" if row["state"] == "leased" else "dim")
-    return made
+        result.add_row(*(cells if is_wide else cells[:-1]), style="" if row["state"] == "leased" else "dim")
+    return result
 
 
 def client_cells(row: Object) -> tuple[str, ...]:
@@ -224,7 +225,7 @@ def client_cells(row: Object) -> tuple[str, ...]:
 
 
 _WHY_MISSING = {
-    "silent": "does not answer", "private": "does not share its leases", "classic": "is a classic one",
+    "silent": "does not answer", "private": "does not share its leases", "classic": "runs the classic daemon",
     "older": "runs an older version", "endless": "sent too many pages",
 }  # fmt: skip
 
@@ -235,8 +236,8 @@ def missing_nodes(nodes: Object) -> Iterator[str]:
     for node in nodes.get("missing", ()):
         by_reason.setdefault(node["why"], []).append(safe(node["name"] or node["address"]))
     for why, names in by_reason.items():
-        more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
-        yield f"missing, {_WHY_MISSING.get(why, safe(why))}: {', '.join(names[:_NAMED])}{more}"
+        more = f" and {len(names) - _MAX_LISTED} more" if len(names) > _MAX_LISTED else ""
+        yield f"missing, {_WHY_MISSING.get(why, safe(why))}: {', '.join(names[:_MAX_LISTED])}{more}"
     if nodes.get("too_many_clients"):
         yield "the list is truncated: too many clients"
 
@@ -244,14 +245,14 @@ def missing_nodes(nodes: Object) -> Iterator[str]:
 def subnets(rows: Sequence[Object]) -> RenderableType:
     """Render the utilisation of each subnet."""
     numbers = ("used", "free", "full", "reserved", "lease")
-    made = table("subnet", *numbers, "servers", right=numbers)
+    result = table("subnet", *numbers, "servers", right=numbers)
     for row in rows:
         name = row["network"] if row["name"] in (None, "", row["network"]) else f"{row['network']} {row['name']}"
         full = f"{100 * (row['size'] - row['free']) // row['size']} %" if row["size"] else None
         lease = "infinite" if row["lease_time_s"] == _INFINITE_S else duration(row["lease_time_s"])
-        cells = (name, row["used"], row["free"], full, row["reservations"], lease, _few(row["servers"]) or None)
-        made.add_row(*(text(count(cell)) for cell in cells))
-    return made if rows else Text("No subnet is served.", "dim")
+        cells = (name, row["used"], row["free"], full, row["reservations"], lease, _abbreviate(row["servers"]) or None)
+        result.add_row(*(text(count(cell)) for cell in cells))
+    return result if rows else Text("No subnet is served.", "dim")
 
 
 def _pool(found: Object) -> str:
@@ -267,18 +268,18 @@ def peers(rows: Sequence[Object]) -> RenderableType:
     """Render peers as a table."""
     if not rows:
         return Text("No peers.", "dim")
-    made = table("name", "address", "kind", "heard", "refresh", "loss", right=("refresh", "loss"))
+    result = table("name", "address", "software", "last seen", "refresh", "loss", right=("refresh", "loss"))
     for row in rows:
         loss = "-" if row["loss"] is None else f"{100 * row['loss']:.0f} %"
-        made.add_row(
+        result.add_row(
             text(row.get("name")), text(row["address"] or row["node_id"]),
             text(row.get("software") or row["kind"], "green" if row["kind"] == "ddhcp" else ""),
-            _heard(row), text(duration(row["refresh_s"])), text(loss),
+            _last_seen(row), text(duration(row["refresh_s"])), text(loss),
         )  # fmt: skip
-    return made
+    return result
 
 
-def _heard(row: Object) -> Text:
+def _last_seen(row: Object) -> Text:
     """Format when a peer was last seen, highlighted if it is overdue."""
     ago, state = duration(row["heard_ago_s"]), row.get("state", "up")
     if state == "unheard":
@@ -288,26 +289,26 @@ def _heard(row: Object) -> Text:
 
 
 def classic_peers(found: Object) -> RenderableType:
-    """Render the owners found in a classic (ddhcpd) address block table."""
+    """Render the nodes that own blocks in a classic (ddhcpd) address block table."""
     owned: dict[str, int] = {}
     for row in found["blocks"]:
         if row["state_name"] == "claimed":
             owned[row["owner"]] = owned.get(row["owner"], 0) + 1
-    made = table("node id", "blocks", right=("blocks",))
+    result = table("node id", "blocks", right=("blocks",))
     for owner, number in sorted(owned.items(), key=lambda item: -item[1]):
-        made.add_row(text(owner), text(number))
+        result.add_row(text(owner), text(number))
     note = Text("\nA classic daemon reports block owners only.", "dim")
-    return Group(made if owned else Text("Nobody else owns a block.", "dim"), note)
+    return Group(result if owned else Text("No other node owns a block.", "dim"), note)
 
 
 def statistics(found: dict[str, int]) -> RenderableType:
     """Render the nonzero counters as a table."""
-    made = table("counter", "value", right=("value",))
+    result = table("counter", "value", right=("value",))
     for name, value in found.items():
         if value:
-            made.add_row(text(name), text(count(value)))
+            result.add_row(text(name), text(count(value)))
     left_out = sum(not value for value in found.values())
-    return Group(made, Text(f"\n{left_out} more are 0.", "dim")) if left_out else made
+    return Group(result, Text(f"\n{left_out} more are 0.", "dim")) if left_out else result
 
 
 def options(found: Object) -> RenderableType:
@@ -325,20 +326,20 @@ def _option_rows(rows: list[Object]) -> RenderableType:
     from ..dhcp import option_name, option_text
 
     has_sources = any("from" in row for row in rows)
-    made = table("code", "option", "value", *(["from"] if has_sources else []), right=("code",))
+    result = table("code", "option", "value", *(["from"] if has_sources else []), right=("code",))
     for row in rows:
         code, value = row["code"], bytes.fromhex(row["value"])
         cells = [code, option_name(code), option_text(code, value) if value else "-"]
-        made.add_row(*map(text, [*cells, row["from"]] if has_sources else cells))
-    return made
+        result.add_row(*map(text, [*cells, row["from"]] if has_sources else cells))
+    return result
 
 
 def option_names(rows: list[Object]) -> RenderableType:
     """Render DHCP option names, aliases and value types."""
-    made = table("code", "option", "also", "value", right=("code",))
+    result = table("code", "option", "also", "value", right=("code",))
     for row in rows:
-        made.add_row(text(row["code"]), text(row["name"]), text(", ".join(row["also"])), text(row["value"]))
-    return made if rows else Text("No option matches. Unnamed options are set by code, 1 to 254.")
+        result.add_row(text(row["code"]), text(row["name"]), text(", ".join(row["also"])), text(row["value"]))
+    return result if rows else Text("No option matches. Unnamed options are set by code, 1 to 254.")
 
 
 def reservations(found: Object) -> RenderableType:
@@ -346,18 +347,18 @@ def reservations(found: Object) -> RenderableType:
     parts: list[RenderableType] = []
     hosts = [host for host in found["hosts"] if not host.get("shared")]
     if hosts:
-        made = table("host", "address", "hardware addresses")
+        result = table("host", "address", "MAC addresses")
         for host in hosts:
-            what = "never served" if host["deny"] else host["address"] or "any"
-            made.add_row(text(host["name"]), text(what), text(", ".join(host["macs"])))
-        parts += [Text("Local reservations:", "bold"), made, Text("")]
+            what = "denied" if host["deny"] else host["address"] or "any"
+            result.add_row(text(host["name"]), text(what), text(", ".join(host["macs"])))
+        parts += [Text("Local reservations:", "bold"), result, Text("")]
     if found.get("shared"):
-        made = table("device", "address", "name", "")
+        result = table("device", "address", "name", "")
         for host in found["shared"]:
-            what = "never served" if host.get("deny") else host["address"] or "any"
+            what = "denied" if host.get("deny") else host["address"] or "any"
             why = "" if host["in_force"] else f"not at this node: {host['why_not']}"
-            made.add_row(text(host["mac"]), text(what), text(host["name"]), text(why, "yellow"))
-        parts += [Text("Shared reservations:", "bold"), made, Text("")]
+            result.add_row(text(host["mac"]), text(what), text(host["name"]), text(why, "yellow"))
+        parts += [Text("Shared reservations:", "bold"), result, Text("")]
     held = Text("Held back: " + (", ".join(map(safe, found["held"])) or "nothing") + ".")
     return Group(*(parts or [Text("No host is reserved.", "dim")]), held)
 
@@ -366,14 +367,14 @@ def history(rows: Sequence[Object]) -> RenderableType:
     """Render the lease history."""
     if not rows:
         return Text("No history matches.", "dim")
-    made = table("address", "hardware address", "node", "from", "to")
+    result = table("address", "MAC address", "node", "from", "to")
     for row in rows:
         ended = row["ended_at"]
-        made.add_row(
-            text(row["address"]), text(row["mac"]), text(row.get("node")), moment(row["began_at"]),
-            moment(ended) if ended is not None else "still",
+        result.add_row(
+            text(row["address"]), text(row["mac"]), text(row.get("node")), date_and_time(row["began_at"]),
+            date_and_time(ended) if ended is not None else "now",
         )  # fmt: skip
-    return made
+    return result
 
 
 def event(found: Object) -> Text:
@@ -383,14 +384,14 @@ def event(found: Object) -> Text:
     line.append(f"{safe(found['event'])}", "bold")
     for name, value in found["fields"].items():
         line.append(f"  {safe(name)}=", "dim")
-        line.append(safe(_few(value) if isinstance(value, list) else value))
+        line.append(safe(_abbreviate(value) if isinstance(value, list) else value))
     return line
 
 
-def _few(values: Sequence[object]) -> str:
-    """Abbreviate a long list."""
-    more = len(values) - _NAMED
-    return ", ".join(map(str, values[:_NAMED])) + (f" and {more} more" if more > 0 else "")
+def _abbreviate(values: Sequence[object]) -> str:
+    """Join the first few values with commas, followed by "and N more"."""
+    more = len(values) - _MAX_LISTED
+    return ", ".join(map(str, values[:_MAX_LISTED])) + (f" and {more} more" if more > 0 else "")
 
 
 def explanation(found: Object) -> RenderableType:
@@ -416,8 +417,3 @@ def _decision(row: Object) -> Text:
     line.append(f" ({row['times']} times)" if row["times"] > 1 else "")
     line.append(f": {safe(row['why'])}" if row["why"] else "")
     return line
-
-
-def show(screen: Console, what: RenderableType) -> None:
-    """Print a text or table."""
-    screen.print(what)

@@ -10,6 +10,7 @@ import textwrap
 from collections.abc import Sequence
 
 from .. import __version__, output
+from ..durations import read_seconds
 from .sizing import Demand, Plan, PlanError, make_plan
 
 _EXAMPLES = (
@@ -21,19 +22,17 @@ _EXAMPLES = (
     "Exit status: 0 success, 2 invalid or infeasible input."
 )
 
-_UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-
 
 def duration_s(text: str) -> int:
     """Parse a duration such as ``90``, ``15m`` or ``2d`` into seconds. Raises argparse.ArgumentTypeError."""
-    number, unit = (text[:-1], text[-1]) if text[-1:] in _UNITS_S else (text, "s")
-    if not (number.isascii() and number.isdigit() and len(number) < 10):
+    seconds = read_seconds(text)
+    if seconds is None:
         raise argparse.ArgumentTypeError(f"{text!r} is not a time; write it as 300, 90s, 15m, 4h or 2d")
-    return int(number) * _UNITS_S[unit]
+    return seconds
 
 
 def build_parser() -> argparse.ArgumentParser:
-    """The parser of the command line."""
+    """Build the argument parser of ``ddhcp-plan``."""
     parser = argparse.ArgumentParser(
         prog="ddhcp-plan",
         description="Recommend pool size, block size and timeouts for a mesh, and estimate the\n"
@@ -91,7 +90,7 @@ def _show(plan: Plan) -> None:
         ("claim lifetime", f"{plan.promise_s} s", "for blocks with leases"),
         ("announcement", f"{plan.refresh_period_s:g} s", "interval per idle node"),
         (
-            "life cycle",
+            "idle traffic",
             f"{plan.idle_packets_per_s:g}/s",
             f"multicast packets of all nodes, {plan.idle_bytes_per_s:g} bytes/s",
         ),

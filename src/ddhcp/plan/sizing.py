@@ -9,6 +9,7 @@ import ipaddress
 import math
 from dataclasses import dataclass, field
 
+from ..core.policy import MAX_LEASE_S
 from ..core.pool import MAX_PREFIX_LEN, MIN_PREFIX_LEN
 from ..core.state.blocks import MAX_TIMEOUT_S
 from ..core.state.claim_lifetime import CLAIM_MARGIN_S, LOST_REFRESHES_TOLERATED, REFRESH_JITTER
@@ -25,12 +26,12 @@ DEFAULT_PRIVATE = ipaddress.IPv4Network("10.0.0.0/8")
 
 
 class PlanError(ValueError):
-    """The input is invalid or infeasible. The message is one line with cause and remedy."""
+    """The load given to ``ddhcp-plan`` is invalid or too large. The message is one line with cause and remedy."""
 
 
 @dataclass(frozen=True, slots=True)
 class Demand:
-    """The expected load of a mesh.
+    """The expected DHCP load of a mesh network, as input for capacity planning.
 
     ``clients``: the peak total. ``busiest``: the peak on the busiest node (None: four times the average). ``stay_s``: a
     client's average stay. ``spares``: free addresses per node.
@@ -48,12 +49,9 @@ class Demand:
             if value < 1:
                 raise PlanError(f"{name}: {value} is not positive; give 1 or more")
         if self.busiest is not None and not 1 <= self.busiest <= self.clients:
-            raise PlanError(f"busiest: {self.busiest} is not between 1 and the {self.clients} clients there are")
-        if not 60 <= self.lease_s <= (MAX_TIMEOUT_S - CLAIM_SLACK_S) // 2:
-            raise PlanError(
-                f"lease: {self.lease_s} s is not between 60 and {(MAX_TIMEOUT_S - CLAIM_SLACK_S) // 2} s, "
-                "the longest that a claim can cover"
-            )
+            raise PlanError(f"busiest: {self.busiest} is not between 1 and the {self.clients} clients in total")
+        if not 60 <= self.lease_s <= MAX_LEASE_S:
+            raise PlanError(f"lease: {self.lease_s} s is not between 60 and {MAX_LEASE_S} s")
         if self.spares < 0:
             raise PlanError(f"spares: {self.spares} is negative; give 0 or more")
 
@@ -95,8 +93,9 @@ def make_plan(demand: Demand) -> Plan:
     prefix_len = min(prefix_len, MAX_PREFIX_LEN)
     bits = min(bits, 32 - prefix_len)
     size = 1 << bits
-    promise_s = 2 * demand.lease_s + CLAIM_SLACK_S
-    period_s = (promise_s - demand.lease_s - CLAIM_MARGIN_S) / (LOST_REFRESHES_TOLERATED + 1)
+    peer_down_s = 2 * demand.lease_s + CLAIM_SLACK_S
+    claim_s = min(peer_down_s, MAX_TIMEOUT_S)
+    period_s = (claim_s - min(demand.lease_s, claim_s / 2) - CLAIM_MARGIN_S) / (LOST_REFRESHES_TOLERATED + 1)
     period_s *= 1 - REFRESH_JITTER / 2
     busiest_blocks = math.ceil((busiest * outlived + demand.spares) / size)
     blocks_per_node = math.ceil((held / demand.nodes + demand.spares) / size)
@@ -109,12 +108,12 @@ def make_plan(demand: Demand) -> Plan:
         pool=ipaddress.IPv4Network((int(DEFAULT_PRIVATE.network_address), prefix_len)),
         blocks=1 << (32 - prefix_len - bits),
         busiest_blocks=busiest_blocks,
-        promise_s=promise_s,
+        promise_s=claim_s,
         refresh_period_s=round(period_s, 1),
         idle_packets_per_s=round(packets, 3),
         idle_bytes_per_s=round(packets * packet_bytes, 1),
         renewals_per_s=round(demand.clients / (demand.lease_s / 2), 2),
-        unavailable_after_crash_s=promise_s,
+        unavailable_after_crash_s=peer_down_s,
         notes=_notes(demand, busiest_blocks),
     )
 

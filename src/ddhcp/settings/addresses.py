@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass
 
 from ..durations import whole_number
-from .value_types import MAX_SHOWN, BadValue, excerpt
+from .value_types import MAX_EXCERPT, BadValue, excerpt
 
 MAX_OCTETS = 255  # the maximum option length
 _MAC_SIZE = 6
@@ -67,16 +67,16 @@ class _Network:
         return self.parse(value)
 
     def parse(self, text: str) -> ipaddress.IPv4Network:
-        parts = _NETMASK.split(text.strip(), maxsplit=1) if len(text) <= MAX_SHOWN else []
+        parts = _NETMASK.split(text.strip(), maxsplit=1) if len(text) <= MAX_EXCERPT else []
         address = read_ipv4(parts[0]) if parts else None
         if address is None:
             raise BadValue(f"{excerpt(text)} is not a network; write it as 10.0.0.0/16")
         if len(parts) == 1:
-            raise BadValue(f"{address} is an address; write a network with its length, as {_guess(address)}")
-        length = _length(parts[1])
+            raise BadValue(f"{address} is an address; write a network with its length, as {_suggest_network(address)}")
+        length = _parse_prefix_length(parts[1])
         if length is None:
             raise BadValue(
-                f"{excerpt(text)} is not a network: its length is a number up to 32, as in {_guess(address)}"
+                f"{excerpt(text)} is not a network: its length is a number up to 32, as in {_suggest_network(address)}"
             )
         network = ipaddress.IPv4Network((int(address), length), strict=False)
         if network.network_address != address:
@@ -87,7 +87,7 @@ class _Network:
         return 'an IPv4 network, as "10.0.0.0/16"'
 
 
-def _length(text: str) -> int | None:
+def _parse_prefix_length(text: str) -> int | None:
     """Parse a prefix length or netmask; return None if it is invalid."""
     mask = read_ipv4(text)
     if mask is None:
@@ -97,14 +97,14 @@ def _length(text: str) -> int | None:
     return None if host_bits & host_bits + 1 else 32 - host_bits.bit_length()
 
 
-def _guess(address: ipaddress.IPv4Address) -> ipaddress.IPv4Network:
+def _suggest_network(address: ipaddress.IPv4Address) -> ipaddress.IPv4Network:
     """Suggest the shortest octet-aligned prefix for an address given without a length."""
     length = next((length for length in (8, 16) if not int(address) & 0xFFFFFFFF >> length), 24)
     return ipaddress.IPv4Network((int(address), length), strict=False)
 
 
-class _Source(_Network):
-    """A network, or the address of a single host."""
+class _NetworkOrAddress(_Network):
+    """Setting type for an IPv4 network or a single address."""
 
     def parse(self, text: str) -> ipaddress.IPv4Network:
         address = read_ipv4(text)
@@ -129,7 +129,7 @@ class _Mac:
         return mac
 
     def describe(self) -> str:
-        return 'a hardware address, as "02:00:5e:10:00:01"'
+        return 'a MAC address, as "02:00:5e:10:00:01"'
 
 
 class _Octets:
@@ -158,7 +158,7 @@ class _Octets:
 
 
 class _MacPrefix(_Octets):
-    """A MAC address prefix, optionally with trailing wildcards."""
+    """Setting type for a MAC address prefix, optionally with trailing wildcards."""
 
     def parse(self, text: str) -> bytes:
         data = super().parse(_WILDCARDS.sub("", text.strip()))
@@ -171,8 +171,8 @@ class _MacPrefix(_Octets):
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
-    """Addresses from ``first`` to ``last``, both included."""
+class AddressRange:
+    """An inclusive range of IPv4 addresses."""
 
     first: ipaddress.IPv4Address
     last: ipaddress.IPv4Address
@@ -184,29 +184,29 @@ class Span:
 class _Range:
     metavar = "FIRST-LAST"
 
-    def read(self, value: object) -> Span:
+    def read(self, value: object) -> AddressRange:
         if not isinstance(value, str):
             raise BadValue(f"{excerpt(value)} is not a range; write it as 10.0.0.10-10.0.0.99")
         return self.parse(value)
 
-    def parse(self, text: str) -> Span:
+    def parse(self, text: str) -> AddressRange:
         if "/" in text:
             network = NETWORK.parse(text)
-            return Span(network[0], network[-1])
+            return AddressRange(network[0], network[-1])
         found = _RANGE.fullmatch(text)
         if found is None:
             raise BadValue(f"{excerpt(text)} is not a range; write it as 10.0.0.10-10.0.0.99")
         first = ADDRESS.parse(found[1])
         last = found[2] if "." in found[2] else f"{str(first).rpartition('.')[0]}.{found[2]}"
-        return Span(first, ADDRESS.parse(last))
+        return AddressRange(first, ADDRESS.parse(last))
 
     def describe(self) -> str:
-        return 'a range of addresses, as "10.0.0.10-10.0.0.99"'
+        return 'an address range, as "10.0.0.10-10.0.0.99"'
 
 
 ADDRESS = _Address()
 NETWORK = _Network()
-SOURCE = _Source()
+SOURCE = _NetworkOrAddress()
 MAC = _Mac()
 PARTIAL_MAC = _MacPrefix()
 OCTETS = _Octets()

@@ -10,19 +10,21 @@ from .setting import Problem, Setting, Settings
 MIN_V6ONLY_WAIT_S = 300  # RFC 8925 3.4
 
 OPT_IEN116_NAME_SERVERS = 5
-_NO_DNS = "name-servers (5) is the obsolete IEN 116 service; for DNS use dns-servers (6)"
+_IEN116_WARNING = "name-servers (5) is the obsolete IEN 116 service; for DNS use dns-servers (6)"
 
 
 def config_warnings(settings: Settings) -> list[Problem]:
     """Return warnings for settings that will not have their apparent effect."""
-    found = [Problem(_NO_DNS, place) for place, options in _options(settings) if OPT_IEN116_NAME_SERVERS in options]
+    found = [
+        Problem(_IEN116_WARNING, place) for place, options in _options(settings) if OPT_IEN116_NAME_SERVERS in options
+    ]
     found += names.warnings(settings)
     found += _empty_ranges(settings)
     found += _late_timers(settings)
     return found + [
-        Problem(told, place)
-        for setting, place, value in _numbers(settings)
-        if (told := _capped(setting.name, value)) is not None
+        Problem(warning, place)
+        for setting, place, value in _numeric_settings(settings)
+        if (warning := _v6only_wait_warning(setting.name, value)) is not None
     ]
 
 
@@ -35,7 +37,7 @@ def _empty_ranges(settings: Settings) -> Iterator[Problem]:
 
 
 def _late_timers(settings: Settings) -> Iterator[Problem]:
-    numbers = {place: value for _, place, value in _numbers(settings)}
+    numbers = {place: value for _, place, value in _numeric_settings(settings)}
     longest_s = max((value for place, value in numbers.items() if place[-1] == dhcp.LEASE_TIME.name), default=0)
     for place, value in numbers.items():
         lease_s = numbers.get((*place[:-1], dhcp.LEASE_TIME.name), max(longest_s, settings[dhcp.GLOBAL_LEASE_TIME]))
@@ -43,7 +45,7 @@ def _late_timers(settings: Settings) -> Iterator[Problem]:
             yield Problem(f"is ignored, because it is not shorter than the lease time of {lease_s} s", place)
 
 
-def _capped(name: str, value: int) -> str | None:
+def _v6only_wait_warning(name: str, value: int) -> str | None:
     if name == dhcp.V6ONLY_WAIT.name and value < MIN_V6ONLY_WAIT_S:
         return f"clients wait for {MIN_V6ONLY_WAIT_S} s at least, even if the value is lower"
     return None
@@ -57,7 +59,7 @@ def _options(settings: Settings) -> Iterator[tuple[tuple[str | int, ...], Mappin
             yield (*entry.place, dhcp.OWN_OPTIONS.name), entry.get(dhcp.OWN_OPTIONS)
 
 
-def _numbers(settings: Settings) -> Iterator[tuple[Setting[object], tuple[str | int, ...], int]]:
+def _numeric_settings(settings: Settings) -> Iterator[tuple[Setting[object], tuple[str | int, ...], int]]:
     """Yield the numeric lease settings of all levels with their TOML key paths."""
     for setting in dhcp.SETTINGS:
         value = settings[setting]

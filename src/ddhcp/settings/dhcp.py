@@ -7,7 +7,7 @@ from ipaddress import IPv4Address, IPv4Network
 
 from ..core import config as core
 from ..core import policy
-from .addresses import ADDRESS, MAC, NETWORK, OCTETS, PARTIAL_MAC, RANGE, SOURCE, Span
+from .addresses import ADDRESS, MAC, NETWORK, OCTETS, PARTIAL_MAC, RANGE, SOURCE, AddressRange
 from .durations import LeaseTime, Seconds
 from .option_match import SENT
 from .options import OPTION_NAME, OPTIONS
@@ -34,11 +34,11 @@ LEASE_TIME = Setting(
     reloadable=True,
 )  # fmt: skip
 MIN_LEASE_TIME: Setting[int | None] = Setting(
-    "min-lease-time", LeaseTime(), None, "The shortest lease that a client may ask for",
+    "min-lease-time", LeaseTime(), None, "Minimum lease time that a client may request",
     f"{policy.DEFAULT_MIN_LEASE_S} s, or the lease time if that is shorter", example=60, reloadable=True,
 )  # fmt: skip
 MAX_LEASE_TIME: Setting[int | None] = Setting(
-    "max-lease-time", LeaseTime(), None, "The longest lease that a client may ask for",
+    "max-lease-time", LeaseTime(), None, "Maximum lease time that a client may request",
     "the lease time", example="18h", reloadable=True,
 )  # fmt: skip
 RENEWAL_TIME: Setting[int | None] = Setting(
@@ -46,11 +46,11 @@ RENEWAL_TIME: Setting[int | None] = Setting(
     "about half of the lease", example="1h", reloadable=True,
 )  # fmt: skip
 REBINDING_TIME: Setting[int | None] = Setting(
-    "rebinding-time", Seconds(1, policy.MAX_LEASE_S), None, "T2 (option 59): when clients turn to any server",
+    "rebinding-time", Seconds(1, policy.MAX_LEASE_S), None, "T2 (option 59): when clients rebind with any server",
     "about seven eighths of the lease", example="2h", reloadable=True,
 )  # fmt: skip
 FORCED: Setting[tuple[int, ...]] = Setting(
-    "force-options", ListOf(OPTION_NAME, MAX_LIST), (), "Options sent even if the client does not request them",
+    "force-options", ListOf(OPTION_NAME, MAX_LIST), (), "DHCP options sent even if the client does not request them",
     example=["domain-search"], reloadable=True,
 )  # fmt: skip
 NEXT_SERVER: Setting[IPv4Address | None] = Setting(
@@ -58,7 +58,7 @@ NEXT_SERVER: Setting[IPv4Address | None] = Setting(
     "this server, if there is a boot-file and no other server is named", example="10.0.0.2", reloadable=True,
 )  # fmt: skip
 BOOT_FILE: Setting[str | None] = Setting(
-    "boot-file", Text("the name of a file", empty=True), None, "Boot file name for network boot", "none",
+    "boot-file", Text("a file name", empty=True), None, "Boot file name for network boot", "none",
     example="pxelinux.0", reloadable=True,
 )  # fmt: skip
 SERVER_NAME: Setting[str | None] = Setting(
@@ -116,8 +116,8 @@ AUTHORITATIVE = Setting(
 )  # fmt: skip
 RAPID_COMMIT = Setting(
     "dhcp.rapid-commit", BOOLEAN, _policy.rapid_commit,
-    "Allow the two-message exchange of RFC 4039. Servers that share a client network must also use it for traffic "
-    "between servers",
+    "Allow the two-message exchange of RFC 4039. Servers with common clients must use the clients' network as their "
+    "server-interface",
     reloadable=True,
 )  # fmt: skip
 DENY: Setting[_Names] = Setting(
@@ -131,10 +131,10 @@ RELAYS: Setting[tuple[IPv4Network, ...]] = Setting(
 )  # fmt: skip
 RELAY_INTERFACES: Setting[tuple[str, ...]] = Setting(
     "dhcp.relay-interfaces", ListOf(INTERFACE, MAX_LIST), (),
-    "Trusted client interfaces, for asymmetric routing: configured relays are accepted there even if the route back "
-    "uses another interface", example=["uplink0"], reloadable=True,
+    "Interfaces on which configured relay agents are accepted even if the route back to them uses another interface "
+    "(asymmetric routing)", example=["uplink0"], reloadable=True,
 )  # fmt: skip
-RANGES: Setting[tuple[Span, ...]] = Setting(
+RANGES: Setting[tuple[AddressRange, ...]] = Setting(
     "dhcp.ranges", ListOf(RANGE, MAX_LIST), (), "Ranges to lease dynamically in the networks of the client interfaces",
     "all addresses", example=["10.0.0.100-10.0.0.199"], flags=("--range",), reloadable=True,
     flag_help="lease only these addresses of a client interface's network; repeatable",
@@ -165,7 +165,7 @@ PROBATION = Setting(
 )  # fmt: skip
 DECLINES_PER_CLIENT = Setting(
     "conflicts.declines-per-client", Integer(1, 1000), _conflicts.declines_per_client,
-    "Maximum DECLINEs accepted per client within the time set by conflicts.probation", reloadable=True,
+    "Maximum DECLINEs accepted per client within the probation period (conflicts.probation)", reloadable=True,
 )  # fmt: skip
 MAX_DECLINED_SHARE = Setting(
     "conflicts.max-declined-share", Number(0.001, 1.0), _conflicts.max_declined_share,
@@ -180,13 +180,13 @@ LIMITS: dict[str, Setting[float]] = {
             "identities_per_mac", _COUNT,
             "Maximum client identifiers with a lease per MAC address; the least recently used is evicted",
         ),
-        ("discover_per_s", _RATE, "Rate limit in DISCOVERs per second per MAC address"),
+        ("discover_per_s", _RATE, "Maximum DISCOVERs per second per MAC address"),
         ("discover_burst", _COUNT, "Number of DISCOVERs per MAC address accepted in one burst"),
-        ("total_discover_per_s", _RATE, "Rate limit in DISCOVERs per second from all clients"),
+        ("total_discover_per_s", _RATE, "Maximum DISCOVERs per second from all clients"),
         ("total_discover_burst", _COUNT, "Number of DISCOVERs from all clients accepted in one burst"),
-        ("nak_per_s", _RATE, "Rate limit in NAKs per second per MAC address"),
+        ("nak_per_s", _RATE, "Maximum NAKs per second per MAC address"),
         ("nak_burst", _COUNT, "Number of NAKs per MAC address sent in one burst"),
-        ("total_nak_per_s", _RATE, "Rate limit in NAKs per second to all clients"),
+        ("total_nak_per_s", _RATE, "Maximum NAKs per second to all clients"),
         ("total_nak_burst", _COUNT, "Number of NAKs to all clients sent in one burst"),
     )
 }  # fmt: skip
@@ -234,7 +234,7 @@ HOST_REMOTE_ID: Setting[_Names] = Setting(
     (),
     "Match the relay agent's remote ID; with circuit-id, both must match",
 )
-_CLASSES = OneOrMore(Text("the name of a class"), MAX_NAMES)
+_CLASSES = OneOrMore(Text("a class name"), MAX_NAMES)
 HOST_CLASSES: Setting[tuple[str, ...]] = Setting(
     "classes",
     _CLASSES,
@@ -275,17 +275,17 @@ CLASS_SENDS: Setting[Mapping[str, list[object]]] = Setting(
     "sends",
     SENT,
     {},
-    "Match the values of other options that the client sends",
+    "Match the values of DHCP options that the client sends",
     "none",
     example={"client-architecture": [7, 9]},
 )
 ANY_OF: Setting[tuple[str, ...]] = Setting(
     "any-of", _CLASSES, (),
-    f"Match members of any of these earlier classes; \"{policy.KNOWN}\" means hosts with a [[reservation]]",
+    f"Match members of any of these classes, defined earlier; \"{policy.KNOWN}\" means hosts with a reservation",
 )  # fmt: skip
 ALL_OF: Setting[tuple[str, ...]] = Setting("all-of", _CLASSES, (), "Match members of all of these client classes")
 NONE_OF: Setting[tuple[str, ...]] = Setting("none-of", _CLASSES, (), "Match clients that are in none of these classes")
-CLASS_RANGES: Setting[tuple[Span, ...]] = Setting(
+CLASS_RANGES: Setting[tuple[AddressRange, ...]] = Setting(
     "ranges", ListOf(RANGE, MAX_LIST), (),
     "Address ranges exclusive to this client class; when they are full, members get ordinary addresses",
     "none",
@@ -302,7 +302,7 @@ CLASS = Entries(
 )  # fmt: skip
 
 SUBNET_NETWORK: Setting[IPv4Network | None] = Setting("network", NETWORK, None, "Prefix of the subnet, /8 to /30")
-SUBNET_RANGES: Setting[tuple[Span, ...]] = Setting(
+SUBNET_RANGES: Setting[tuple[AddressRange, ...]] = Setting(
     "ranges", ListOf(RANGE, MAX_LIST), (), "Dynamic address ranges of the subnet", "all addresses"
 )
 SUBNET_RESERVATIONS_ONLY = Setting(

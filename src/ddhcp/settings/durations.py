@@ -1,4 +1,4 @@
-"""Settings whose values are durations."""
+"""Value types for settings that are durations."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from ..core.policy import INFINITE_LEASE_S
 from ..durations import read_seconds
 from .value_types import BadValue, excerpt
 
-_FOR_EVER = ("infinite", "infinity", "forever", "never", "unlimited")
+_INFINITE_WORDS = ("infinite", "infinity", "forever", "never", "unlimited")
 
 
 class Seconds:
-    """A time in whole seconds, as a number or as text with units."""
+    """Setting type for a duration in whole seconds, as a number or as text with units."""
 
     metavar = "SECONDS"
 
@@ -18,7 +18,7 @@ class Seconds:
         self.low, self.high = low, high
 
     def read(self, value: object) -> int:
-        """Validate and convert a TOML value."""
+        """Validate a value from the configuration file and convert it to the setting's type."""
         if isinstance(value, str):
             return self.parse(value)
         if isinstance(value, bool) or not isinstance(value, int | float) or value != value // 1:
@@ -27,7 +27,7 @@ class Seconds:
 
     def parse(self, text: str) -> int:
         """Parse a command-line argument as the setting's value."""
-        if text.strip().lower() in _FOR_EVER:
+        if text.strip().lower() in _INFINITE_WORDS:
             raise BadValue(f"{excerpt(text)} is not possible; the longest time is {self.high} seconds")
         seconds = read_seconds(text)
         if seconds is None:
@@ -40,20 +40,20 @@ class Seconds:
         return value
 
     def describe(self) -> str:
-        """Describe the setting's accepted values."""
+        """Describe the setting's accepted values for the documentation."""
         return f'{self.low} to {self.high} seconds, or text such as "5m"'
 
 
 class LeaseTime(Seconds):
-    """A duration that may be "infinite"."""
+    """Setting type for a lease time: a duration or "infinite"."""
 
     def __init__(self) -> None:
         super().__init__(1, INFINITE_LEASE_S)
 
     def parse(self, text: str) -> int:
         """Parse a command-line argument as the setting's value."""
-        return INFINITE_LEASE_S if text.strip().lower() in _FOR_EVER else super().parse(text)
+        return INFINITE_LEASE_S if text.strip().lower() in _INFINITE_WORDS else super().parse(text)
 
     def describe(self) -> str:
-        """Describe the setting's accepted values."""
+        """Describe the setting's accepted values for the documentation."""
         return 'seconds, or text such as "12h", "7d" or "infinite"'

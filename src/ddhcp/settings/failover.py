@@ -1,4 +1,4 @@
-"""The settings of the ``[failover]`` table."""
+"""Failover settings: the lead time (MCLT) and the timer for declaring a peer down."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ _TIMER = Seconds(30, 365 * 86400)  # at least twice the time that failure detect
 
 
 class _PeerDownTimer:
-    """A duration, "auto" or "never"."""
+    """Setting type for the delay until a silent peer is declared down: a duration, "auto" or "never"."""
 
     metavar = "TIME"
 
     def read(self, value: object) -> int | str:
-        """Validate and convert a TOML value."""
+        """Validate a value from the configuration file and convert it to the setting's type."""
         if isinstance(value, str) and (word := value.strip().lower()) in _KEYWORDS:
             return word
         try:
@@ -30,7 +30,7 @@ class _PeerDownTimer:
         return self.read(text)
 
     def describe(self) -> str:
-        """Describe the setting's accepted values."""
+        """Describe the setting's accepted values for the documentation."""
         return f'"auto", "never", {_TIMER.describe()}'
 
 

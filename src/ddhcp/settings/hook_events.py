@@ -1,4 +1,4 @@
-"""The optional hook events that ``hook.events`` can enable."""
+"""Optional events that run the operator's hook command if the setting ``hook.events`` lists them."""
 
 # Log event name -> the hook event that it triggers.
 EVENTS = {

@@ -12,7 +12,7 @@ LOOPBACK = "127.0.0.1"
 
 @dataclass(frozen=True, slots=True)
 class ListenAddress:
-    """An address and port, or the path of a UNIX socket."""
+    """The HTTP server's listen address: an IP address and port, or the path of a UNIX socket."""
 
     host: str | None
     port: int
@@ -27,8 +27,10 @@ class ListenAddress:
 
 
 def parse_listen(text: str) -> ListenAddress:
-    """Read ``PORT`` (on the loopback address), ``ADDRESS:PORT``, ``[ADDRESS]:PORT`` or ``unix:PATH``. Raises
-    ValueError with a one-line reason."""
+    """Parse an HTTP listen address. Raises ValueError with a one-line reason.
+
+    The forms are ``PORT`` (on loopback), ``ADDRESS:PORT``, ``[ADDRESS]:PORT`` and ``unix:PATH``.
+    """
     if text.startswith(UNIX_PREFIX):
         path = text.removeprefix(UNIX_PREFIX)
         if not path:

@@ -20,7 +20,7 @@ DEFAULT_PATH = Path("/etc/ddhcp/ddhcp.toml")
 MAX_FILE_BYTES = 16 << 20  # enough for 100,000 reservations
 MAX_LINE = 200  # characters examined to diagnose a syntax error
 MAX_PROBLEMS = 50  # errors reported per file
-MAX_FOUND = 1000  # stop after this many errors, because suggestions are slow to compute
+MAX_COLLECTED = 1000  # stop after this many errors, because suggestions are slow to compute
 _BY_KEY = {setting.key: setting for setting in SETTINGS}
 _ENTRIES_BY_NAME = {entries.name: entries for entries in ENTRIES}
 _AT_END = " (at end of document)"
@@ -67,9 +67,9 @@ class _Reader:
 
     def _error_limit_reached(self) -> bool:
         """Return whether the limit on configuration errors is reached, and report that as a final error."""
-        if len(self.problems) == MAX_FOUND:
-            self.problems.append(Problem(f"more than {MAX_FOUND} errors; the rest was not checked"))
-        return len(self.problems) > MAX_FOUND
+        if len(self.problems) == MAX_COLLECTED:
+            self.problems.append(Problem(f"more than {MAX_COLLECTED} errors; the rest was not checked"))
+        return len(self.problems) > MAX_COLLECTED
 
     def _setting(self, setting: Setting[object], value: object, at: Place) -> None:
         self.settings.given[setting.key] = self._read(setting, value, at)
@@ -82,8 +82,8 @@ class _Reader:
     def _read(self, setting: Setting[object], value: object, at: Place) -> object:
         """Convert the setting at TOML path ``at``. If it is invalid, record the error and return the default."""
         if setting.kind is OPTIONS and isinstance(value, dict):
-            misplaced = {name: told for name in value if not is_option(name) and (told := misplaced_setting_hint(name))}
-            self.problems += [Problem(told, (*at, name)) for name, told in misplaced.items()]
+            misplaced = {name: hint for name in value if not is_option(name) and (hint := misplaced_setting_hint(name))}
+            self.problems += [Problem(hint, (*at, name)) for name, hint in misplaced.items()]
             value = {name: given for name, given in value.items() if name not in misplaced}
         try:
             return setting.kind.read(value)
@@ -133,7 +133,7 @@ def load(path: Path) -> Settings:
 
 
 def parse(data: bytes, source: str) -> Settings:
-    """The settings in the text of a file called ``source``. Raises :class:`~ddhcp.errors.SettingsError`."""
+    """Parse the content of the configuration file named ``source``. Raises :class:`~ddhcp.errors.SettingsError`."""
     import tomllib  # lazy, for faster startup without a file
 
     try:
@@ -144,7 +144,7 @@ def parse(data: bytes, source: str) -> Settings:
     try:
         table = tomllib.loads(text)
     except (ValueError, RecursionError) as error:
-        raise SettingsError([_syntax(error, source, text)]) from None
+        raise SettingsError([_syntax_error(error, source, text)]) from None
     lines = lines_of_keys(text)
     reader = _Reader(source, lines)
     reader.table(table)
@@ -165,20 +165,20 @@ def combine(from_file: Settings, from_flags: Settings) -> Settings:
 
 
 def raise_problems(settings: Settings, problems: Sequence[Problem]) -> None:
-    """Raise :class:`~ddhcp.errors.SettingsError` for any ``problems``, each prefixed with its source."""
+    """Raise :class:`~ddhcp.errors.SettingsError` for any configuration ``problems``, with their locations."""
     if problems:
-        raise _refusal(settings, problems)
+        raise _invalid_settings(settings, problems)
 
 
 def with_error_source(settings: Settings, setting: Setting[object], make: Callable[[], T]) -> T:
-    """Call ``make``, prefixing any :class:`~ddhcp.errors.StartError` with the source of ``setting``."""
+    """Call ``make``, prefixing any startup error with the flag, or file and line, that set ``setting``."""
     try:
         return make()
     except StartError as error:
-        raise _refusal(settings, [Problem(str(error), setting.place)]) from None
+        raise _invalid_settings(settings, [Problem(str(error), setting.place)]) from None
 
 
-def _refusal(settings: Settings, problems: Sequence[Problem]) -> SettingsError:
+def _invalid_settings(settings: Settings, problems: Sequence[Problem]) -> SettingsError:
     return InvalidSettings(locate_problems(settings, problems), problems)
 
 
@@ -195,7 +195,7 @@ def locate_problems(settings: Settings, problems: Iterable[Problem]) -> list[str
     return by_flag + _format_problems(in_file, settings.file, settings.lines)
 
 
-def _syntax(error: Exception, source: str, text: str) -> str:
+def _syntax_error(error: Exception, source: str, text: str) -> str:
     """Describe a TOML syntax error and suggest a fix."""
     if isinstance(error, RecursionError):
         return f"{source}: values are nested too deeply"
@@ -216,14 +216,14 @@ def _one_line(text: str) -> str:
 def _format_problems(problems: Iterable[Problem], source: str, lines: Mapping[Place, int]) -> list[str]:
     placed = [(line_of(lines, problem.place) or 0, problem) for problem in problems]
     placed.sort(key=lambda each: each[0])
-    told = []
+    messages = []
     for line, problem in placed[:MAX_PROBLEMS]:
         where = f"{source}:{line}: " if line else f"{source}: " if source else ""
         key = f"{name_of(problem.place)}: " if problem.place else ""
-        told.append(f"{where}{key}{_one_line(str(problem))}")
+        messages.append(f"{where}{key}{_one_line(str(problem))}")
     if len(placed) > MAX_PROBLEMS:
-        told.append(f"{source}: {len(placed) - MAX_PROBLEMS} more")
-    return told
+        messages.append(f"{source}: {len(placed) - MAX_PROBLEMS} more")
+    return messages
 
 
 def name_of(place: Place) -> str:

@@ -52,7 +52,7 @@ FILE: Setting[str | None] = Setting(
 )  # fmt: skip
 DOMAIN: Setting[str | None] = Setting(
     "names.domain", Text("a domain name", "DOMAIN", check_domain), None,
-    "Domain of clients whose subnet sets no domain-name option; also the default of that option",
+    "DNS domain of clients whose subnet sets no domain-name option; also the default of that option",
     "the global domain-name option", example="mesh.example.org", flags=("--domain",),
     flag_help="default domain for the hosts file, dynamic DNS and option 15",
 )  # fmt: skip
@@ -71,7 +71,7 @@ DDNS_KEY_FILE: Setting[str | None] = Setting(
     "ddns.key-file", PATH, None, "File with the TSIG key that signs DNS updates, as tsig-keygen or keymgr prints it",
     "none: updates are unsigned", example="/etc/ddhcp/ddns.key",
 )  # fmt: skip
-DDNS_TTL = Setting("ddns.ttl", Seconds(0, 7 * 86400), 300, "TTL of new DNS records")
+DDNS_TTL = Setting("ddns.ttl", Seconds(0, 7 * 86400), 300, "TTL of the records that dynamic DNS creates")
 DDNS_REVERSE = Setting("ddns.reverse", BOOLEAN, True, "Update PTR records as well as A records")
 DDNS_OVERRIDE_CLIENT_UPDATE = Setting(
     "ddns.override-client-update", BOOLEAN, False,
@@ -110,7 +110,7 @@ def global_options(settings: Settings) -> Mapping[int, bytes]:
 
 
 def warnings(settings: Settings) -> list[Problem]:
-    """Return the settings that are valid but probably not what the operator meant."""
+    """Return warnings about DNS settings that conflict or have no effect."""
     found = []
     domain, option = settings[DOMAIN], global_options(settings).get(OPT_DOMAIN_NAME)
     if domain and option and option.lower().rstrip(b".") != domain.lower().rstrip(".").encode():

@@ -14,7 +14,7 @@ _ANY = "*"  # trailing wildcard
 
 
 class _SentOptions:
-    """A table of options and the values to match, validated but kept as written."""
+    """Setting type for the DHCP option values that a client class matches, validated but kept as written."""
 
     metavar = "OPTION"
 
@@ -33,29 +33,29 @@ class _SentOptions:
         raise BadValue(f"{excerpt(text)} can only be set in a file")
 
     def describe(self) -> str:
-        return "a table of option names and values; a value may be text* or *text*"
+        return "a table of option names and values; `text*` matches a prefix, `*text*` a substring"
 
 
 def conditions(options: Mapping[str, list[object]]) -> tuple[Sent, ...]:
     """Convert a client class's ``sends`` table to the core's match conditions. Raises ValueError."""
     found = []
     for name, given in options.items():
-        code, values, beginnings = code_of(name), list[bytes](), list[bytes]()
-        parts: list[bytes] = []
+        code, values, prefixes = code_of(name), list[bytes](), list[bytes]()
+        substrings: list[bytes] = []
         for each in given:
             if isinstance(each, str) and len(each) > 2 and each[0] == each[-1] == _ANY:
-                parts.append(_beginning(each[1:-1]))
+                substrings.append(_pattern_bytes(each[1:-1]))
             elif isinstance(each, str) and each.endswith(_ANY):
-                beginnings.append(_beginning(each.removesuffix(_ANY)))
+                prefixes.append(_pattern_bytes(each.removesuffix(_ANY)))
             else:
                 values.append(encode_given(code, each))
         if not given or not all(values):
             raise BadValue(f'has an empty value; "{_ANY}" stands for any')
-        found.append(Sent(code, tuple(values), tuple(beginnings), tuple(parts)))
+        found.append(Sent(code, tuple(values), tuple(prefixes), tuple(substrings)))
     return tuple(found)
 
 
-def _beginning(text: str) -> bytes:
+def _pattern_bytes(text: str) -> bytes:
     return OCTETS.parse(text) if text.startswith(("text:", "hex:")) else text.encode()
 
 

@@ -13,12 +13,12 @@ from ..dhcp.constants import OPT_SERVER_ID
 from .value_types import BadValue, excerpt
 
 MAX_OPTION_BYTES = 1024  # split as in RFC 3396; more would not fit into a reply
-_NEVER_GIVEN = OWN_OPTIONS - {LEASE_TIME_OPTION, OPT_SERVER_ID}
+_NOT_CONFIGURABLE = OWN_OPTIONS - {LEASE_TIME_OPTION, OPT_SERVER_ID}
 _DERIVED = {51: "dhcp.lease-time", 58: "dhcp.renewal-time", 59: "dhcp.rebinding-time"}
 
 
 class _Options:
-    """A table of option names (or codes) and values."""
+    """Setting type for a table of DHCP options, keyed by name or code."""
 
     metavar = "OPTION"
 
@@ -29,7 +29,7 @@ class _Options:
         wrong: list[BadValue] = []
         for name, given in value.items():
             try:
-                code, data = _one(name, given)
+                code, data = _read_option(name, given)
                 if code in options:
                     raise BadValue("is given twice, by its name and by its code")
                 options[code] = data
@@ -48,7 +48,7 @@ class _Options:
 
 
 class _OptionName:
-    """An option name or number, converted to its code."""
+    """Setting type for a DHCP option's name or number, converted to its code."""
 
     metavar = "OPTION"
 
@@ -56,17 +56,17 @@ class _OptionName:
         if isinstance(value, bool) or not isinstance(value, int | str):
             raise BadValue(f"{excerpt(value)} is not the name of an option")
         code = _code(value)
-        _refuse(code, OWN_OPTIONS)
+        _require_configurable(code, OWN_OPTIONS)
         return code
 
     def parse(self, text: str) -> int:
         return self.read(int(text) if text.isascii() and text.isdecimal() and len(text) <= 3 else text)
 
     def describe(self) -> str:
-        return "the name or code of an option"
+        return "an option name or code"
 
 
-def _one(name: str, given: object) -> tuple[int, bytes]:
+def _read_option(name: str, given: object) -> tuple[int, bytes]:
     code = code_of(name)
     if code in _DERIVED:
         raise BadValue(f"use {_DERIVED[code]} instead")
@@ -81,7 +81,7 @@ def _code(name: str | int) -> int:
 
 
 def code_of(text: str) -> int:
-    """The code of an option that is given by name or number. Raises :class:`~.value_types.BadValue`."""
+    """Return the code of a DHCP option given by name or number. Raises :class:`~.value_types.BadValue`."""
     return _code(int(text) if text.isascii() and text.isdecimal() and len(text) <= 3 else text)
 
 
@@ -93,13 +93,13 @@ def is_option(name: str) -> bool:
         return False
 
 
-def _refuse(code: int, own: frozenset[int]) -> None:
+def _require_configurable(code: int, own: frozenset[int]) -> None:
     if code in own:
         raise BadValue(f"option {code} is set by the server itself; leave it out")
 
 
 def _encoded(code: int, given: object) -> bytes:
-    _refuse(code, _NEVER_GIVEN)
+    _require_configurable(code, _NOT_CONFIGURABLE)
     try:
         data = encode_given(code, given)
     except ValueError as error:
@@ -116,12 +116,12 @@ def _checked(code: int, data: bytes) -> bytes:
 
 
 def parse_option(text: str) -> tuple[int, bytes]:
-    """Parse the argument of ``-o``, which may also set option 51. Raises :class:`~.value_types.BadValue`."""
+    """Parse the DHCP option of a ``-o`` flag, which may be the lease time. Raises :class:`~.value_types.BadValue`."""
     try:
         code, data = control.parse_option(text)
     except ValueError as error:
         raise BadValue(str(error)) from None
-    _refuse(code, _NEVER_GIVEN)
+    _require_configurable(code, _NOT_CONFIGURABLE)
     return code, _checked(code, data)
 
 

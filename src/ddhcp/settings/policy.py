@@ -11,7 +11,7 @@ from ..core.errors import ConfigError
 from ..core.pool import Pool
 from ..dhcp.constants import OPT_SERVER_ID
 from . import dhcp
-from .addresses import Span
+from .addresses import AddressRange
 from .option_match import conditions
 from .setting import Entries, Entry, Problem, Setting, Settings
 from .value_types import did_you_mean
@@ -35,7 +35,10 @@ def policy_problems(settings: Settings) -> list[Problem]:
 def pool_problems(
     settings: Settings, policy: core.Policy, pool: Pool, links: Iterable[IPv4Network] | None
 ) -> list[Problem]:
-    """Which reservations, subnets and ranges cannot be served. ``links``: the client networks, if all are known."""
+    """Find reservations, subnets and ranges that do not fit the address pool.
+
+    ``links``: the networks of the client interfaces, or None if some are unknown.
+    """
     tables = {"reservations": dhcp.RESERVATION, "classes": dhcp.CLASS, "subnets": dhcp.SUBNET}
     return [
         Problem(reason, settings.all_of(tables[field])[position].place if field in tables else dhcp.RANGES.place)
@@ -120,7 +123,7 @@ def _duplicates(settings: Settings) -> list[Problem]:
 
 
 def _unknown_classes(settings: Settings) -> list[Problem]:
-    """Find references to classes that are not defined earlier."""
+    """Find references to client classes that are not defined earlier in the configuration."""
     problems: list[Problem] = []
     known = [core.KNOWN]
 
@@ -167,7 +170,7 @@ def _profile(entry: Entry) -> core.Profile:
 
 
 def _global_profile(settings: Settings) -> core.Profile:
-    """Build the global client settings, without lease time and options, which NodeConfig holds separately."""
+    """Build the reply settings for all clients (T1, T2, boot fields), except lease time and DHCP options."""
     by_name = {setting.name: setting for setting in dhcp.SETTINGS if setting.table == "dhcp"}
 
     def get(setting: Setting[object]) -> object:
@@ -267,7 +270,7 @@ def _all_bytes(texts: Iterable[str]) -> tuple[bytes, ...]:
     return tuple(text.encode() for text in texts)
 
 
-def _ranges(spans: Iterable[Span]) -> tuple[core.AddressRange, ...]:
+def _ranges(spans: Iterable[AddressRange]) -> tuple[core.AddressRange, ...]:
     return tuple(core.AddressRange(int(span.first), int(span.last)) for span in spans)
 
 

@@ -11,12 +11,11 @@ from ..core.policy import OWN_OPTIONS
 from ..core.views import NetworkView
 from ..dhcp import OPTIONS, option_aliases, option_name, option_text
 from . import dhcp
-from .schema import ENTRIES, NEVER_GIVEN_BY_DEFAULT, SETTINGS, TABLES
+from .schema import ENTRIES, SETTINGS, TABLES, UNSET_BY_DEFAULT
 from .setting import Entries, Setting, Settings
 from .value_types import toml, toml_key
 
 _WIDTH = 100
-_NONE = "none"  # this default is left blank in tables
 _HEAD = (
     "ddhcp configuration. Every setting is listed, commented out; uncomment those you need. Two are enough for a "
     "working node: server-interface and client-interfaces.\n\n"
@@ -47,7 +46,7 @@ def _comment(text: str) -> str:
     return "\n".join(f"# {line}".rstrip() for line in lines)
 
 
-def _about(setting: Setting[object]) -> str:
+def _describe(setting: Setting[object]) -> str:
     """Describe a setting: purpose, type, default and whether it can be reloaded."""
     text = f"{setting.help}. Value: {setting.kind.describe()}. Default: {default_of(setting)}."
     return f"{text} (reload)" if setting.reloadable else text
@@ -57,7 +56,7 @@ def default_of(setting: Setting[object]) -> str:
     """Describe a setting's default."""
     if setting.default_text:
         return setting.default_text
-    return _NONE if setting.default in (None, (), {}) else toml(setting.default)
+    return "none" if setting.default in (None, (), {}) else toml(setting.default)
 
 
 def example_value(setting: Setting[object]) -> object:
@@ -66,7 +65,7 @@ def example_value(setting: Setting[object]) -> object:
 
 
 def _example_of(setting: Setting[object]) -> str:
-    return f"{_comment(_about(setting))}\n#{setting.name} = {toml(example_value(setting))}"
+    return f"{_comment(_describe(setting))}\n#{setting.name} = {toml(example_value(setting))}"
 
 
 def _example_table(setting: Setting[object]) -> str:
@@ -74,7 +73,7 @@ def _example_table(setting: Setting[object]) -> str:
     value = example_value(setting)
     assert isinstance(value, Mapping)
     rows = "\n".join(f"#{toml_key(name)} = {toml(item)}" for name, item in value.items())
-    return f"{_comment(_about(setting))}\n[{setting.key}]\n{rows}"
+    return f"{_comment(_describe(setting))}\n[{setting.key}]\n{rows}"
 
 
 def _example_entries(entries: Entries) -> str:
@@ -97,18 +96,26 @@ def _names(settings: Iterable[Setting[object]]) -> str:
 # --- reference --------------------------------------------------------------------------------------
 
 
+def settings_in(table: str) -> list[Setting[object]]:
+    """Return the settings that are documented under a TOML table ("" for the top level)."""
+    return [setting for setting in SETTINGS if (setting.key if setting.key in TABLES else setting.table) == table]
+
+
+def needs_restart(setting: Setting[object]) -> bool:
+    """Return whether a change of ``setting`` needs a restart. Reservations, classes and subnets never do."""
+    return setting in SETTINGS and not setting.reloadable
+
+
 def reference() -> str:
     """Generate the settings tables for docs/configuration.md."""
     parts: list[str] = []
     for table, about in TABLES.items():
-        own = [setting for setting in SETTINGS if setting.table == table and setting.key not in TABLES]
-        own += [setting for setting in SETTINGS if setting.key == table]
-        if own:
-            parts.append(f"### `[{table}]`\n\n{about}" if table else "### At the top of the file")
+        if own := settings_in(table):
+            parts.append(f"### `[{table}]`\n\n{about}" if table else "### Top-level settings")
             parts.append(_reference_table(own))
     for entries in ENTRIES:
         parts.append(f"### `[[{entries.name}]]`\n\n{entries.help}")
-        parts.append(_reference_table(entries.settings))
+        parts.append(_reference_table(entries.settings, entries))
     return "\n\n".join(parts) + "\n"
 
 
@@ -118,26 +125,30 @@ def option_table() -> str:
     for code, info in OPTIONS.items():
         if code not in OWN_OPTIONS:
             names = ", ".join(f"`{name}`" for name in (info.name, *option_aliases(code)))
-            rows.append(f"| {code} | {names} | {_short(info.kind.value)} |")
+            rows.append(f"| {code} | {names} | {_abbreviate(info.kind.value)} |")
     return "\n".join(rows) + "\n"
 
 
-def _reference_table(settings: Iterable[Setting[object]]) -> str:
+def _reference_table(settings: Iterable[Setting[object]], entries: Entries | None = None) -> str:
     rows = ["| key | meaning | value | default |", "| --- | --- | --- | --- |"]
     for setting in settings:
-        needs_restart = setting in SETTINGS and not setting.reloadable
-        names = [f"`{setting.name}`{' †' if needs_restart else ''}", *(f"`{flag}`" for flag in setting.flags)]
-        default = default_of(setting)
-        cells = (", ".join(names), setting.help, _short(setting.kind.describe()), "" if default == _NONE else default)
+        key = f"{entries.name}.{setting.key}" if entries else setting.key
+        names = ", ".join(f"`{name}`" for name in (key, *setting.flags))
+        meaning = setting.help + (". The flag turns this off" if setting.flag_value is False else "")
+        meaning += ". Needs a restart" if needs_restart(setting) else ""
+        default = "required" if entries and setting.name in entries.required else default_of(setting)
+        cells = (names, meaning, _abbreviate(setting.kind.describe()), default)
         rows.append("| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |")
     return "\n".join(rows)
 
 
 # Abbreviations of type descriptions for the tables; the page explains the syntax once.
-_SHORTER = (
-    (r"^[0-9]+ to [0-9]+ seconds.*", "time in seconds"),
+_ABBREVIATIONS = (
+    (r"[0-9]+ to [0-9]+ seconds.*", "duration (seconds)"),
     (r"^a list of numbers from ", "list: "),
-    (r"^a list of |number from |IPv4 (?=address)|^bytes in ", ""),
+    (r"^a list of |number from ", ""),
+    (r"^seconds, or text .*", 'duration or "infinite"'),
+    (r"all of it in hexadecimal", "raw bytes in hexadecimal"),
     (r', as "[^"]*"( or "[^"]*")?', ""),
     (r"^a list, each ", "list: "),
     (r", or a list of these$", ""),
@@ -146,8 +157,8 @@ _SHORTER = (
 )
 
 
-def _short(text: str) -> str:
-    for pattern, shorter in _SHORTER:
+def _abbreviate(text: str) -> str:
+    for pattern, shorter in _ABBREVIATIONS:
         text = re.sub(pattern, shorter, text)
     return text
 
@@ -172,7 +183,7 @@ def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Ite
             yield f"[{table}]"
         for setting in own:
             value = settings[setting]
-            if value is None or (setting in NEVER_GIVEN_BY_DEFAULT and not settings.is_given(setting)):
+            if value is None or (setting in UNSET_BY_DEFAULT and not settings.is_given(setting)):
                 yield f"#{setting.name} =  # {default_of(setting)}"
             else:
                 yield f"{setting.name} = {toml(to_toml_value(value))}  # {_one_line(settings.source(setting))}"
@@ -189,7 +200,7 @@ def _effective_lines(settings: Settings, networks: Iterable[NetworkView]) -> Ite
 
 
 def _defaults(networks: Iterable[NetworkView]) -> Iterator[str]:
-    """Yield comment lines for each network's derived default options."""
+    """Yield TOML comments that show the DHCP options which each client network gets by default."""
     for each in networks:
         for code, option in each.options.items():
             if option.because.startswith(DEFAULT):
@@ -199,12 +210,12 @@ def _defaults(networks: Iterable[NetworkView]) -> Iterator[str]:
 
 
 def _one_line(source: str) -> str:
-    """Make a source name safe for a single-line comment."""
+    """Replace unprintable characters, so that a file or interface name fits in a one-line TOML comment."""
     return "".join(char if char.isprintable() else "?" for char in source)
 
 
 def to_toml_value(value: object) -> object:
-    """Convert a value to TOML-compatible types."""
+    """Convert a setting's value to TOML-compatible types."""
     match value:
         case bool() | int() | str() | float():
             return value

@@ -20,17 +20,19 @@ _GATEWAYS: Mapping[int, Callable[[bytes], list[int]]] = {
 
 def router_problems(settings: Settings, networks: Sequence[IPv4Network]) -> list[Problem]:
     """Find configured routers outside their clients' subnets. ``networks``: all client networks."""
-    of_all = settings[dhcp.GLOBAL_OPTIONS]
+    global_options = settings[dhcp.GLOBAL_OPTIONS]
     # Flags are not checked, as in the classic daemon.
-    in_file = {code: value for code, value in of_all.items() if not settings.option_source(code).startswith("-")}
-    problems = list(_outside(settings, in_file, networks, dhcp.GLOBAL_OPTIONS.place))
+    in_file = {
+        code: value for code, value in global_options.items() if not settings.option_source(code).startswith("-")
+    }
+    problems = list(_routers_outside(settings, in_file, networks, dhcp.GLOBAL_OPTIONS.place))
     for entries in dhcp.ENTRIES:
         for entry in settings.all_of(entries):
             options = entry.get(dhcp.OWN_OPTIONS)
             if not _GATEWAYS.keys().isdisjoint(options):
                 subnet, address = entry.get(dhcp.SUBNET_NETWORK), entry.get(dhcp.HOST_ADDRESS)
-                at_home = _networks_of(entries, subnet, address, networks)
-                problems += _outside(settings, options, at_home, (*entry.place, dhcp.OWN_OPTIONS.name))
+                client_networks = _networks_of(entries, subnet, address, networks)
+                problems += _routers_outside(settings, options, client_networks, (*entry.place, dhcp.OWN_OPTIONS.name))
     for entry in settings.all_of(dhcp.SUBNET):
         if (subnet := entry.get(dhcp.SUBNET_NETWORK)) is not None:
             outside = [router for router in entry.get(dhcp.SUBNET_ROUTERS) if router not in subnet]
@@ -55,7 +57,7 @@ def _networks_of(
     return networks
 
 
-def _outside(
+def _routers_outside(
     settings: Settings, options: Mapping[int, bytes], networks: Sequence[IPv4Network], table: Place
 ) -> Iterator[Problem]:
     for code, read in _GATEWAYS.items():

@@ -82,8 +82,8 @@ CLIENT_INTERFACES = Setting(
 )  # fmt: skip
 NETWORK_SETTING: Setting[IPv4Network | None] = Setting(
     "network", NETWORK, None,
-    "IPv4 prefix to serve in addition to the configured subnets, /8 to /30; the only one shared with nodes that run "
-    "the C daemon ddhcpd",
+    "IPv4 prefix to lease addresses from, /8 to /30, besides any [[subnet]]. Peers that run the C daemon ddhcpd share "
+    "only this prefix",
     "the networks of the client interfaces", example="10.0.0.0/16", flags=("-N", "--network"), reloadable=True,
     flag_help="prefix to serve, /8 to /30",
 )  # fmt: skip
@@ -111,7 +111,7 @@ TENTATIVE_TIMEOUT = Setting(
 )  # fmt: skip
 BLOCK_TIMEOUT = Setting(
     "claiming.block-timeout", Seconds(1, core.MAX_BLOCK_TIMEOUT_S), core.DEFAULT_BLOCK_TIMEOUT_S,
-    "Lifetime of this node's claim on an address block without leases; blocks with leases are claimed for longer",
+    "Lifetime of a claim (ownership announcement) on an address block without leases; others are claimed for longer",
     flags=("-B", "--block-timeout"), reloadable=True,
     flag_help="lifetime of a claim on an empty block",
 )  # fmt: skip
@@ -147,8 +147,8 @@ LEARNING_PHASE = Setting(
 
 KEY_FILE: Setting[str | None] = Setting(
     "swarm.key-file", PATH, None,
-    "File with the swarm key, the shared secret that authenticates peers, or a directory of such files: all are "
-    "accepted, and the last by name signs",
+    "File with the shared secret that authenticates peers. In a directory of such files, all keys are accepted, and "
+    "the one whose name sorts last signs messages",
     "none: peers are not authenticated", example="/etc/ddhcp/keys", flags=("--key-file",),
     flag_help="shared key for authenticating peers, or a directory of keys (default: none)",
 )  # fmt: skip
@@ -172,8 +172,8 @@ REPLICAS_BEFORE_ACK = Setting(
 
 SHARE_CLIENTS = Setting(
     "swarm.share-clients", BOOLEAN, True,
-    "Answer peers' queries for this node's client list. Without peer authentication (swarm.key-file), any host on the "
-    "network between servers can query it",
+    "Let peers list this node's leases. Without peer authentication (swarm.key-file), any host on the "
+    "network between servers can list them",
     reloadable=True,
 )  # fmt: skip
 
@@ -201,7 +201,8 @@ REGISTRY_ENDPOINTS: Setting[tuple[str, ...]] = Setting(
 )  # fmt: skip
 REGISTRY_ADDRESS: Setting[str | None] = Setting(
     "registry.address", Text("an IPv4 or IPv6 address", "ADDRESS", check_address), None,
-    "Address at which the other servers reach this one", "the source address from which etcd was first reached",
+    "IP address that this server publishes in etcd for its peers to reach it",
+    "the source address from which etcd was first reached",
     example="10.1.0.1",
 )  # fmt: skip
 REGISTRY_SWARM: Setting[str] = Setting(
@@ -233,8 +234,8 @@ REGISTRY_PASSWORD_FILE: Setting[str | None] = Setting(
 
 HOOK: Setting[str | None] = Setting(
     "hook.command", Text("a command line; no shell is involved", "COMMAND"), None,
-    "Command to run on lease, release and inform (with IP and MAC address as arguments) and on endlearning (the node "
-    "has learned its peers' address blocks at startup)",
+    "Command to run when a lease is granted or released, on DHCPINFORM, and when startup discovery of peers ends. "
+    "Arguments: event name, and any IP and MAC address",
     "none", example="/etc/ddhcp/hook", flags=("-H", "--hook"), reloadable=True,
     flag_help="run COMMAND lease|release|inform IP MAC, or endlearning",
 )  # fmt: skip
@@ -254,8 +255,8 @@ STORE_PATH: Setting[str | None] = Setting(
 )  # fmt: skip
 RENEWAL_SLACK = Setting(
     "store.renewal-slack", Seconds(0, 86400), core.DEFAULT_RENEWAL_SLACK_S,
-    "Renewals within this time of a lease's last write skip the disk. After a crash, the address may stay allocated "
-    "for one extra lease time",
+    "Renewals within this time of a lease's last disk write are not written. After a crash, the address may stay "
+    "allocated for one extra lease time",
     reloadable=True,
 )  # fmt: skip
 HISTORY = Setting(
@@ -307,12 +308,12 @@ DAEMONIZE = Setting(
     flag_help="run in the background",
 )  # fmt: skip
 USER: Setting[str | None] = Setting(
-    "process.user", Text("the name of a user", "USER"), None,
+    "process.user", Text("a user name", "USER"), None,
     "User to run as after startup; only network capabilities are kept", "the invoking user", example="ddhcp",
     flags=("--user",), flag_help="drop privileges to USER, keeping network capabilities",
 )  # fmt: skip
 GROUP: Setting[str | None] = Setting(
-    "process.group", Text("the name of a group", "GROUP"), None, "Group to run as after startup",
+    "process.group", Text("a group name", "GROUP"), None, "Group to run as after startup",
     "the user's primary group",
     example="ddhcp", flags=("--group",), flag_help="group to run as",
 )  # fmt: skip
@@ -338,7 +339,7 @@ TABLES = {
     "": "",
     "claiming": "How this node claims address blocks of the pool.",
     "swarm": "Peer authentication, lease replication and shared data.",
-    "failover": "What happens while a peer is unreachable.",
+    "failover": "Lease limits and takeover while a peer is unreachable.",
     "registry": "Claiming address blocks in etcd, for servers that share no multicast link.",
     "dhcp": "Global DHCP policy.",
     "conflicts": "Address conflict detection.",
@@ -369,32 +370,32 @@ SETTINGS: tuple[Setting[object], ...] = (
 )  # fmt: skip
 ENTRIES: tuple[Entries, ...] = dhcp.ENTRIES
 # Setting these to their default differs from omitting them.
-NEVER_GIVEN_BY_DEFAULT: tuple[Setting[object], ...] = (KEY_MODE, SYSLOG)
+UNSET_BY_DEFAULT: tuple[Setting[object], ...] = (KEY_MODE, SYSLOG)
 
 
-def _timeouts(settings: Settings) -> list[Problem]:
+def _check_timeouts(settings: Settings) -> list[Problem]:
     block_s, tentative_s = settings[BLOCK_TIMEOUT], settings[TENTATIVE_TIMEOUT]
     if tentative_s < block_s:
         return []
-    to_blame = BLOCK_TIMEOUT if settings.is_given(BLOCK_TIMEOUT) else TENTATIVE_TIMEOUT
+    culprit = BLOCK_TIMEOUT if settings.is_given(BLOCK_TIMEOUT) else TENTATIVE_TIMEOUT
     reason = f"block timeout {block_s} s must be longer than the tentative timeout ({tentative_s} s)"
-    return [Problem(reason, to_blame.place)]
+    return [Problem(reason, culprit.place)]
 
 
-def _pool(settings: Settings) -> list[Problem]:
+def _check_pool(settings: Settings) -> list[Problem]:
     network = settings[NETWORK_SETTING]
     if network is None:
         return []  # derived at startup
-    for to_blame, bits in ((NETWORK_SETTING, 0), (BLOCK_BITS, settings[BLOCK_BITS])):
+    for culprit, bits in ((NETWORK_SETTING, 0), (BLOCK_BITS, settings[BLOCK_BITS])):
         try:
             Pool(int(network.network_address), network.prefixlen, 1 << bits)
         except PoolError as error:
-            return [Problem(str(error), to_blame.place if settings.is_given(to_blame) else NETWORK_SETTING.place)]
+            return [Problem(str(error), culprit.place if settings.is_given(culprit) else NETWORK_SETTING.place)]
     return []
 
 
 def _missing_prerequisites(settings: Settings) -> list[Problem]:
-    """Find settings that have no effect without another one."""
+    """Find settings whose prerequisite is missing, such as an HTTP token without a listen address."""
     problems = []
     if settings.is_given(KEY_MODE) and settings[KEY_FILE] is None:
         problems.append(Problem("has no effect without a key; set --key-file (swarm.key-file)", KEY_MODE.place))
@@ -409,7 +410,7 @@ def _missing_prerequisites(settings: Settings) -> list[Problem]:
     return problems
 
 
-def _registry(settings: Settings) -> list[Problem]:
+def _check_registry(settings: Settings) -> list[Problem]:
     """Validate the etcd settings, which require a peer authentication key and exclude a server interface."""
     if not settings[REGISTRY_ENDPOINTS]:
         reason = "has no effect without etcd; set --registry URL (registry.endpoints)"
@@ -428,4 +429,4 @@ def _registry(settings: Settings) -> list[Problem]:
     return problems
 
 
-CHECKS: tuple[Check, ...] = (_timeouts, _pool, _missing_prerequisites, _registry, policy_problems)
+CHECKS: tuple[Check, ...] = (_check_timeouts, _check_pool, _missing_prerequisites, _check_registry, policy_problems)

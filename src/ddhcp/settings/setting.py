@@ -56,24 +56,24 @@ class Setting(Generic[T_co]):
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """The values and position of one ``[[table]]`` entry."""
+    """One ``[[reservation]]``, ``[[class]]`` or ``[[subnet]]`` of the configuration: its values and key path."""
 
     values: Mapping[str, object]
     place: tuple[str | int, ...]
     is_shared: bool = False  # comes from the shared configuration
 
     def get(self, setting: Setting[T]) -> T:
-        """Return this ``[[table]]`` entry's value of ``setting``, or the default."""
+        """Return the value of ``setting`` in this reservation, class or subnet, or the default."""
         return cast(T, self.values.get(setting.name, setting.default))
 
     def has(self, setting: Setting[T]) -> bool:
-        """Return whether this ``[[table]]`` entry sets ``setting``."""
+        """Return whether this reservation, class or subnet sets ``setting``."""
         return setting.name in self.values
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Entries:
-    """The schema of an array of tables, ``[[name]]``.
+    """The schema of a repeatable TOML table, such as ``[[subnet]]``.
 
     ``settings`` use unqualified keys. ``profile``: global settings that an entry can override. ``required``: mandatory
     keys.
@@ -90,7 +90,7 @@ class Entries:
 
 
 class Settings:
-    """The values of all settings, with their sources.
+    """The values of all settings, and the flag or file line that set each.
 
     ``given``: explicit values by key. ``sources``: a flag or "FILE:LINE" by key, and by "options.CODE" for global DHCP
     options. ``entries``: arrays of tables by name. ``lines``: line numbers in ``file`` by key path.
@@ -117,7 +117,7 @@ class Settings:
         self.sources[setting.key] = source
 
     def all_of(self, entries: Entries) -> tuple[Entry, ...]:
-        """Return the entries of an array of tables, in file order."""
+        """Return all configured reservations, classes or subnets, in file order."""
         return self.entries.get(entries.name, ())
 
     def is_given(self, setting: Setting[T]) -> bool:
@@ -129,7 +129,7 @@ class Settings:
         return self.sources.get(setting.key, "default")
 
     def option_source(self, code: int) -> str:
-        """Return the source of a global DHCP option, or "" if it is not set."""
+        """Return the flag, or file and line, that set a global DHCP option, or "" if it is not set."""
         return self.sources.get(f"options.{code}", "")
 
     def overridden_by(self, other: Settings, merged: Iterable[Setting[object]] = ()) -> Settings:
@@ -153,8 +153,8 @@ class Settings:
             if key in other.given:
                 given[key] = other.given[key]
         taken = set(keys)
-        sources = {key: source for key, source in sources.items() if not _belongs(key, taken)}
-        sources |= {key: source for key, source in other.sources.items() if _belongs(key, taken)}
+        sources = {key: source for key, source in sources.items() if not _is_under(key, taken)}
+        sources |= {key: source for key, source in other.sources.items() if _is_under(key, taken)}
         for table in tables:
             entries.pop(table, None)
             if table in other.entries:
@@ -162,8 +162,8 @@ class Settings:
         return Settings(given, sources, entries)
 
 
-def _belongs(source: str, keys: set[str]) -> bool:
-    """Return whether a setting's name is one of ``keys``, or names a DHCP option within one."""
+def _is_under(source: str, keys: set[str]) -> bool:
+    """Return whether a dotted setting key, such as ``options.6``, is one of ``keys`` or lies below one."""
     return source in keys or source.partition(".")[0] in keys
 
 

@@ -49,17 +49,17 @@ def unknown_key_message(name: str, table: str) -> str:
         if any(entries.name == meant for entries in ENTRIES):
             return f"{meant} is a table of its own; write it [[{meant}]]"
     for meant in (spelled, other):
-        if places := _places_of(meant):
+        if places := _tables_accepting(meant):
             return f"{meant} belongs {places}"
     if option:
         return f"{option} is an option; write it {_options_of(table)}"
-    return "unknown key" + (did_you_mean(name, siblings) or _near_elsewhere(name))
+    return "unknown key" + (did_you_mean(name, siblings) or _suggest_from_other_tables(name))
 
 
 def misplaced_setting_hint(name: str) -> str:
-    """Return a hint if a key under ``options`` is really a setting, else ""."""
+    """Return a hint if a key in a table of DHCP options is really a server setting, else ""."""
     spelled = name.strip().lower().replace("_", "-")
-    places = _places_of(spelled)
+    places = _tables_accepting(spelled)
     return f"{spelled} is not a DHCP option; it belongs {places}" if places else ""
 
 
@@ -71,7 +71,7 @@ def _keys_of(table: str) -> list[str]:
     return keys if table else [*keys, *(name for name in TABLES if name), *(entries.name for entries in ENTRIES)]
 
 
-def _places_of(name: str) -> str:
+def _tables_accepting(name: str) -> str:
     """Describe the TOML tables that accept the key ``name``, or return ""."""
     tables = [setting.table for setting in SETTINGS if setting.name == name and setting.key not in TABLES]
     if tables:
@@ -101,7 +101,7 @@ def _options_of(table: str) -> str:
     return "in [options]"
 
 
-def _near_elsewhere(name: str) -> str:
+def _suggest_from_other_tables(name: str) -> str:
     """Suggest a similar key from another TOML table."""
     by_name = {setting.name: setting.key for setting in SETTINGS if setting.key not in TABLES}
     hint = did_you_mean(name, list(by_name))

@@ -17,9 +17,9 @@ _ENCODINGS = (
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
-_ODD_SPACES = dict.fromkeys("\u00a0\u2002\u2003\u2009\u202f\u3000", " ")
-_ODD_SPACES |= dict.fromkeys("\u200b\u200c\u200d\u2060\ufeff", "")  # zero-width characters
-_ODD_SPACE = re.compile(f"[{''.join(_ODD_SPACES)}]")
+_UNICODE_SPACES = dict.fromkeys("\u00a0\u2002\u2003\u2009\u202f\u3000", " ")
+_UNICODE_SPACES |= dict.fromkeys("\u200b\u200c\u200d\u2060\ufeff", "")  # zero-width characters
+_UNICODE_SPACE = re.compile(f"[{''.join(_UNICODE_SPACES)}]")
 _STATEMENT = re.compile(r"\s*([\w.\-]+)\s*=\s*(.*?)\s*(?:#.*)?")
 
 
@@ -29,12 +29,12 @@ def decode(data: bytes) -> str:
     if encoding is None:  # without a BOM, detect UTF-16 by the zero byte of the first ASCII character
         encoding = {b"\0": "utf-16-be"}.get(data[:1]) or {b"\0": "utf-16-le"}.get(data[1:2], "utf-8")
     text = unicodedata.normalize("NFC", data.decode(encoding)).replace("\r\n", "\n").replace("\r", "\n")
-    return TOKEN.sub(_plain_space, text) if _ODD_SPACE.search(text) else text
+    return TOKEN.sub(_plain_space, text) if _UNICODE_SPACE.search(text) else text
 
 
 def _plain_space(found: re.Match[str]) -> str:
     """Replace Unicode spaces between keys and values, as pasted from web pages."""
-    return _ODD_SPACES.get(found.group(), found.group()) if found.lastgroup == "sign" else found.group()
+    return _UNICODE_SPACES.get(found.group(), found.group()) if found.lastgroup == "sign" else found.group()
 
 
 def _quotes(line: str) -> str:

@@ -14,10 +14,10 @@ T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
 MAX_TEXT = 4096  # characters; enough for any path
-MAX_SHOWN = 40  # characters of a bad value that a message repeats
+MAX_EXCERPT = 40  # characters of a bad value that a message repeats
 _INTERFACE = re.compile(r"[!-+\--~]{1,15}", re.ASCII)  # the kernel's IFNAMSIZ, less its final zero
 _NUMBER = re.compile(r"[0-9]{1,10}(?:\.[0-9]{1,10})?", re.ASCII)
-_SWITCHES = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
+_BOOLEAN_WORDS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 
 
 class BadValue(ValueError):
@@ -38,7 +38,7 @@ class ValueType(Protocol[T_co]):
     metavar: str
 
     def read(self, value: object) -> T_co:
-        """Validate and convert a TOML value. Raises :class:`BadValue`."""
+        """Validate a TOML value and convert it to the setting's type. Raises :class:`BadValue`."""
 
     def parse(self, text: str) -> T_co:
         """Parse a command-line argument as the setting's value. Raises :class:`BadValue`."""
@@ -51,7 +51,7 @@ def excerpt(value: object) -> str:
     """Truncate and escape a user's value for an error message."""
     text = toml(value) if isinstance(value, str | int | float | bool | list | dict) else str(value)
     text = "".join(char if char.isprintable() else "?" for char in text)
-    return text if len(text) <= MAX_SHOWN else text[: MAX_SHOWN - 3] + "..."
+    return text if len(text) <= MAX_EXCERPT else text[: MAX_EXCERPT - 3] + "..."
 
 
 def did_you_mean(name: str, known: Sequence[str]) -> str:
@@ -85,7 +85,7 @@ def toml_key(key: object) -> str:
     return text if re.fullmatch(r"[A-Za-z0-9_-]+", text) else toml(text)
 
 
-class _Switch:
+class _Boolean:
     metavar = "true|false"
 
     def read(self, value: object) -> bool:
@@ -96,7 +96,7 @@ class _Switch:
         return bool(value)
 
     def parse(self, text: str) -> bool:
-        value = _SWITCHES.get(text.strip().lower())
+        value = _BOOLEAN_WORDS.get(text.strip().lower())
         if value is None:
             raise BadValue(f"{excerpt(text)} is neither true nor false")
         return value
@@ -106,7 +106,7 @@ class _Switch:
 
 
 class Integer:
-    """A whole number from ``low`` to ``high``, both included."""
+    """Setting type for an integer from ``low`` to ``high``, inclusive."""
 
     metavar = "COUNT"
 
@@ -114,7 +114,7 @@ class Integer:
         self.low, self.high, self.metavar = low, high, metavar
 
     def read(self, value: object) -> int:
-        """Validate and convert a TOML value."""
+        """Validate a value from the configuration file and convert it to the setting's type."""
         if isinstance(value, str):
             return self.parse(value)
         if isinstance(value, bool) or not isinstance(value, int | float) or value != value // 1:
@@ -137,7 +137,7 @@ class Integer:
         return f"give {self.low} to {self.high}"
 
     def describe(self) -> str:
-        """Describe the setting's accepted values."""
+        """Describe the setting's accepted values for the documentation."""
         return f"{self.low} to {self.high}"
 
 
@@ -146,7 +146,7 @@ def _plain(number: float) -> str:
 
 
 class Number:
-    """A real number from ``low`` to ``high``."""
+    """Setting type for a real number from ``low`` to ``high``."""
 
     metavar = "NUMBER"
 
@@ -154,7 +154,7 @@ class Number:
         self.low, self.high = low, high
 
     def read(self, value: object) -> float:
-        """Validate and convert a TOML value."""
+        """Validate a value from the configuration file and convert it to the setting's type."""
         if isinstance(value, str):
             return self.parse(value)
         if isinstance(value, bool) or not isinstance(value, int | float):
@@ -170,12 +170,12 @@ class Number:
         return self.read(float(text))
 
     def describe(self) -> str:
-        """Describe the setting's accepted values."""
+        """Describe the setting's accepted values for the documentation."""
         return f"{_plain(self.low)} to {_plain(self.high)}"
 
 
 class Text:
-    """A string, validated by ``check``, which raises :class:`BadValue`."""
+    """Setting type for a string, validated by ``check``, which raises :class:`BadValue`."""
 
     def __init__(
         self, what: str = "text", metavar: str = "TEXT", check: Callable[[str], None] | None = None, empty: bool = False
@@ -183,7 +183,7 @@ class Text:
         self._what, self.metavar, self._check, self._empty = what, metavar, check, empty
 
     def read(self, value: object) -> str:
-        """Validate and convert a TOML value."""
+        """Validate a value from the configuration file and convert it to the setting's type."""
         if isinstance(value, int) and not isinstance(value, bool):
             value = str(value)  # a port, or a name of digits
         if not isinstance(value, str):
@@ -201,19 +201,19 @@ class Text:
         return text
 
     def describe(self) -> str:
-        """Describe the setting's accepted values."""
+        """Describe the setting's accepted values for the documentation."""
         return self._what
 
 
 class Choice:
-    """One of a fixed set of keywords."""
+    """Setting type for one of a fixed set of keywords."""
 
     def __init__(self, *words: str) -> None:
         self.words = words
         self.metavar = "|".join(words)
 
     def read(self, value: object) -> str:
-        """Validate and convert a TOML value."""
+        """Validate a value from the configuration file and convert it to the setting's type."""
         if not isinstance(value, str):
             raise BadValue(f"{excerpt(value)} is not one of {', '.join(self.words)}")
         return self.parse(value)
@@ -226,19 +226,19 @@ class Choice:
         return word
 
     def describe(self) -> str:
-        """Describe the setting's accepted values."""
+        """Describe the setting's accepted values for the documentation."""
         return ", ".join(self.words[:-1]) + f" or {self.words[-1]}"
 
 
 class ListOf(Generic[T]):
-    """An ordered list without duplicates. A single value or a comma- or space-separated string is also accepted."""
+    """Setting type for a list without duplicates; also accepts one value or a comma- or space-separated string."""
 
     def __init__(self, item: ValueType[T], most: int) -> None:
         self.item, self.most = item, most
         self.metavar = item.metavar
 
     def read(self, value: object) -> tuple[T, ...]:
-        """Validate and convert a TOML value."""
+        """Validate a value from the configuration file and convert it to the setting's type."""
         if not isinstance(value, list):
             return self._read_text(value) if isinstance(value, str) else (self.item.read(value),)
         if len(value) > self.most:
@@ -269,15 +269,15 @@ class ListOf(Generic[T]):
         return (self.item.parse(text),)
 
     def describe(self) -> str:
-        """Describe the setting's accepted values."""
+        """Describe the setting's accepted values for the documentation."""
         return f"a list, each {self.item.describe()}"
 
 
 class OneOrMore(ListOf[T]):
-    """A list that is documented as usually having a single value."""
+    """Setting type for a list that usually has one value. Only its description differs from :class:`ListOf`."""
 
     def describe(self) -> str:
-        """Describe the setting's accepted values."""
+        """Describe the setting's accepted values for the documentation."""
         return f"{self.item.describe()}, or a list of these"
 
 
@@ -287,7 +287,7 @@ def _check_interface(text: str) -> None:
 
 
 class _PathText(Text):
-    """A path, made absolute because the daemon changes its working directory."""
+    """Setting type for a file path, made absolute because the daemon changes its working directory."""
 
     def __init__(self, words: tuple[str, ...] = ()) -> None:
         super().__init__("a path" + "".join(f', or "{word}"' for word in words), "PATH")
@@ -304,7 +304,7 @@ class _PathText(Text):
         return text if text in self._words else os.path.abspath(text)
 
 
-BOOLEAN = _Switch()
-INTERFACE = Text("the name of an interface", "IFACE", _check_interface)
+BOOLEAN = _Boolean()
+INTERFACE = Text("an interface name", "IFACE", _check_interface)
 PATH = _PathText()
 STORE = _PathText(("memory",))

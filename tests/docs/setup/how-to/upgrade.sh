@@ -1,4 +1,4 @@
-# A node that runs as the systemd unit has it.
+# A node that runs as a systemd service.
 if [ -d /run/systemd/system ]; then
     dpkg --install --no-triggers "$ROOT"/dist/ddhcp_*_"$(dpkg --print-architecture)".deb
 fi

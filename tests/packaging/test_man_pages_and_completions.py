@@ -1,4 +1,4 @@
-"""The pages made from the programs' definitions: real shells complete what is typed, mandoc finds nothing wrong."""
+"""Generated shell completions in real shells, and man pages under mandoc's lint."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 PAGES = Path(__file__).resolve().parents[2] / "build" / "pages"
 DIRECTORY = PAGES / "completions"
 ZSH_MODULES = PAGES.parent / "programs/root/usr/lib/*/zsh/*(N)"  # of a zsh that is unpacked, not installed
-PATIENCE_S = 30
+TIMEOUT_S = 30
 READY = "it-is-ready"
 SHELLS = {
     "bash": (["bash", "--norc", "-i"], "for f in {0}/bash/*; do . $f; done"),
@@ -40,7 +40,7 @@ TYPED = [
 
 
 class Terminal:
-    """A shell at a terminal."""
+    """An interactive shell in a pseudo-terminal."""
 
     def __init__(self, shell: str, home: Path) -> None:
         command, prepare = SHELLS[shell]
@@ -50,8 +50,7 @@ class Terminal:
             command, stdin=theirs, stdout=theirs, stderr=theirs, env=environment, cwd=home, start_new_session=True
         )
         os.close(theirs)
-        # Instead of the programs, something that shows with what they are called. In two parts, so that what is shown
-        # is not what was typed.
+        # Stub the programs to echo their arguments. Markers are split so that the terminal's echo cannot match them.
         shown = "; ".join(f'function {name} {{ echo "<""$*"">"; }}' for name in PROGRAMS)
         self.type(f"{prepare.format(DIRECTORY)}; {shown}; echo {READY[:5]}''{READY[5:]}\n")
         self.see(READY)
@@ -61,7 +60,7 @@ class Terminal:
 
     def see(self, text: str) -> None:
         """Read on until the terminal shows ``text``."""
-        shown, until = "", time.monotonic() + PATIENCE_S
+        shown, until = "", time.monotonic() + TIMEOUT_S
         while text not in shown:
             assert time.monotonic() < until, shown
             if select.select([self._ours], [], [], 1)[0]:
@@ -81,7 +80,7 @@ def files(tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_what_is_begun_is_completed(shell: str, files: Path) -> None:
+def test_tab_completion(shell: str, files: Path) -> None:
     terminal = Terminal(shell, files)
     try:
         for typed, completed in TYPED:
@@ -91,7 +90,7 @@ def test_what_is_begun_is_completed(shell: str, files: Path) -> None:
         terminal.close()
 
 
-def test_fish_offers_what_can_follow(files: Path) -> None:
+def test_fish_completion(files: Path) -> None:
     for typed, completed in TYPED:
         load = f"for f in {DIRECTORY}/fish/*; source $f; end"
         command = ["fish", "--no-config", "-c", f"{load}; complete -C '{typed}'"]
@@ -101,7 +100,7 @@ def test_fish_offers_what_can_follow(files: Path) -> None:
         assert completed in {line.split("\t")[0] for line in offered.stdout.splitlines()}
 
 
-def test_the_manual_pages_are_sound() -> None:
+def test_man_pages_pass_mandoc_lint() -> None:
     pages = sorted((PAGES / "man").iterdir())
     assert len(pages) == 8
     checked = subprocess.run(

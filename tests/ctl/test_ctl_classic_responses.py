@@ -1,4 +1,4 @@
-"""Answer texts read back to plain data."""
+"""Parsing of ddhcpd's control responses."""
 
 from __future__ import annotations
 
@@ -60,11 +60,11 @@ def row(
         "7\t4\t622E9730E4090000\t3\t0/2\t20\tmore\t1",
     ],
 )
-def test_a_row_is_read_however_its_columns_are_set(line: str) -> None:
+def test_block_row_tolerates_whitespace_and_extra_columns(line: str) -> None:
     assert parse_blocks(line)["blocks"] == [row(7, 4, "ours", "622E9730E4090000", 3, 0, 2, 20)]
 
 
-def test_a_table_that_was_cut_short_says_so() -> None:
+def test_truncated_block_table_reports_omitted_rows() -> None:
     assert parse_blocks("\nblocks in use: 6\nblocks left out: 3\n") == {
         "blocks_in_use": 6,
         "blocks_left_out": 3,
@@ -72,7 +72,7 @@ def test_a_table_that_was_cut_short_says_so() -> None:
     }
 
 
-def test_a_state_of_a_later_build_is_kept() -> None:
+def test_unknown_block_state_is_kept() -> None:
     expected = row(7, 9, "unknown", "622E9730E4090000", 3, None, None, -4)
     assert parse_blocks("7\t9\t622E9730E4090000\t3\t-\t-4")["blocks"] == [expected]
 
@@ -87,7 +87,7 @@ def test_classic_options() -> None:
 
 
 @pytest.mark.parametrize("line", ["6\t4\t10\t0\t0", "6\t1\t256\t", "300\t1\t1\t"])
-def test_an_option_that_contradicts_itself_is_passed_over(line: str) -> None:
+def test_malformed_option_row_is_skipped(line: str) -> None:
     assert parse_options(f"DHCP Lease Time: 300\n{line}\n")["options"] == []
 
 
@@ -99,7 +99,7 @@ def test_classic_statistics_keep_their_order() -> None:
 
 @pytest.mark.parametrize("parser", PARSERS)
 @pytest.mark.parametrize("text", ["", "\n\n", "no such thing\n", "\x00\x1b[2J"])
-def test_a_foreign_answer_is_refused(parser: Parser, text: str) -> None:
+def test_unrecognised_response_is_rejected(parser: Parser, text: str) -> None:
     with pytest.raises(ValueError, match="the answer"):
         parser(text)
 
@@ -128,7 +128,7 @@ def test_arbitrary_text_raises_nothing_but_value_errors(parser: Parser, text: st
         )
     )
 )
-def test_the_reader_undoes_the_block_table(blocks: list[BlockView]) -> None:
+def test_block_table_round_trip(blocks: list[BlockView]) -> None:
     node = NodeView(bytes(8), 0x0A000000, 8, 4, 1 << 22, 12, 60, 2, 4)
     data = parse_blocks(blocks_text(node, blocks))
     names = ("free", "tentative", "claimed", "claiming", "ours", "blocked")
@@ -149,7 +149,7 @@ def test_the_reader_undoes_the_block_table(blocks: list[BlockView]) -> None:
 
 
 @given(st.dictionaries(st.integers(1, 254), st.binary(max_size=255)), counts, st.booleans())
-def test_the_reader_undoes_the_option_table(options: dict[int, bytes], lease_time_s: int, off: bool) -> None:
+def test_option_table_round_trip(options: dict[int, bytes], lease_time_s: int, off: bool) -> None:
     assert parse_options(options_text(options, lease_time_s, off)) == {
         "lease_time_s": lease_time_s,
         "disabled": off,
@@ -158,6 +158,6 @@ def test_the_reader_undoes_the_option_table(options: dict[int, bytes], lease_tim
 
 
 @given(st.dictionaries(st.from_regex(r"[a-z][a-z0-9_.\-]{0,20}", fullmatch=True), counts))
-def test_the_reader_undoes_the_statistics(stats: dict[str, int]) -> None:
+def test_statistics_round_trip(stats: dict[str, int]) -> None:
     data = parse_statistics(statistics_text(stats))
     assert data == dict.fromkeys(CLASSIC_STATISTICS, 0) | stats

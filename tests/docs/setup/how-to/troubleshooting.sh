@@ -1,4 +1,4 @@
-# A server behind a firewall that does not know of it, and another one on the same Ethernet.
+# A server behind a firewall that blocks it, and a peer on the same Ethernet.
 if [ ! -x /usr/sbin/ufw ]; then # unpacked only, and it looks for its files in fixed places
     unpacked=$ROOT/build/programs/root
     mount -t overlay overlay -o "lowerdir=/usr:$unpacked/usr:$(

@@ -1,4 +1,4 @@
-"""Long lists: whole, quickly, and in the same JSON as short ones."""
+"""Streaming output of long lists, as text and JSON."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ ANSWERS = st.dictionaries(
 
 @given(ANSWERS)
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
-def test_json_is_written_as_ever(capsys: pytest.CaptureFixture[str], answer: dict[str, object]) -> None:
+def test_streamed_json_equals_json_dumps(capsys: pytest.CaptureFixture[str], answer: dict[str, object]) -> None:
     print_json(answer)
     assert capsys.readouterr().out == json.dumps(answer, indent=2) + "\n"
 
 
-def test_few_rows_make_a_table_and_many_a_line_each(capsys: pytest.CaptureFixture[str]) -> None:
+def test_short_lists_are_tables_and_long_lists_are_streamed(capsys: pytest.CaptureFixture[str]) -> None:
     tables: list[int] = []
 
     def shown(count: int) -> list[str]:

@@ -1,4 +1,4 @@
-# What the page installs is in the current directory.
+# The packages to install are in the current directory.
 if [ -d /run/systemd/system ]; then
     cd /root
     cp "$ROOT"/dist/* .

@@ -1,4 +1,4 @@
-# A server of a LAN, and a machine that can be plugged in.
+# A LAN server, with a client interface at the far end of its link.
 ip link set lan0 name eth0
 ip address add 192.168.1.2/24 dev eth0
 ip link set eth0 up

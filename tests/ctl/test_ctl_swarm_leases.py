@@ -1,4 +1,4 @@
-"""Clients of all nodes as people look for them, and what ``ddhcpctl`` says of reservations and the past."""
+"""Searching and sorting the leases of all nodes; ``ddhcpctl reserve`` and ``history``."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def row(address: str, name: str | None, node: str = "roof", heard_s: int | None 
 ROWS = [row("10.0.0.9", "phone"), row("10.0.0.10", None, "cellar", None), row("10.0.0.2", "Printer", "roof", 1)]
 
 
-def test_the_maker_of_a_device_is_known_unless_it_made_its_address_up() -> None:
+def test_vendor_lookup_skips_locally_administered_macs() -> None:
     assert vendor_of(PI) == "Raspberry Pi"
     assert vendor_of("02:27:EB:00:00:01") is None
     assert vendor_of("00:00:00:00:00:00") == "XEROX"
@@ -38,14 +38,14 @@ def test_the_maker_of_a_device_is_known_unless_it_made_its_address_up() -> None:
      ("b827eb0000", {"phone", None, "Printer"}), ("b8-27-eb", {"phone", None, "Printer"}), ("nobody", set()),
      ("", {"phone", None, "Printer"})],
 )  # fmt: skip
-def test_a_client_is_found_by_any_part_of_what_is_known(text: str, found: set[str | None]) -> None:
+def test_search_matches_any_client_field(text: str, found: set[str | None]) -> None:
     matches = matcher(text)
     assert {each["hostname"] for each in map(with_vendor, ROWS) if matches(each)} == found
 
 
 @pytest.mark.parametrize("column", COLUMNS)
 @pytest.mark.parametrize("is_descending", [False, True])
-def test_clients_are_in_the_order_of_any_column(column: str, is_descending: bool) -> None:
+def test_clients_sort_by_any_column(column: str, is_descending: bool) -> None:
     def first(count: int | None) -> list[str]:
         ranking = Ranking(column, count, is_descending=is_descending)
         for each in ROWS:
@@ -57,10 +57,10 @@ def test_clients_are_in_the_order_of_any_column(column: str, is_descending: bool
     if column == "address":
         assert first(None) == ["10.0.0.2", "10.0.0.9", "10.0.0.10"][:: -1 if is_descending else 1]
     if column in ("name", "heard"):
-        assert first(None)[-1] == "10.0.0.10"  # what has no value comes last either way
+        assert first(None)[-1] == "10.0.0.10"  # missing values sort last in both directions
 
 
-def test_why_a_client_has_no_address_is_not_told_if_another_node_leased_it_one() -> None:
+def test_explain_omits_local_failure_if_a_peer_granted_the_lease() -> None:
     explained = {"mac": PI, "because": ["asked", "nothing free"], "if_nowhere": ["nothing free"]}
     assert with_location(explained, [])["because"] == ["asked", "nothing free"]
     because = with_location(explained, [with_vendor(ROWS[0])])["because"]
@@ -76,7 +76,7 @@ def answering(asked: list[dict[str, Any]], **answers: dict[str, Any]) -> Any:
     return answer
 
 
-def test_a_device_is_reserved_the_address_that_it_has(run: Run, daemon: Daemon) -> None:  # noqa: F811
+def test_reserve_defaults_to_the_current_address(run: Run, daemon: Daemon) -> None:  # noqa: F811
     asked: list[dict[str, Any]] = []
     leases = {"leases": ROWS[:1], "next": None, "nodes": {"asked": 2, "waiting": 0, "missing": []}}
     daemon.answer = answering(
@@ -99,7 +99,7 @@ def test_nodes_that_did_not_answer_are_named(run: Run, daemon: Daemon) -> None: 
     assert json.loads(run("leases", "--json")[1])["nodes"] == nodes
 
 
-def test_programs_find_this_nodes_own_leases_where_they_were(run: Run, daemon: Daemon) -> None:  # noqa: F811
+def test_json_field_leases_lists_only_local_leases(run: Run, daemon: Daemon) -> None:  # noqa: F811
     asked: list[dict[str, Any]] = []
     nodes = {"asked": 2, "waiting": 0, "missing": [], "missing_left_out": 0}
     daemon.answer = answering(asked, leases={"leases": ROWS, "next": None, "nodes": nodes})
@@ -109,8 +109,8 @@ def test_programs_find_this_nodes_own_leases_where_they_were(run: Run, daemon: D
     assert "everywhere" not in asked[-1]
 
 
-def test_the_rest_of_a_long_list_is_counted_not_told(run: Run, daemon: Daemon) -> None:  # noqa: F811
-    told: list[dict[str, Any]] = []
+def test_rows_beyond_the_limit_are_counted_not_fetched(run: Run, daemon: Daemon) -> None:  # noqa: F811
+    sent: list[dict[str, Any]] = []
 
     def answer(request: Request) -> bytes:
         after = str(request.arguments.get("after", "10.0.0.1"))
@@ -118,17 +118,17 @@ def test_the_rest_of_a_long_list_is_counted_not_told(run: Run, daemon: Daemon) -
         if request.arguments.get("count"):
             return json.dumps({"leases": [], "count": len(rows), "next": None}).encode()
         shown = rows[: int(str(request.arguments["limit"]))]
-        told.extend(shown)
+        sent.extend(shown)
         return json.dumps({"leases": shown, "next": rows[len(shown)]["address"], "nodes": {}}).encode()
 
     daemon.answer = answer
     _, out, err = run("leases", "--limit", "2")
     assert out.count("phone") == 2
     assert "7 more are not shown" in err
-    assert len(told) == 3  # the first one is told once more: whoever asks for it has the nodes asked
+    assert len(sent) == 3  # one extra row: the request that starts the peer query
 
 
-def test_the_past_is_asked_for_a_moment(run: Run, daemon: Daemon) -> None:  # noqa: F811
+def test_history_at_a_time_of_day(run: Run, daemon: Daemon) -> None:  # noqa: F811
     asked: list[dict[str, Any]] = []
     past = {"address": "10.0.0.9", "mac": PI, "began_at": 1e9, "heard_at": 1e9 + 60, "ended_at": None}
     daemon.answer = answering(asked, history={"history": [past]})
@@ -138,3 +138,18 @@ def test_the_past_is_asked_for_a_moment(run: Run, daemon: Daemon) -> None:  # no
     assert time.time() - 86400 <= at <= time.time()
     assert time.strftime("%H:%M:%S", time.localtime(at)) == "14:12:00"
     assert run("history", "10.0.0.9", "--at", "yesterday")[0] == 2
+
+
+def test_history_accepts_a_one_digit_hour_with_seconds(run: Run, daemon: Daemon) -> None:  # noqa: F811
+    asked: list[dict[str, Any]] = []
+    daemon.answer = answering(asked, history={"history": []})
+    assert run("history", "10.0.0.9", "--at", "9:05:30")[0] == 0
+    assert time.strftime("%M:%S", time.localtime(asked[0]["at"])) == "05:30"
+
+
+@pytest.mark.parametrize("scope", [[], ["--here"], ["--copies"]])
+@pytest.mark.parametrize("column", ["heard", "seen"])
+def test_sort_applies_to_every_lease_list(run: Run, daemon: Daemon, scope: list[str], column: str) -> None:  # noqa: F811
+    daemon.answer = answering([], leases={"leases": ROWS, "next": None})
+    status, out, _ = run("leases", *scope, "--sort", column, "--limit", "1")
+    assert (status, "Printer" in out, "phone" in out) == (0, True, False)
