@@ -25,7 +25,7 @@ from setuptools.command.build_ext import build_ext
 SOURCE = Path("src/ddhcp")
 # The packet path: PACKAGES (recursively) without EXCLUDED, plus MODULES. Compiling the rest would gain little.
 PACKAGES = ("core", "dhcp", "swarm")
-EXCLUDED = {"dhcp": "_aliases _table _text _values"}  # only used to parse and print the configuration
+EXCLUDED = {"dhcp": "_aliases _formatting _option_definitions _option_encoding"}  # only used for the configuration
 MODULES = {
     ".": "histogram",
     "daemon": "effect_runner",
