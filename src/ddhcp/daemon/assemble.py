@@ -1,4 +1,4 @@
-"""Build the core's configuration from the settings."""
+"""Build the core's ``NodeConfig`` from the parsed settings and the client interfaces."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def node_name(settings: Settings) -> str:
 
 
 def pool_network(settings: Settings, clients: Sequence[Interface]) -> ipaddress.IPv4Network:
-    """The home prefix: ``network``, else that of the first client interface that has one, else the ddhcpd default."""
+    """Choose the pool's primary prefix: ``network``, else a client interface's network, else ddhcpd's default."""
     network = settings[schema.NETWORK_SETTING]
     if network is not None:
         return network
@@ -82,7 +82,7 @@ def _link_networks(clients: Sequence[Interface]) -> list[ipaddress.IPv4Network]:
 def _with_implied_networks(
     policy: Policy, settings: Settings, home: ipaddress.IPv4Network, clients: Sequence[Interface] | None
 ) -> Policy:
-    """Decide what is served beside the configured subnets: ``network``, else the networks of the client interfaces."""
+    """Extend the DHCP policy to networks without a [[subnet]]: ``network``, else those of the client interfaces."""
     if settings[schema.NETWORK_SETTING] is not None:
         return policy
     prefix = Network(int(home.network_address), home.prefixlen)
@@ -107,7 +107,7 @@ def _are_all_ready(settings: Settings, clients: Sequence[Interface]) -> bool:
 
 
 def network_warnings(settings: Settings, config: NodeConfig, clients: Sequence[Interface]) -> list[Problem]:
-    """Find routers and reservations outside all networks, and relay uplinks that would be served."""
+    """Warn about routers and reservations outside all client networks, and about leasing on a relay uplink."""
     policy, home = config.policy, ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))
     found = router_problems(settings, _client_networks(settings, home, clients))
     if not _are_all_ready(settings, clients):
@@ -115,7 +115,7 @@ def network_warnings(settings: Settings, config: NodeConfig, clients: Sequence[I
     if settings[schema.NETWORK_SETTING] is not None and not (clients and _are_all_ready(settings, clients)):
         found += pool_problems(
             settings, policy, config.pool, _link_networks(clients)
-        )  # a late interface may cure these
+        )  # an interface that comes up later may resolve these
     if policy.serves_links and policy.has_relays and not policy.ranges:
         for interface in clients:
             if interface.ipv4 is not None and interface.ipv4[1] < UNNUMBERED and not _has_subnet(interface, policy):
@@ -138,7 +138,7 @@ def _client_networks(
 def node_config(
     settings: Settings, network: ipaddress.IPv4Network, clients: Sequence[Interface] | None = None
 ) -> NodeConfig:
-    """Build the configuration of a node with the home prefix (``-N``) ``network``. Raises :class:`StartError`.
+    """Build the core's configuration for a pool with the primary prefix ``network``. Raises :class:`StartError`.
 
     ``clients``: the client interfaces that exist; None to go by the settings alone.
     """

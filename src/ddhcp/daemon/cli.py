@@ -135,7 +135,7 @@ def _default_text(setting: Setting[object]) -> str:
 
 
 def _add_flag(group: argparse._ArgumentGroup, setting: Setting[object]) -> None:
-    """Add a setting's flag, with its default suppressed in the parsed result."""
+    """Add a setting's command-line flag. A flag that is not given is absent from the parsed arguments."""
     text = setting.flag_help
     if setting.flag_value is not None:
         group.add_argument(
@@ -241,7 +241,7 @@ def _apply_special_flags(given: dict[str, Any], flags: Settings) -> None:
 
 
 def default_store_path(server_interface: str, pool: Pool | None = None) -> Path:
-    """The default lease store. ``pool`` chooses among the stores of earlier versions."""
+    """Return the default path of the lease database. ``pool`` selects among the files of earlier versions."""
     if runtime := os.environ.get(RUNTIME_DIR_VARIABLE):
         directory = Path(runtime)
     elif os.geteuid() == 0:

@@ -69,7 +69,7 @@ def client_networks(settings: Settings) -> list[NetworkView]:
 
 
 def _startup_steps(settings: Settings, clients: list[Interface]) -> Iterable[Callable[[], object]]:
-    """Yield the startup steps to try; each raises StartError on failure."""
+    """Yield the startup steps that ``--check-config`` tries; each raises StartError on failure."""
     yield lambda: hook_command(settings)
     yield lambda: names_config(settings)
     if (keys := key_source(settings)) is not None:
@@ -103,7 +103,7 @@ def _require_directory(path: Path) -> None:
         raise StartError(f"the directory {path.parent} does not exist; make it with: mkdir -p {path.parent}")
 
 
-# --- remarks ----------------------------------------------------------------------------------------
+# --- warnings ---------------------------------------------------------------------------------------
 
 
 def _unwritable_paths(settings: Settings) -> Iterable[Problem]:

@@ -23,7 +23,10 @@ _perf_counter: Final = perf_counter  # Final avoids a global lookup in compiled 
 
 
 class Driven(Protocol):
-    """The interface of :class:`~ddhcp.core.Node` used here; compiled code would reject test doubles of the class."""
+    """The methods of :class:`~ddhcp.core.Node` that the effect runner calls.
+
+    A protocol, because compiled code would reject test doubles of the class.
+    """
 
     def handle(self, event: e.Event, now: float) -> list[f.Effect]:
         """Handle one event and return its effects (I/O actions) in order."""
@@ -115,7 +118,7 @@ class EffectRunner(Outbox):
         self.has_stopped = True
 
     def flush(self) -> None:
-        """Submit this loop iteration's lease store rows for commit, with the actions that wait for them."""
+        """Submit this loop iteration's lease database writes, with the replies that must wait for their commit."""
         if self.store_error is None and self._committer.is_stalled:
             now = boot_time()
             self._on_failed(_STALLED, 0, now)
@@ -125,7 +128,7 @@ class EffectRunner(Outbox):
             self._committer.put(*batch)
 
     def on_committed(self, now: float) -> None:
-        """Process the completed batches of lease store writes."""
+        """Handle finished database commits: send the replies that waited, or drop them if the commit failed."""
         for batch in self._committer.take_done():
             if batch.error is not None:
                 datagrams, event = self.failed(batch.waiting)

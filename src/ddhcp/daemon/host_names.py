@@ -22,7 +22,7 @@ class HostNames:
 
     @property
     def has_any(self) -> bool:
-        """Whether the configuration names any host."""
+        """Whether any host reservation has a host name."""
         return self._hosts is not None
 
     def configured(self, lease: StoredLease) -> bytes:
@@ -39,5 +39,5 @@ class HostNames:
         return self._reservations[number].hostname if number is not None else b""
 
     def of(self, lease: StoredLease) -> bytes:
-        """The name of a lease's holder, b"" if it has none."""
+        """Return the host name of a lease's client: the reserved one, else the one that it sent, else b""."""
         return self.configured(lease) or lease.hostname

@@ -201,14 +201,14 @@ class Loop:
         self._operator.api.set_option_sources(settings.option_source)
 
     def warn_about_networks(self, settings: Settings) -> None:
-        """Log each doubtful router or interface of the configuration once."""
+        """Log each warning about the configured routers and client interfaces once."""
         problems = network_warnings(settings, self._node.config, with_address(settings[schema.CLIENT_INTERFACES]))
         for line in locate_problems(settings, [problem for problem in problems if str(problem) not in self._warned]):
             self._log.write(logging.WARNING, "config-warning", {"warning": line})
         self._warned = set(map(str, problems))
 
     def _on_network(self, interface: Interface) -> None:
-        """Handle an address change on a client interface."""
+        """Warn if a client interface's new address does not fit the address pool."""
         for misfit in misfits(self._node.config, [interface], len(self._links.client_names)):
             self._log.write(logging.WARNING, misfit.event, misfit.fields)
 
@@ -277,7 +277,7 @@ class Loop:
         self._signals.close()
         self._signal_writer.close()
 
-    # --- one turn -------------------------------------------------------------------------------
+    # --- one iteration --------------------------------------------------------------------------
 
     def _start(self, now: float) -> None:
         remembered, self._remembered = self._remembered, StoreContents()  # free the memory afterwards

@@ -232,7 +232,7 @@ def _with_keys(settings: Settings, config: NodeConfig) -> NodeConfig:
 
 
 def _builder(settings: Settings, config: NodeConfig) -> Build:
-    """Return a function that builds the node's configuration. That of ``settings`` is known to be ``config``."""
+    """Return a function that builds a ``NodeConfig`` from settings, reusing ``config`` for unchanged ``settings``."""
     pool = config.pool
     derived = None if settings[schema.NETWORK_SETTING] else ipaddress.IPv4Network((pool.prefix, pool.prefix_len))
 
@@ -317,7 +317,7 @@ def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
 
 
 def _home_prefix(settings: Settings, clients: list[Interface]) -> ipaddress.IPv4Network:
-    """Choose the home prefix. If its interface is late, keep that of the previous run, which peers and etcd know."""
+    """Choose the pool's primary prefix; keep the previous run's while the first client interface is not ready."""
     late = _unready(settings, clients)
     if settings[schema.NETWORK_SETTING] is None and late and late[0] == settings[schema.CLIENT_INTERFACES][0]:
         store = _store_path(settings, None)

@@ -151,7 +151,7 @@ class Changes:
 
     @property
     def are_few_leases(self) -> bool:
-        """Whether the batch of store changes is only a few leases, which one SQL statement inserts."""
+        """Whether the batch only saves leases, and few enough for one SQL statement."""
         return not self._others and not self._history and 0 < len(self._leases) <= ROWS_AT_ONCE
 
     def saved_leases(self) -> list[StoredLease]:

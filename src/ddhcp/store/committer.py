@@ -1,4 +1,4 @@
-"""Group commit: collect rows while a commit runs, and release the effects (I/O actions) that waited for it."""
+"""Group commit: batch the lease database writes, and hold back DHCP replies until their leases are on disk."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ CLOSE_WITHIN_S = 5.0  # for the final commit; a hung disk must not block shutdow
 
 @dataclass(slots=True)
 class Batch:
-    """The latest change of each lease store row, and the effects (I/O actions) that wait for their commit.
+    """The lease database rows of one commit, and the replies and other actions that wait for it.
 
     A completed batch includes the rows of earlier failed ones. ``error``: why the commit failed; ``waiting`` must then
     be dropped. ``is_first``: the store was recreated, so all earlier rows must be saved again.
@@ -76,7 +76,7 @@ class Committer:
         return self._in_flight is not None and time.monotonic() - self._began_at > STALLED_AFTER_S
 
     def put(self, rows: Iterable[StoreEffect], waiting: Iterable[Effect]) -> None:
-        """Queue lease store rows for commit; ``waiting`` is returned with the completed batch."""
+        """Queue lease database rows for commit, with the replies and other actions (``waiting``) that need them."""
         pending = self._pending
         for row in rows:
             pending.rows[key_of(row)] = row

@@ -75,7 +75,7 @@ _COUNTED_TABLES = ("block", "lease", "claim", "peer", "host", "replica_set", "no
 
 @dataclass(slots=True)
 class StoreContents:
-    """What the lease store held when it was opened.
+    """The leases, address blocks and peers that were read from the lease database at startup.
 
     ``skipped``: the number of invalid rows. ``set_aside``: where a corrupt file was moved, if there was one.
     ``has_history``: the lease history is not empty.

@@ -1,4 +1,4 @@
-"""The lease store: an SQLite database, or a stand-in that persists nothing.
+"""The lease store: an SQLite database, or an in-memory variant that persists nothing.
 
 Timestamps are wall-clock time in the file, the only clock that survives a reboot, and monotonic everywhere else. The
 file records the boot id and the offset between both clocks, so a restart within one boot is immune to wall-clock steps.
@@ -57,7 +57,7 @@ class Store(Protocol):
         """
 
     def hand_over(self) -> Handover | None:
-        """Release the database file to the store writer, or return None if the caller's thread commits."""
+        """Close the database so that the writer process can open it; return None if no writer is needed."""
 
     def close(self) -> None:
         """Close the lease store."""
@@ -78,7 +78,7 @@ class MemoryStore:
         return False
 
     def hand_over(self) -> None:
-        """Return None: no store writer is needed."""
+        """Return None: an in-memory lease store needs no writer process."""
 
     def close(self) -> None:
         """Do nothing: an in-memory lease store has no file to close."""
@@ -138,7 +138,7 @@ class SqliteStore:
 
     @classmethod
     def taken_over(cls, handover: Handover) -> SqliteStore:
-        """Return the lease store as its writer process or thread uses it. The first commit opens the file."""
+        """Create the writer's instance of a store closed by :meth:`hand_over`. The first commit opens the file."""
         path, pool, wall_minus_boot, is_clock_saved = handover
         store = cls.__new__(cls)
         store._lock = None
@@ -151,7 +151,7 @@ class SqliteStore:
         return contents
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
-        """Write store changes in one transaction with full sync; True if the file had gone or was corrupt."""
+        """Write changes in one synced transaction. Returns True if the database had to be recreated."""
         if self._db is not None and self._inode != _inode(self.path):
             self.disconnect()
         clock = self._wall_minus_boot, self._is_clock_saved
@@ -180,7 +180,7 @@ class SqliteStore:
     # --- opening --------------------------------------------------------------------------------
 
     def _take_lock(self) -> tuple[int, bool]:
-        """Lock the store; return the lock and whether its file existed, which marks even a corrupt store as ours."""
+        """Lock the database. Returns the descriptor, and whether a lock file shows that ddhcp used it before."""
         path = Path(f"{self.path}.lock")
         try:
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

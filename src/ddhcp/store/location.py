@@ -12,7 +12,7 @@ from ..core.pool import Pool
 
 
 def find_store(directory: Path, name: str, pool: Pool | None) -> Path:
-    """Return the lease store of the swarm ``name``: ``name.sqlite``, unless only stores of earlier versions exist.
+    """Return the lease database's path in ``directory``: ``name.sqlite``, unless only earlier versions' files exist.
 
     Of those, the one for ``pool`` is preferred, then the most recently written.
     """
@@ -33,7 +33,7 @@ def _written_at(path: Path) -> float:
 
 
 def pin_store(path: Path, name: str) -> None:
-    """Give an earlier version's store its new name, so that it is found whatever the pool becomes.
+    """Link ``name.sqlite`` to a lease database that an earlier version named after its pool, which may change.
 
     A symbolic link does that atomically. Renaming could separate the database from its write-ahead log and its lock.
     """
@@ -43,7 +43,7 @@ def pin_store(path: Path, name: str) -> None:
 
 
 def stored_pool(path: Path) -> Pool | None:
-    """The home prefix (``-N``) and address block size of the previous run; None if they cannot be read."""
+    """Read the pool prefix and block size of the previous run from the lease database; None on failure."""
     try:
         with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True)) as db:
             return Pool(*db.execute("select prefix, prefix_len, block_size from pool").fetchone())

@@ -46,7 +46,7 @@ class _Coverage:
 
 
 def row_of(pool: Pool) -> PoolRow:
-    """Return the stored form of an address pool."""
+    """Convert an address pool to its database row: prefix, prefix length and block size."""
     return pool.prefix, pool.prefix_len, pool.block_size
 
 

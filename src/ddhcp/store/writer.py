@@ -36,7 +36,7 @@ _MAX_ERROR_CHARACTERS = 4096
 
 @dataclass(slots=True, frozen=True)
 class Result:
-    """The outcome of a commit.
+    """The outcome of a lease database commit, as reported by the writer.
 
     ``is_retry``: it held only rows that had failed before. ``error``: None on success. ``is_first``: the store was
     recreated. ``seconds``: its duration.
@@ -53,7 +53,7 @@ class WriterEnded(OSError):
 
 
 class Writer:
-    """Forks the writer process and talks to it.
+    """Forks the process that writes the lease database, sends it batches and receives the results.
 
     Batches are passed one at a time through shared memory, so submitting never blocks. ``fileno()`` is readable when
     :meth:`results` has data. The process (``pid``) dies with the daemon. Create it before any threads or large
@@ -80,7 +80,7 @@ class Writer:
         return self._socket.fileno()
 
     def begin(self, handover: Handover) -> None:
-        """Assign a closed store to the lease store writer. Raises :class:`WriterEnded`."""
+        """Pass the closed lease database to the writer, which opens it. Raises :class:`WriterExited`."""
         self._send(marshal.dumps(handover))
 
     def write(self, rows: Iterable[StoreEffect]) -> None:

@@ -1,4 +1,4 @@
-"""Pass API requests from other threads to the event loop.
+"""Queue API requests and function calls from other threads (HTTP, host names) for the event loop.
 
 The loop handles one at a time, and limits their share of its time while packets are arriving.
 """
@@ -61,7 +61,7 @@ class Bridge:
         self.call(partial(self._api.answer, arguments), done)
 
     def call(self, work: Callable[[], Any], done: Callable[[Any], None]) -> None:
-        """Like :meth:`ask`, but run ``work``, which must not block, in the loop's thread."""
+        """Queue a non-blocking function for the event loop; ``done`` gets its result. Raises :class:`Busy`."""
         with self._lock:
             if self._closed or len(self._waiting) >= MAX_WAITING:
                 raise Busy("the daemon is busy; try again in a moment")

@@ -38,7 +38,7 @@ class ClientCommands:
         self._clock = clock
 
     def reserve(self, arguments: Arguments) -> Deferred[Answer]:
-        """Add or edit a reservation, and report another client's lease that still blocks its address."""
+        """Add or edit a host reservation, and report if another client still leases the reserved address."""
         old_mac = mac_in(arguments, "old_mac") if arguments.get("old_mac") else None
         host = replace(self._host(arguments), replaces=switch(arguments, "replace"), old_mac=old_mac)
         lease: Deferred[tuple[bytes, Client] | None] = settled(None)
@@ -128,7 +128,7 @@ class ClientCommands:
         raise RequestError(f"{mac_text(mac)} is not on the deny list", "not-found")
 
     def release(self, arguments: Arguments) -> Deferred[Answer]:
-        """End a lease on whichever node holds it. ``mac`` and ``client_id``, if given, must match its client."""
+        """Release a lease on the node that holds it. ``mac`` and ``client_id``, if given, must match the client."""
         address = address_in(arguments, "address")
         mac = mac_in(arguments, "mac") if text(arguments, "mac", MAX_SEARCH) else None
         has_id = arguments.get("client_id") is not None

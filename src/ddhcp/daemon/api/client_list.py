@@ -1,4 +1,4 @@
-"""List the whole swarm's clients by merging local leases with the peers' latest reports."""
+"""List the clients of all nodes by merging local leases with those that the peers reported."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Row = dict[str, object]
 
 
 class ClientList:
-    """Paginates the swarm's clients in address order."""
+    """Paginates the clients of all nodes in address order."""
 
     def __init__(self, node: Node, pool: Pool, leases: LeaseList, exchange: ClusterDispatcher) -> None:
         self._node = node
@@ -38,9 +38,9 @@ class ClientList:
         return asked.made(lambda at: self.page(0, limit, at, is_count=is_count))
 
     def page(self, first: int, limit: int, now: float, *, is_count: bool) -> Row:
-        """Return up to ``limit`` clients from address ``first``, the next cursor and the missing nodes.
+        """Return up to ``limit`` clients from address ``first``, the next cursor and the nodes that did not reply.
 
-        ``is_count``: only count them, which is ten times faster.
+        ``count_only``: return only the number of clients, which is ten times faster.
         """
         leases, following = self._node.inspect.leases(first, limit)
         found = self._survey.found

@@ -102,7 +102,7 @@ class ConfigCommands:
         return self.change(edits.rollback, arguments, CONFIRM_BULK_S)
 
     def resolve(self, arguments: Arguments) -> Deferred[Answer]:
-        """Accept the winners of all concurrent edits of the shared configuration."""
+        """Clear the shared configuration's edit conflicts, keeping the values that are in force."""
         return self.change(lambda shared: {CONFLICT + winner.key: None for winner, _ in shared.conflicts}, arguments)
 
     def show(self, arguments: Arguments) -> Deferred[Answer]:
@@ -151,7 +151,7 @@ class ConfigCommands:
         }
 
     def problems(self) -> list[Problem]:
-        """Return health warnings about the shared configuration. A local override is intended, so it is not one."""
+        """Return health warnings about unsaved, rejected or conflicting shared configuration entries."""
         manager, found = self.manager, []
         if manager.save_error:
             found.append(Problem("config-not-saved", WARNING, f"This node {manager.save_error}."))
@@ -175,7 +175,7 @@ class ConfigCommands:
     # --- one subnet -----------------------------------------------------------------------------
 
     def subnet_settings(self, arguments: Arguments) -> Answer:
-        """Return the fields that ``set-subnet`` changes, and which of them the local file fixes."""
+        """Return a subnet's ranges, routers, DNS servers and lease time, and which are set in the local file."""
         network, current = NETWORK.parse(text(arguments, "network", MAX_SEARCH)), self.manager.effective
         local = [name for name, value in _subnet_fields(_subnet(current.local, network)).items() if value]
         return {"network": str(network), **_subnet_fields(_subnet(current.settings, network)), "local": local}

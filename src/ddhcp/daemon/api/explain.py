@@ -142,7 +142,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
 
 
 def _about_address(node: Node, address: int, lease: StoredLease | None) -> list[tuple[bytes, Decision]]:
-    """Return the request outcomes for an address and its holder, oldest first."""
+    """Return the outcomes of recent DHCP requests for an address or from its client, oldest first."""
     found: Iterable[tuple[bytes, Decision]] = node.decisions.about(address)
     if lease is not None:
         of_holder = ((lease.chaddr, decision) for decision in node.decisions.of(lease.chaddr))

@@ -83,7 +83,7 @@ class History:
         self._save(SavePast(past, at - self.kept_s))
 
     def _until(self, address: int, at: float) -> float | None:
-        """Estimate the end of a lease; None if this node holds it and will see it end."""
+        """Estimate a lease's end for the history; None for this node's own leases, whose end is recorded later."""
         is_own = self._node.inspect.lease(address) is not None
         if is_own:
             return None
@@ -127,7 +127,7 @@ class History:
         return {"history": rows[:MAX_ROWS], "kept_s": self.kept_s, "silent": [self._name(node) for node in silent]}
 
     def _close_ended(self, answer: dict[str, Any]) -> Deferred[Answer]:
-        """Close lease history rows whose node missed the lease's end, being down or only forwarding renewals."""
+        """Fill in the missing end times in a lease history response, by asking the nodes whether each lease is over."""
         rows: list[dict[str, Any]] = answer["history"]
 
         def close(row: dict[str, Any], results: tuple[Answer, bool]) -> Answer:

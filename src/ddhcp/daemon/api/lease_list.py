@@ -31,7 +31,7 @@ class LeaseList:
         return self._host_names
 
     def row(self, lease: StoredLease, *, is_copy: bool = False) -> dict[str, object]:
-        """Convert a lease to an API row. ``is_copy``: it is a replica from a peer's block."""
+        """Convert a lease to an API row. ``is_replica``: the lease belongs to a peer's address block."""
         return self._rows([lease], is_copy=is_copy)[0]
 
     def _rows(self, leases: list[StoredLease], *, is_copy: bool) -> list[dict[str, object]]:

@@ -1,4 +1,4 @@
-"""Failover for the operator: replication status, its health checks, and the ``peer-down`` command."""
+"""Report the failover state: replication status, its health checks, and the ``peer-down`` command."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from .rows import address_text
 MAX_NAMED = 4  # peers listed in one message
 UNANSWERED_WITHIN_S = 70.0  # clients retransmit at least every 64 s (RFC 2131 4.1)
 UNANSWERED_TIMES = 3  # fewer are normal while a block is claimed, or when the partner answers
-# Reasons for silence that are not the operator's policy or the client's fault.
+# Reasons for not answering a client, other than the operator's policy or a client error.
 _UNANSWERED = frozenset({"no-free-address", "too-many-waiting", "not-promised", "owner-unknown", "other-node"})
 
 
@@ -43,7 +43,7 @@ def redundancy_status(view: RedundancyView) -> dict[str, object]:
 
 
 def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
-    """Yield what currently reduces this node's redundancy."""
+    """Yield the failover health warnings: missing peers, unreplicated leases, pending takeover or recovery."""
     if cut_off := [peer for peer in view.peers if peer.is_on_client_link]:
         yield Problem(
             "peer-partitioned", WARNING,
@@ -89,7 +89,7 @@ def unanswered_problems(node: Node, now: float) -> Iterator[Problem]:
 
 
 def declare_peer_down(node: Node, feed: Callable[[DeclarePeerDown], None], arguments: Arguments, now: float) -> Answer:
-    """Declare the peer named by "node" down. Raises :class:`RequestError` if it shows signs of life."""
+    """Execute ``peer-down`` (Kea's partner-down). Raises :class:`RequestError` if the peer is still running."""
     peer = _find_peer(node, text(arguments, "node", MAX_SEARCH).strip(), now)
     if peer.state == "up":
         raise RequestError(

@@ -17,7 +17,7 @@ MAX_SHOWN: Final = 1000
 
 
 class ReservationList:
-    """Read-only views of the reservations."""
+    """Lists and explains host reservations and denied devices for the management API."""
 
     def __init__(self, node: Node, manager: ConfigManager, recent: RecentEvents) -> None:
         self._node = node
@@ -47,7 +47,7 @@ class ReservationList:
         return [{"mac": mac_text(mac), "shared": DENY + mac.hex(":") in values} for mac in macs]
 
     def explain(self, chaddr: bytes, now: float) -> list[str]:
-        """Describe a device's reservation and what keeps it from its address."""
+        """Describe a client's host reservation, and why the client does not have the reserved address."""
         mac, node = chaddr[:ETHERNET_SIZE], self._node
         key = RESERVATION + mac.hex(":")
         if reason := self._manager.inactive().get(key):

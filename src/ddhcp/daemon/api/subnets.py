@@ -24,7 +24,7 @@ _RELAY_ADVICE = {
 
 
 def subnet_rows(node: Node, now: float) -> list[dict[str, object]]:
-    """Describe each subnet."""
+    """Return one API row per subnet, with its ranges, utilisation, options and servers."""
     return [
         {
             "name": view.name,

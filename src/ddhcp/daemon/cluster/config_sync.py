@@ -50,7 +50,7 @@ class ConfigSync:
         manager.on_change = self._on_change
 
     def summary(self, *, wants_reply: bool = False) -> ConfigSummary:
-        """Describe the state of this node's shared configuration for peers."""
+        """Build the message that gives peers the digests and state of this node's shared configuration."""
         manager = self._manager
         state = ConfigState.FAILED if manager.save_error else ConfigState.ACTIVE
         state = state if manager.is_enabled else ConfigState.OPTED_OUT

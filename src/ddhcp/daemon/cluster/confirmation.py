@@ -1,4 +1,4 @@
-"""Finds out which peers have saved and activated the current shared configuration."""
+"""Poll the peers to confirm that they have saved and activated the current shared configuration."""
 
 from __future__ import annotations
 

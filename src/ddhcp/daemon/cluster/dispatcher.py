@@ -1,4 +1,4 @@
-"""Routes management messages to their handlers, after checking the sender's trust and the rate limit."""
+"""Dispatch the management messages of peers, after checking authentication and the rate limit."""
 
 from __future__ import annotations
 
@@ -168,7 +168,7 @@ class ClusterDispatcher:
         return poll.made(choose)
 
     def has_ended(self, address: int, mac: bytes, now: float) -> Deferred[bool]:
-        """Whether a device is known to have lost its lease. False if the block's owner does not reply."""
+        """Return whether ``mac`` no longer leases ``address``; False if the node responsible does not reply."""
         if (client := self._responder.active(address, now)) is not None:
             return settled(client.mac != mac)
         owner = self._remote_owner(address, now)
@@ -185,7 +185,7 @@ class ClusterDispatcher:
         return [block.owner_address] if block is not None and block.owner_address != inspect.address else []
 
     def release_lease(self, holder: bytes, client: m.Client, now: float) -> Deferred[bool]:
-        """Release a lease that :meth:`find_lease` returned. The result is whether its node confirmed."""
+        """Release a client's lease on the node ``holder`` (empty: this node). The result is whether it confirmed."""
         if not holder:
             self._feed(e.EndLease(client.address))
             return settled(True)

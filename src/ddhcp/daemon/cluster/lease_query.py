@@ -217,12 +217,12 @@ class LeaseQuery:
         return QueryResult(self._began_at, clients, self._missing | dict.fromkeys(silent, "silent"), self._is_cut)
 
     def _take(self, reply: NodeResult) -> None:
-        """Store a reported lease."""
+        """Add a lease reported by a peer to the query result, keeping one lease per address."""
         before = self._clients.setdefault(reply.client.address, reply)
         if before is not reply and _weight(reply) > _weight(before):
             self._clients[reply.client.address] = reply
 
 
 def _weight(reply: NodeResult) -> tuple[bool, float]:
-    """Rank two reports of one address: an active lease wins, then the later report."""
+    """Rank the leases that several nodes report for one address: an active one wins, then the latest."""
     return reply.client.state == "leased", reply.at

@@ -16,7 +16,7 @@ _MAX_DURATION_S: Final = 0x7FFFFFFF
 
 
 class LeaseResponder:
-    """Converts leases to their wire form. ``names()`` returns the current host names."""
+    """Builds the replies to peers' lease queries. ``names()`` returns the current host name lookup."""
 
     def __init__(self, node: Node, names: Callable[[], HostNames]) -> None:
         self._node = node

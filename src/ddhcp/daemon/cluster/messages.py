@@ -1,4 +1,4 @@
-"""Codec for the management messages that daemons exchange inside MEMO.
+"""Encode and decode the management messages that daemons exchange as the payload of the peer message MEMO.
 
 The first byte is the message type; receivers drop unknown types. Integers are big-endian. A ``number`` matches a
 reply to its request.
@@ -53,7 +53,7 @@ class MessageError(ValueError):
 
 @dataclass(slots=True, frozen=True)
 class ClientsRequest:
-    """Requests a page of leases, starting at address ``first``."""
+    """Asks a peer for a page of its leases, starting at address ``first``."""
 
     number: int
     first: int
@@ -76,7 +76,7 @@ class Client:
 
 @dataclass(slots=True, frozen=True)
 class ClientsReply:
-    """A page of leases in address order."""
+    """A peer's reply to a lease query: one page of its leases, in address order."""
 
     number: int
     clients: tuple[Client, ...] = ()
@@ -95,7 +95,7 @@ class LeaseRequest:
 
 @dataclass(slots=True, frozen=True)
 class LeaseReply:
-    """The lease that was found or released, if any."""
+    """A peer's reply to :class:`LeaseRequest`: the lease that it found or released, if any."""
 
     number: int
     clients: tuple[Client, ...] = ()
@@ -113,7 +113,7 @@ class HistoryRequest:
 
 @dataclass(slots=True, frozen=True)
 class HistoryReply:
-    """As many lease history rows as fit, newest first."""
+    """A peer's reply to a lease history query: as many rows as fit in one message, newest first."""
 
     number: int
     rows: tuple[HistoryRow, ...]
@@ -139,7 +139,7 @@ class ConfigSummary:
 
 @dataclass(slots=True, frozen=True)
 class ConfigRequest:
-    """Requests, from byte ``offset`` on, a snapshot of the configuration hash buckets that differ from ``digests``."""
+    """Asks a peer for the shared configuration records that differ from ``digests``, from byte ``offset`` on."""
 
     digests: tuple[int, ...]
     offset: int
@@ -147,7 +147,7 @@ class ConfigRequest:
 
 @dataclass(slots=True, frozen=True)
 class ConfigChunk:
-    """A part of the configuration snapshot with this CRC-32 and size."""
+    """One fragment of a shared configuration snapshot. ``checksum`` (CRC-32) and ``size`` describe the whole."""
 
     checksum: int
     size: int
@@ -157,7 +157,7 @@ class ConfigChunk:
 
 @dataclass(slots=True, frozen=True)
 class ReservationsDigest:
-    """The digests of the sender's reservations, for version 0.2. ``is_fallback``: the sender is newer than that."""
+    """Hashes of the sender's host reservations, in the protocol of ddhcp 0.2. ``is_fallback``: the sender is newer."""
 
     digests: tuple[int, ...]
     wants_reply: bool
@@ -166,7 +166,7 @@ class ReservationsDigest:
 
 @dataclass(slots=True, frozen=True)
 class ReservationsUpdate:
-    """Reservations and their tombstones, for version 0.2."""
+    """Added and deleted host reservations, in the protocol of ddhcp 0.2."""
 
     hosts: tuple[StoredHost, ...]
 
@@ -177,7 +177,7 @@ Send = Callable[[bytes, Message], None]  # to a peer's address
 
 
 def client_size(client: Client) -> int:
-    """Return the encoded size of a lease."""
+    """Return the number of bytes that a lease takes in a reply to a peer."""
     return _CLIENT.size + len(client.at) + len(client.client_id) + len(client.name)
 
 

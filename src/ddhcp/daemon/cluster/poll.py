@@ -29,7 +29,7 @@ class _Poll(Generic[A]):
 
 
 class Polls(Generic[A]):
-    """The requests to peers in progress, by number."""
+    """Tracks requests that were sent to several peers, and matches the replies by request number."""
 
     def __init__(self) -> None:
         self._polls: dict[int, _Poll[A]] = {}
@@ -38,7 +38,7 @@ class Polls(Generic[A]):
     def begin(
         self, nodes: Sequence[Address], ask: Callable[[Address, int], None], now: float
     ) -> Deferred[tuple[dict[Address, A], set[Address]]]:
-        """Call ``ask(address, number)`` for each node, at a limited rate.
+        """Send a request to several peers at a limited rate, by calling ``send(address, number)`` for each.
 
         The result is the replies by node, and the nodes that did not reply. Raises ValueError if too many requests are
         in progress.

@@ -96,10 +96,10 @@ class ControlHandler:
                 answer = self.api.answer(request.arguments)
                 return answer.made(_as_line) if isinstance(answer, Deferred) else _as_line(answer)
 
-    # --- what the API asks of the daemon --------------------------------------------------------
+    # --- the API's Host protocol ----------------------------------------------------------------
 
     def feed_event(self, event: e.Event) -> None:
-        """Pass an operator event to the node."""
+        """Pass an operator's command to the core as an event."""
         self._effect_runner.feed(event, boot_time())
 
     def statistics(self) -> dict[str, int]:
@@ -126,7 +126,7 @@ class ControlHandler:
         )
 
     def drain(self) -> None:
-        """Flush leases to replicas, then stop."""
+        """Send pending lease updates to the peers, then stop the daemon."""
         self._stop("drain", boot_time())
 
     def reload(self) -> Deferred[dict[str, object]]:
@@ -142,5 +142,5 @@ def _as_line(answer: Answer) -> str:
 
 
 def log_level(verbosity: int) -> int:
-    """The log level for a number of ``-v`` (or the ddhcpd level byte): 0 warnings, 1 events, 2 and more everything."""
+    """Map a verbosity (count of ``-v``, or ddhcpd's level byte) to a log level: 0 warning, 1 info, 2 or more debug."""
     return (logging.WARNING, logging.INFO)[verbosity] if verbosity < 2 else logging.DEBUG

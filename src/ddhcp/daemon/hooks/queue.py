@@ -91,7 +91,7 @@ class HookQueue:
 
 
 def _dedup_keys(call: Call) -> list[tuple[bool, str]]:
-    """Return a hook call's deduplication keys. Calls with a document are never duplicates."""
+    """Return the IP and MAC address by which duplicate hook calls are detected; nothing for calls with JSON input."""
     return [(call.event in LOW_PRIORITY, each) for each in call.arguments[1:]] if call.document is None else []
 
 

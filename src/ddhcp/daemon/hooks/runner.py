@@ -87,7 +87,7 @@ class Hooks:
             self._log.write(logging.WARNING, "hook-dropped", {"dropped": self.dropped})
 
     def dropped_recently(self) -> int:
-        """Return the total of dropped calls, or 0 if none was dropped recently."""
+        """Return the total number of dropped hook calls, or 0 if none was dropped recently."""
         return self.dropped if boot_time() - self._dropped_at < RECENTLY_S else 0
 
     def start_queued(self) -> list[int]:
@@ -156,7 +156,7 @@ class Hooks:
                 each.until = now + MAX_RUN_S
 
     def finish(self, interrupt: int, within_s: float) -> None:
-        """Drain the hook queue at shutdown, and log what remains.
+        """Run the queued hook calls at shutdown, and log how many did not finish.
 
         Gives up after ``within_s``, or when ``interrupt`` becomes readable.
         """

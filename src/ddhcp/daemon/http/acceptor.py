@@ -23,7 +23,7 @@ ProtocolFactory = Callable[[Callable[[Evictable], None]], Evictable]
 
 
 class Acceptor:
-    """The listening sockets of one address. Binds on construction, or raises :class:`StartError`."""
+    """Accepts HTTP connections on one listen address. Binds on construction, or raises :class:`StartError`."""
 
     def __init__(self, listen: ListenAddress) -> None:
         self._loop: asyncio.AbstractEventLoop | None = None

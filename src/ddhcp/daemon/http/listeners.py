@@ -16,7 +16,7 @@ _LOOPBACK = "lo"
 
 
 class Listener:
-    """A listening socket."""
+    """Base class of the HTTP server's TCP and UNIX listening sockets."""
 
     socket: socket.socket
 

@@ -92,7 +92,7 @@ class Queries:
             raise Unavailable("the daemon did not answer in time") from None
 
     async def _cached(self, key: tuple[object, ...], ttl_s: float, make: Callable[[], Awaitable[Object]]) -> Object:
-        """Return the result of ``make``, at most ``ttl_s`` old. Concurrent callers share one computation."""
+        """Return a cached API response at most ``ttl_s`` old, or call ``make``. Concurrent callers share one call."""
         now = time.monotonic()
         entry = self._cache.get(key)
         if entry is not None and (not entry[1].done() or (now - entry[0] < ttl_s and not _failed(entry[1]))):
@@ -113,7 +113,7 @@ class Queries:
         return await self._cached(("subnets",), STATUS_TTL_S, lambda: self.command("subnets"))
 
     async def map(self, first: int | None, count: int | None, cells: int) -> Object:
-        """Return address block ownership in a window of the pool."""
+        """Return which node owns each of ``count`` address blocks from ``first``, for the dashboard's map."""
         blocks = (await self.status())["pool"]["blocks"]
         count = None if count is None else min(count, blocks)
         key = ("map", first, count, cells)
@@ -169,7 +169,7 @@ class Queries:
         }
 
     async def _scan(self, scan: Coroutine[object, object, Object]) -> Object:
-        """Run a long listing query once the limit on concurrent ones allows it."""
+        """Run a query that scans many leases or blocks, with at most ``MAX_SCANS`` running at once."""
         if self._scans >= MAX_QUEUED_SCANS:
             scan.close()
             raise Busy("too many concurrent list requests; retry shortly")
@@ -214,7 +214,7 @@ class Queries:
         }  # fmt: skip
 
     async def _count(self, after: object) -> int:
-        """Count the clients from address ``after`` on."""
+        """Count the leases of all nodes, starting at address ``after``."""
         total = 0
         for _ in range(MAX_STEPS):
             if after is None:
@@ -235,7 +235,7 @@ class Queries:
                 return
 
     async def _swarm_leases(self, after: str | None = None) -> AsyncIterator[Object]:
-        """Yield the swarm's leases page by page, from address ``after`` on."""
+        """Yield the leases of all nodes page by page, starting at address ``after``."""
         for _ in range(PEER_POLLS):
             answer = await self.command("leases", everywhere=True, limit=1)
             if not answer["nodes"]["waiting"]:

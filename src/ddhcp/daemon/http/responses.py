@@ -46,7 +46,7 @@ PROBLEM = record(
 CONFIG_STATE = record(
     "ConfigState",
     enabled=boolean("Whether this node uses the shared configuration"),
-    editable=boolean("Whether this node can change it"),
+    editable=boolean("Whether this node can change the shared configuration"),
     version=unsigned(),
     changed_at=nullable(number("Unix time")),
     changed_by=_NODE_NAME,
@@ -87,20 +87,20 @@ STATUS = response(
     addresses=_counts("subnets", "size", "used", "free"),
     redundancy=record(
         leases=unsigned("Active leases stored on this node, replicas included"),
-        unreplicated=unsigned("Those on fewer reachable nodes than intended"),
+        unreplicated=unsigned("Leases stored on fewer reachable nodes than intended"),
         peers=array(
             record(
                 name=_NODE_NAME,
                 address=_NODE_ADDRESS,
                 state=string(enum=["up", "unreachable", "down"]),
-                silent_s=unsigned("Time since its last message"),
-                partner=boolean("Whether it serves the same clients"),
-                on_client_link=boolean("Whether it is heard only on the client link"),
+                silent_s=unsigned("Seconds since the peer's last message"),
+                partner=boolean("Whether the peer serves the same clients"),
+                on_client_link=boolean("Whether the peer is reachable only on the client network"),
             ),
             "Peers that share leases with this node",
         ),
         recovering_s=unsigned("Time until this node allocates again after losing data"),
-        lease_cap_s=nullable(unsigned("Longest lease in the prefix shared with classic or older nodes")),
+        lease_cap_s=nullable(unsigned("Maximum lease time in the prefix shared with ddhcpd or older ddhcp nodes")),
     ),
     registry=nullable(
         record(
@@ -134,7 +134,7 @@ BLOCK = record(
     owner=_NODE_ID,
     owner_address=_NODE_ADDRESS,
     owner_name=_NODE_NAME,
-    claim_count=integer("Inquiries sent"),
+    claim_count=integer("Inquiries that this node has sent in order to claim the block"),
     offered=nullable(integer("Offered addresses; null in a peer's block")),
     leased=nullable(integer("Leased addresses; null in a peer's block")),
     timeout_s=unsigned("Time until the state expires"),
@@ -231,11 +231,11 @@ PEER = record(
     ),
     kind=string(enum=["ddhcp", "classic", "unknown"]),
     software=nullable(string("Reported software and version; untrusted text")),
-    heard_ago_s=nullable(number("Time since its last message")),
-    refresh_s=nullable(number("Mean interval between its announcements")),
+    heard_ago_s=nullable(number("Seconds since the peer's last message")),
+    refresh_s=nullable(number("Mean interval between the peer's block announcements")),
     refreshes=unsigned(),
-    loss=nullable(number("Estimated fraction of its announcements that were lost")),
-    has_key=boolean("Whether its messages are authenticated with the swarm key"),
+    loss=nullable(number("Estimated fraction of the peer's announcements that were lost")),
+    has_key=boolean("Whether the peer's messages are authenticated with the swarm key"),
 )
 PEERS = response(peers=array(PEER), left_out=unsigned())
 PEER_DOWN = response(
@@ -306,7 +306,7 @@ SUBNET = record(
     lease_time_s=unsigned("4294967295 means infinite"),
     interfaces=array(string()),
     relays=array(string()),
-    servers=array(string(), "Nodes that serve it"),
+    servers=array(string(), "Nodes that serve the subnet"),
 )
 SUBNETS = response(subnets=array(SUBNET))
 SUBNET_SETTINGS = response(

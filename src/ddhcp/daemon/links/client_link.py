@@ -88,7 +88,7 @@ class ClientSockets:
             self.udp.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _RECEIVE_BUFFER_BYTES)
 
     def link(self) -> ClientLink:
-        """Describe this interface for the core. It must have an IPv4 address."""
+        """Return this interface's name, addresses and MTU as a ``ClientLink``. Requires an IPv4 address."""
         return client_link(self.interface)
 
     def receive(self) -> list[DhcpReceived]:
@@ -162,7 +162,7 @@ class ClientSockets:
 
 
 def client_link(interface: Interface) -> ClientLink:
-    """Describe an interface with an IPv4 address for the core."""
+    """Convert an interface that has an IPv4 address to the core's ``ClientLink``."""
     assert interface.ipv4 is not None
     mac = interface.mac or bytes(6)
     return ClientLink(interface.name, *interface.ipv4, mac, interface.mtu, interface.more_ipv4)
@@ -177,7 +177,7 @@ def open_at_start(interface: Interface) -> ClientSockets:
 
 
 def explain(error: OSError) -> str:
-    """Describe a socket error and its remedy."""
+    """Describe why the DHCP sockets could not be opened, and the remedy."""
     if error.errno == errno.EADDRINUSE:
         return (
             f"port {constants.SERVER_PORT} is taken by another DHCP server; stop that one first, or if it is a dnsmasq "

@@ -93,7 +93,7 @@ def look(name: str) -> Interface | None:
 
 
 def with_address(names: Iterable[str]) -> list[Interface]:
-    """Those of the named interfaces that exist and have an IPv4 address. Raises OSError."""
+    """Return the named interfaces that exist and have an IPv4 address. Raises OSError."""
     return [interface for interface in map(look, names) if interface is not None and interface.ipv4 is not None]
 
 

@@ -42,7 +42,7 @@ Feed = Callable[[e.Event, float], None]
 
 
 class RegistryChannel(Protocol):
-    """An asynchronous connection to the block registry."""
+    """An asynchronous connection to etcd, where nodes without a common link claim address blocks."""
 
     address: bytes | None
     address_problem: str
@@ -147,7 +147,7 @@ class Links:
         self.look(now)
 
     def announce_adopted(self, now: float) -> None:
-        """Report the client links that were opened before startup to the core."""
+        """Send the core a link-up event for each client interface that was opened before the event loop started."""
         for sockets in self._clients.values():
             self._report_client(sockets, now)
 
@@ -272,7 +272,7 @@ class Links:
                 self._record_send_error(error)
 
     def _record_send_error(self, error: OSError) -> None:
-        """Record a send error."""
+        """Count a failed send, and log it unless the link is down."""
         self._counters["daemon.send_errors"] += 1
         if error.errno not in _LINK_ERRORS:
             self._log.write(logging.WARNING, "send-failed", {"error": error.strerror})
@@ -459,7 +459,7 @@ class Links:
         return True
 
     def _report_client(self, sockets: ClientSockets, now: float) -> None:
-        """Report a client link to the core if it changed."""
+        """Send the core a link-up event if a client interface's addresses or default options changed."""
         link = sockets.link()
         if self._detect_defaults is not None:
             link = replace(link, surroundings=self._detect_defaults(sockets.interface))

@@ -55,7 +55,7 @@ def send(descriptor: int, messages: int, count: int) -> int:
 
 
 def receive(descriptor: int, messages: int, count: int) -> int:
-    """Receive up to ``count`` pending messages to address ``messages``; 0 if none is pending. Raises OSError."""
+    """Call recvmmsg on ``count`` headers at address ``messages``; return the number received. Raises OSError."""
     done = _recvmmsg(descriptor, messages, count, socket.MSG_DONTWAIT, None)
     if done < 0 and ctypes.get_errno() in _TRY_LATER:
         return 0

@@ -68,7 +68,7 @@ def _next_hops(value: bytes) -> tuple[int, ...]:
 
 
 class RouteLookup:
-    """A cached feasible path check (RFC 3704 2.3), since any client can put a relay's address into giaddr."""
+    """Checks that relayed messages arrive on an interface with a route to giaddr (RFC 3704 2.3). Caches results."""
 
     def __init__(self) -> None:
         self._known: OrderedDict[tuple[int, int], tuple[float, bool]] = OrderedDict()

@@ -17,8 +17,11 @@ _INFO: Final = logging.INFO
 
 
 class EventLog:
-    """The daemon's log. ``level`` is the lowest :mod:`logging` level that is written. ``recent`` keeps the latest
-    events from level INFO on, whatever ``level`` is. ``clock()``: seconds, monotonic."""
+    """Writes structured log events, with a rate limit per event name.
+
+    ``level``: the lowest :mod:`logging` level that is written. ``recent``: the latest events of level INFO and above,
+    regardless of ``level``. ``clock()`` returns monotonic seconds.
+    """
 
     def __init__(self, handler: logging.Handler, level: int, clock: Callable[[], float] = time.monotonic) -> None:
         self.recent = RecentEvents()

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-MAX_EVENTS = 2048  # kept; a reader that falls further behind is told how many it missed
+MAX_EVENTS = 2048  # a reader that falls further behind gets the number of missed events
 MAX_TEXT = 256  # characters of one value; no host name or reason is longer
 MAX_ITEMS = 64  # per list value
 

@@ -24,7 +24,7 @@ from .table import Name, NameTable
 
 SCAN_INTERVAL_S = 3.0  # at least; replicas change without notice
 IDLE_FACTOR = 50  # pause after a scan or a save, relative to its duration
-MAX_QUEUED_RANKINGS = 4096  # memos; peers repeat them in every round
+MAX_QUEUED_RANKINGS = 4096  # messages; peers repeat them in every round
 ETC_HOSTS = Path("/etc/hosts")
 
 T = TypeVar("T")

@@ -1,4 +1,4 @@
-"""Turn the ``[names]`` and ``[ddns]`` settings into what the name service needs."""
+"""Build the hosts file writer and the DNS update client from the ``[names]`` and ``[ddns]`` settings."""
 
 from __future__ import annotations
 

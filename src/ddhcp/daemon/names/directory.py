@@ -1,4 +1,4 @@
-"""Merge reservations, local leases and peers' leases into one named lease per address. Pure."""
+"""Merge reservations, local leases and peers' leases into one host name candidate per address."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _DUID_PREFIX = b"\xff\0\0\0\0"  # type and IAID of a client identifier that hold
 
 
 class Directory:
-    """The swarm's leases with host names.
+    """The leases of all nodes that have a host name, by address.
 
     A reservation takes precedence over a local lease, and that over a peer's report.
     """
@@ -44,7 +44,7 @@ class Directory:
                 self._changed.add(address)
 
     def update_local(self, changes: Mapping[int, NamedLease | None]) -> None:
-        """Apply host name changes of this node's own leases, which make any peer's report obsolete."""
+        """Update the host names of this node's own leases, discarding peers' reports about the same addresses."""
         self._changed.update(changes)
         for address, lease in changes.items():
             self._remote.pop(address, None)

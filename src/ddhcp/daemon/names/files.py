@@ -1,4 +1,4 @@
-"""Read and atomically replace the text files of this package."""
+"""Read and atomically replace text files, such as the hosts file."""
 
 from __future__ import annotations
 

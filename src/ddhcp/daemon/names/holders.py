@@ -1,4 +1,4 @@
-"""Remember when each client first used a host name, across its absences and daemon restarts. Pure."""
+"""Record when each client first used a host name, so that the first user keeps a name that several request."""
 
 from __future__ import annotations
 

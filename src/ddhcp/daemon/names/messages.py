@@ -41,7 +41,7 @@ class NamesReply:
 
 @dataclass(frozen=True, slots=True)
 class Ranking:
-    """The Unix times by which the sender ranks the winner of a contested host name.
+    """Tells peers which client won a host name that several requested, with the Unix times that decided it.
 
     ``label_crc``: CRC-32 of the label.
     """

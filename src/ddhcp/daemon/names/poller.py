@@ -44,7 +44,7 @@ class PeerPoller:
             self._replies.put_nowait((source, reply))
 
     def poll(self, peers: Sequence[bytes], rankings: list[Ranking]) -> dict[bytes, list[NamedLease]]:
-        """Fetch the leases with host names of each peer that answers in full, and send it the name ``rankings``."""
+        """Fetch each peer's leases with host names, and send it the winners of name conflicts (``rankings``)."""
         self._round += 1
         self._sent = 0
         self._backoff = {peer: self._backoff[peer] for peer in peers if peer in self._backoff}

@@ -1,4 +1,4 @@
-"""Assign each host name to one address when several clients ask for it. Pure.
+"""Assign each host name to one address when several clients request it.
 
 A reservation wins, then the client that used the name first, then that client's most recently renewed lease. Nodes
 observe these times separately, so each sends its peers the times of its winners. Merging only ever improves a rank;
@@ -45,7 +45,7 @@ class Name:
 
 @dataclass(slots=True)
 class _Candidate:
-    """A lease that asks for a host name, with the Unix times that rank it."""
+    """A lease whose client requests a host name, with the Unix times that decide conflicts over the name."""
 
     lease: NamedLease
     domain: str
@@ -57,7 +57,7 @@ class _Candidate:
 
 
 class NameTable:
-    """The published host names by address. :meth:`resolve` applies what the other methods changed."""
+    """Resolves host name conflicts between clients. Changes take effect in ``names`` at the next :meth:`resolve`."""
 
     def __init__(self, holders: Holders) -> None:
         self.names: dict[int, Name] = {}
@@ -107,11 +107,11 @@ class NameTable:
         self._removed.add(address)
 
     def rankings(self) -> list[Ranking]:
-        """Return the winning clients of host names that several want, for peers to :meth:`merge`."""
+        """Return the winner of each host name that several clients request, for peers to :meth:`merge`."""
         return [ranking for rankings in self._contested.values() for ranking in rankings]
 
     def merge(self, rankings: Iterable[Ranking]) -> None:
-        """Adopt a peer's timestamps where they rank a known lease higher for a contested host name."""
+        """Merge a peer's first-use and renewal times, so that all nodes resolve host name conflicts alike."""
         for ranking in rankings:
             if (candidate := self._candidates.get(ranking.address)) is None:
                 continue

@@ -22,7 +22,7 @@ _ATTEMPTS: Final = 3  # a transaction also fails when a neighbouring block is cl
 
 @dataclass(frozen=True, slots=True)
 class _Snapshot:
-    """What etcd holds about one address block at one revision."""
+    """The etcd entries that concern one address block, read at one revision."""
 
     revision: int
     guards: list[KeyRange]
@@ -33,7 +33,7 @@ class _Snapshot:
 
 
 class BlockClaims:
-    """The etcd block claims of the node at ``address``, each named by its first address.
+    """Claims and releases address blocks in etcd for the node at ``address``. Blocks are given by first address.
 
     Methods raise :class:`EtcdError`.
     """
@@ -45,7 +45,7 @@ class BlockClaims:
         self._value = f"{address_text(address)} {mac_for(address).hex()}"
 
     def claim(self, first: int, giver: bytes, lease: int, own_leases: Container[int]) -> tuple[bytes, bytes] | None:
-        """Attach an address block to the etcd ``lease`` if it is free, ours or ``giver``'s.
+        """Claim an address block under the etcd ``lease`` if it is free, this node's or ``previous_owner``'s.
 
         Otherwise return its owner's id and address.
 
@@ -67,7 +67,7 @@ class BlockClaims:
         return None
 
     def release(self, first: int, own_leases: Container[int]) -> None:
-        """Delete those of an address block's etcd keys that are still ours."""
+        """Release an address block by deleting those of its etcd keys that this node still owns."""
         block = self._read(first)
         ours = [entry.key for entry in block.entries if entry.lease in own_leases]
         if ours:

@@ -54,7 +54,7 @@ class Cluster:
         raise _most_telling(errors)
 
     def check_foreign(self) -> None:
-        """Raise :class:`EtcdError` if an endpoint that was found in another etcd cluster has not joined this one."""
+        """Raise :class:`EtcdError` if a configured endpoint still belongs to a different etcd cluster."""
         for endpoint in list(self._foreign):
             self._verify(endpoint)
 
@@ -114,5 +114,5 @@ def _cluster_id(endpoint: Endpoint) -> str:
 
 
 def _most_telling(errors: list[EtcdError]) -> EtcdError:
-    """Prefer etcd's own message to another endpoint's connection error."""
+    """Pick the error to report after all endpoints failed, preferring etcd's own message to a connection error."""
     return next((error for error in reversed(errors) if isinstance(error, EtcdRefusal)), errors[-1])

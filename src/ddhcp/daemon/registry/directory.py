@@ -21,7 +21,7 @@ class _Listing:
         self.revision = 0
 
     def update(self) -> None:
-        """Fetch the etcd keys that have changed. Deletions show only in the count, and take a full read."""
+        """Fetch the changed etcd keys, or all keys if their count shows that some were deleted."""
         entries, count, revision = self._etcd.changed(self.prefix, self.revision)
         self.values |= {entry.key.removeprefix(self.prefix): entry.value for entry in entries}
         if len(self.values) != count or revision < self.revision:

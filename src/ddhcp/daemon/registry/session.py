@@ -1,4 +1,4 @@
-"""Carry out the core's registry requests, and keep this node's etcd leases alive."""
+"""Execute the core's requests to claim and release address blocks in etcd, and keep the etcd leases alive."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _T = TypeVar("_T")
 
 
 class Session:
-    """One run of a node in the etcd registry.
+    """A node's registration and address block claims in etcd, from daemon start to shutdown.
 
     All its keys are attached to one etcd lease. A longer TTL takes a new lease; the old one is kept alive, and its TTL
     is the one reported, until the last block has moved.
@@ -39,7 +39,7 @@ class Session:
         self._deadline = 0.0
 
     def handle(self, request: AskRegistry) -> RegistryAnswered:
-        """Refresh, claim and release blocks; report what etcd then holds. Raises :class:`EtcdError` if that is unknown.
+        """Refresh, claim and release address blocks in etcd; return the blocks held. Raises :class:`EtcdError`.
 
         A failed write only becomes a warning: an etcd over its quota still keeps existing claims alive.
         """

@@ -23,7 +23,7 @@ class BackgroundTask(Generic[T]):
         self._error: BaseException | None = None
         self._done = os.eventfd(0, os.EFD_CLOEXEC)
         shorten_switch_interval()
-        threading.Thread(target=self._run, name="ddhcp-errand", daemon=True).start()
+        threading.Thread(target=self._run, name="ddhcp-task", daemon=True).start()
 
     def fileno(self) -> int:
         """The descriptor to poll for the end of the background task."""

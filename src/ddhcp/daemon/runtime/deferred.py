@@ -38,11 +38,11 @@ class Deferred(Generic[T]):
         return self._outcome[0]
 
     def made(self, make: Callable[[T], U]) -> Deferred[U]:
-        """Return a deferred result whose value is a function of this one's."""
+        """Return a deferred result of ``convert(value)``; exceptions pass through unchanged."""
         return self.chain(lambda value: settled(make(value)))
 
     def chain(self, step: Callable[[T], Deferred[U]]) -> Deferred[U]:
-        """Continue with another deferred step. A ValueError that it raises becomes the outcome."""
+        """Pass the value to ``step`` and return the step's deferred result, or the ValueError that it raises."""
         result: Deferred[U] = Deferred()
 
         def proceed(outcome: T | Exception) -> None:
@@ -56,7 +56,7 @@ class Deferred(Generic[T]):
         return result
 
     def map_error(self, convert: Callable[[Exception], Exception]) -> Deferred[T]:
-        """Return a deferred result whose exception, if any, is a function of this one's."""
+        """Return a deferred result in which an exception is replaced by ``convert(exception)``."""
         result: Deferred[T] = Deferred()
         self.then(lambda outcome: result.settle(convert(outcome) if isinstance(outcome, Exception) else outcome))
         return result
@@ -70,5 +70,5 @@ def settled(outcome: T | Exception) -> Deferred[T]:
 
 
 def both(first: Deferred[T], second: Deferred[U]) -> Deferred[tuple[T, U]]:
-    """Combine two deferred values, or pass on the first exception."""
+    """Return a deferred pair of both values, or the first exception."""
     return first.chain(lambda one: second.made(lambda other: (one, other)))

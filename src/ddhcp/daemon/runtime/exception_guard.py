@@ -13,7 +13,7 @@ Callback = Callable[[float], None]
 
 
 class ExceptionGuard:
-    """Runs callbacks, counts (``daemon.exceptions``) and reports what they raise."""
+    """Runs event loop callbacks, and logs and counts (``daemon.exceptions``) their exceptions."""
 
     def __init__(self, log: EventLog, counters: MutableMapping[str, int]) -> None:
         self._log = log

@@ -75,7 +75,7 @@ def keys_of(table: Entries, values: Values) -> list[str]:
 
 @lru_cache(maxsize=MAX_ENTRIES)
 def parse(key: str, value: str) -> Any:
-    """Convert a value to the type of its setting. The result is cached and must not be modified. Raises ValueError."""
+    """Parse a shared configuration value from JSON. The result is cached, so do not modify it. Raises ValueError."""
     try:
         raw = json.loads(value)
     except RecursionError:
@@ -98,7 +98,7 @@ def parse(key: str, value: str) -> Any:
 
 
 def try_parse(key: str, value: str | None) -> Any:
-    """Like :func:`parse`, but return None for a missing or invalid value."""
+    """Parse a shared configuration value from JSON; return None if it is missing or invalid."""
     try:
         return None if value is None else parse(key, value)
     except ValueError:

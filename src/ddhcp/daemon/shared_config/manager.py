@@ -25,12 +25,12 @@ NEEDS_KEY: Final = "this change needs a swarm key; create one with: ddhcpctl key
 
 
 class NotEditable(ValueError):
-    """A configuration edit was refused because of the state of the node, not its content."""
+    """This node cannot edit the shared configuration now, for example without the swarm key or with a full disk."""
 
 
 @dataclass(frozen=True, slots=True)
 class Edit:
-    """The changes that a configuration edit made, or would make, to ``before``."""
+    """The result of a shared configuration edit or dry run: the previous records and the changed entries."""
 
     before: RecordMap
     changes: Changes
@@ -38,7 +38,7 @@ class Edit:
 
 @dataclass(frozen=True, slots=True)
 class Runtime:
-    """What the shared configuration manager needs from the running daemon."""
+    """The node and the daemon's callbacks that the shared configuration manager uses."""
 
     node: Node
     background: Callable[[Callable[[], Any]], Deferred[Any]]  # runs a function in a thread
@@ -99,7 +99,7 @@ class ConfigManager:
         return {**self.effective.rejected, **self.effective.overridden}
 
     def note(self) -> str:
-        """Summarise what is wrong or overridden in this node's shared configuration; empty if nothing is."""
+        """Return one line about a save error or inactive shared configuration entries; "" if there are none."""
         inactive = self.inactive()
         if self.save_error or not inactive:
             return self.save_error
@@ -156,7 +156,7 @@ class ConfigManager:
         return self._submit(work)
 
     def merge(self, read: Callable[[], Iterable[Record]]) -> Deferred[Edit]:
-        """Merge a peer's records. ``read`` runs in a thread. They take effect even if they cannot be saved."""
+        """Merge a peer's shared configuration records, even if saving them fails. ``read`` runs in a thread."""
 
         def work(current: Effective) -> _Outcome:
             shared = current.shared.merged(read())

@@ -65,7 +65,7 @@ def overlay(local: Settings, shared: RecordMap, build: Build) -> Effective:
 
 
 def _suspects(local: Settings, shared: RecordMap, parsed: Mapping[str, Any], build: Build) -> list[str]:
-    """Find the cause of a configuration error that names no shared entry, by leaving out each suspect in turn."""
+    """Find the shared configuration entries that cause a validation error, by omitting each group in turn."""
     tables = [[key for key in parsed if key.startswith(f"{name} ")] for name in entries.TABLES]
     scalars = sorted(parsed.keys() & entries.SCALARS, key=lambda key: (-shared.records[key].version, key))
     policy = {key: value for key, value in parsed.items() if not key.startswith(entries.RESERVATION)}

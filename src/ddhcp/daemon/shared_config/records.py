@@ -78,7 +78,7 @@ class RecordMap:
 
     @cached_property
     def conflicts(self) -> list[tuple[Record, Record]]:
-        """The winner and loser of each concurrent configuration edit, until it is edited again or cleared."""
+        """The unresolved pairs of concurrent edits to one configuration entry, as (winner, loser)."""
         return [
             (winner, loser._replace(value=loser.previous))
             for key, loser in self.records.items()
@@ -108,7 +108,7 @@ class RecordMap:
         return result
 
     def merged(self, incoming: Iterable[Record]) -> RecordMap:
-        """Return the map with every incoming configuration record that wins; this same object if nothing changes."""
+        """Merge configuration records, keeping the latest edit of each key. Returns ``self`` if nothing changes."""
         records, digests = dict(self.records), list(self.digests)
         highest = min(self.version + MAX_LEAP, MAX_VERSION) if self.version else MAX_VERSION
         pending = [record for record in incoming if 0 < record.version <= highest]

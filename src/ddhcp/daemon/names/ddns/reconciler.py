@@ -1,4 +1,4 @@
-"""Make DNS match the published names.
+"""Keep the DNS records in sync with the clients' host names.
 
 There is no queue of updates that could overflow or get lost: the backlog is the difference between the names that
 should exist and a journal of those that may exist. A registration is journalled before it is first sent.
@@ -28,7 +28,7 @@ NO_ZONE_ATTEMPTS = 10  # about five minutes, after which a removal from a missin
 
 
 class Updates(Protocol):
-    """The name servers, as :class:`~.updates.DnsUpdates` presents them."""
+    """The interface for adding and removing a client's DNS records; see :class:`~.updates.DnsUpdates`."""
 
     def add(self, registration: Registration) -> None: ...
     def remove(self, registration: Registration) -> None: ...
@@ -81,7 +81,7 @@ class Reconciler:
         self._outage = _Retry()
 
     def publish(self, changes: Mapping[int, Name | None], *, is_complete: bool) -> None:
-        """Accept changed host names by address. ``is_complete``: the peers' names are included by now."""
+        """Queue changed host names, by address, for DNS updates. ``is_complete``: all peers have been polled."""
         with self._lock:
             self._inbox.update(changes)
             self._is_complete = is_complete

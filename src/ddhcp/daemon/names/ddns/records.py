@@ -13,7 +13,7 @@ _DUID_AT = 5  # in a client identifier of type 255 (RFC 4361 6.1)
 
 
 class UpdateError(Exception):
-    """A DNS update failed and is to be retried. The message gives cause and cure."""
+    """A DNS update failed and will be retried. The message gives the cause and the remedy."""
 
 
 class Unreachable(UpdateError):
