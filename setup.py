@@ -29,7 +29,7 @@ EXCLUDED = {"dhcp": "_aliases _formatting _option_definitions _option_encoding"}
 MODULES = {
     ".": "histogram",
     "daemon": "effect_runner",
-    "daemon/links": "client_link datagrams links prober receive_queue routed_link server_link",
+    "daemon/links": "arp_probe client_link datagrams links receive_queue routed_link server_link",
     "daemon/logs": "event_log",
     "store": "changes committer lease_rows",
     "sim": "outbox",  # subclasses a compiled class

@@ -18,7 +18,7 @@ from collections import deque
 from ddhcp.core import Node, NodeConfig, dotted
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.daemon.assemble import node_config, pool_network
+from ddhcp.daemon.core_config import node_config, pool_network
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.settings.loader import parse

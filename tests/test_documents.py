@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.daemon.assemble import node_config
+from ddhcp.daemon.core_config import node_config
 from ddhcp.settings import parse, schema
 
 ROOT = Path(__file__).resolve().parent.parent

@@ -24,14 +24,14 @@ from ddhcp.daemon.cli import build_parser as daemon
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.logs.catalogue import BY_NAME
 from ddhcp.daemon.logs.recent import RecentEvents
-from ddhcp.daemon.names.holders import Holders
+from ddhcp.daemon.names.first_use import FirstUseTimes
 from ddhcp.install import build_parser as install
 from ddhcp.migrate.main import build_parser as importer
 from ddhcp.plan.main import build_parser as plan
 from ddhcp.settings import parse
 from ddhcp.settings.schema import ENTRIES, SETTINGS
 from ddhcp.store.database import SqliteStore
-from ddhcp.store.history import read_past
+from ddhcp.store.history import read_history
 
 TESTS = Path(__file__).parent
 PROMISES = TESTS / "promises"
@@ -161,7 +161,7 @@ def test_a_database_of_the_second_release_is_read_whole(dump: str, tmp_path: Pat
             ("020000000012", None, b"phone", 2, False),
             ("020000000013", None, b"", 3, True),
         ]
-        assert [(each.mac.hex(), each.began_at, each.ended_at) for each in read_past(path, 0x0A000F81, None)] == [
+        assert [(each.mac.hex(), each.began_at, each.ended_at) for each in read_history(path, 0x0A000F81, None)] == [
             ("020000000001", 1798160000, None),
             ("020000000009", 1798100000, 1798100300),
         ]
@@ -169,7 +169,7 @@ def test_a_database_of_the_second_release_is_read_whole(dump: str, tmp_path: Pat
 
 
 def test_the_file_of_name_holders_is_read_whole() -> None:
-    holders = Holders((PROMISES / "7812f38/name-holders.txt").read_text())
+    holders = FirstUseTimes((PROMISES / "7812f38/name-holders.txt").read_text())
     assert holders.record("laptop", ("020000000001", ""), 1) == 0
     assert holders.record("laptop", ("0200000000ff", "01020000000001"), 1) == 0
     assert holders.record("printer", ("020000000011", ""), 1) == 0

@@ -21,7 +21,7 @@ from ddhcp.core.inspection import MAX_BLOCKS_SCANNED, in_order
 from ddhcp.core.peer import HELLO_ATTEMPTS
 from ddhcp.core.policy import Policy, Reservation
 from ddhcp.daemon.api.commands import API_VERSION, MAX_PAGE, Answer, Api, RequestError
-from ddhcp.daemon.api.health import Facts
+from ddhcp.daemon.api.health import DaemonState
 from ddhcp.daemon.logs.recent import MAX_EVENTS, RecentEvents
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
@@ -55,8 +55,8 @@ class Host:
     def statistics(self) -> dict[str, int]:
         return self.swarm.nodes[self.number].statistics()
 
-    def facts(self) -> Facts:
-        return Facts(
+    def daemon_state(self) -> DaemonState:
+        return DaemonState(
             "server0", True, ("client0",), (), "sqlite", self.store_error, self.uptime_s, names_error=self.names_error
         )
 

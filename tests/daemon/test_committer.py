@@ -19,7 +19,7 @@ from ddhcp.core.effects import ForgetLease, SaveBlock, SaveLease, SendMulticast
 from ddhcp.core.records import StoredBlock, StoredLease
 from ddhcp.store.committer import Batch, Committer
 from ddhcp.store.database import SqliteStore
-from ddhcp.store.writer import Writer, WritingThread, make_writer
+from ddhcp.store.writer import Writer, WriterThread, make_writer
 
 PATIENCE_S = 30
 _WRITER = """
@@ -47,7 +47,7 @@ while True:
 """
 
 
-@pytest.fixture(params=[Writer, WritingThread])
+@pytest.fixture(params=[Writer, WriterThread])
 def writer(request: pytest.FixtureRequest) -> type[Writer]:
     """What commits, on a large machine and on a small one."""
     kind: type[Writer] = request.param

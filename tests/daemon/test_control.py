@@ -98,7 +98,7 @@ def test_an_answer_that_takes_a_while_keeps_nobody_waiting(
             connection.shutdown(socket.SHUT_WR)
         other.send(b"\x02")
         assert served.receive(other) == b"SHOW_OPTIONS 0\n"
-        served.control.end_overdue(MAX_CONNECTION_S)
+        served.control.close_overdue(MAX_CONNECTION_S)
         gone.close()
         LATER.settle(found)
         assert served.receive(patient) == text
@@ -131,7 +131,7 @@ def test_silent_clients_are_few_and_do_not_stay(served: Served) -> None:
     served.turn(now=100.0)
     assert silent[0].recv(1) == b"", "it made room"
     assert served.control.deadline() == 100.0 + MAX_CONNECTION_S
-    served.control.end_overdue(100.0 + MAX_CONNECTION_S)
+    served.control.close_overdue(100.0 + MAX_CONNECTION_S)
     assert [connection.recv(1) for connection in silent] == [b""] * len(silent)
     for connection in silent:
         connection.close()

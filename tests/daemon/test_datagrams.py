@@ -103,15 +103,15 @@ def test_a_broken_descriptor_is_an_error() -> None:
 
 
 def test_what_cannot_be_sent_may_go_another_way(pair: tuple[socket.socket, socket.socket]) -> None:
-    rescued: list[tuple[bytes, bytes]] = []
+    fallbackd: list[tuple[bytes, bytes]] = []
 
-    def rescue(payload: bytes, name: bytes) -> bool:
-        rescued.append((payload, name))
+    def fallback(payload: bytes, name: bytes) -> bool:
+        fallbackd.append((payload, name))
         return payload == b"b"
 
-    queue = SendQueue(pair[0], 8, 100, NAME.size, rescue=rescue)
+    queue = SendQueue(pair[0], 8, 100, NAME.size, fallback=fallback)
     nowhere = NAME.pack(socket.htons(socket.AF_INET), 0, 0x7F000001)  # no port
     for payload in (b"b", b"c"):
         queue.add(payload, nowhere)
     assert [error.errno for error in queue.flush()] == [errno.EINVAL]
-    assert rescued == [(b"b", nowhere), (b"c", nowhere)]
+    assert fallbackd == [(b"b", nowhere), (b"c", nowhere)]

@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 from test_api import CONFIG, client
 from test_api import lease as grant
-from test_clients_of_all import Together
-from test_shared_hosts import command, pass_time
+from test_client_list import Together
+from test_shared_reservations import command, pass_time
 from test_store import committed, remembered
 
 from ddhcp.core import Node, NodeConfig, Pool
@@ -23,7 +23,7 @@ from ddhcp.core.effects import HeardMemo, SaveHost, SavePast, StoreEffect
 from ddhcp.core.records import StoredHost, StoredPast
 from ddhcp.daemon.api import history as module
 from ddhcp.daemon.api.arguments import RequestError
-from ddhcp.daemon.api.history import FORGET_EVERY_S, WRITTEN_EVERY_S, History
+from ddhcp.daemon.api.history import PRUNE_INTERVAL_S, WRITE_INTERVAL_S, History
 from ddhcp.daemon.cluster.dispatcher import ClusterDispatcher
 from ddhcp.daemon.cluster.lease_query import BURST, REQUESTS_PER_S
 from ddhcp.daemon.cluster.messages import HISTORY_PER_MESSAGE, HistoryReply, HistoryRequest, read, write
@@ -33,7 +33,7 @@ from ddhcp.daemon.runtime.background_task import BackgroundTasks
 from ddhcp.daemon.runtime.deferred import settled
 from ddhcp.store.changes import pack, unpack
 from ddhcp.store.database import APPLICATION_ID, MIGRATIONS, SqliteStore
-from ddhcp.store.history import HistoryRow, read_past
+from ddhcp.store.history import HistoryRow, read_history
 from ddhcp.swarm import Key, KeyRing
 from support.shared_config import unstarted_manager
 
@@ -51,21 +51,21 @@ def test_who_had_an_address_at_a_moment(tmp_path: Path) -> None:
     path = tmp_path / "store"
     committed(path, seen(100), seen(150), seen(200, is_end=True), seen(300, PRINTER))
     committed(path, seen(350, PRINTER))
-    assert read_past(path, ADDRESS, 160) == [HistoryRow(ADDRESS, PHONE, 100, 200, 200)]
-    assert read_past(path, ADDRESS, 250) == []
-    assert read_past(path, PRINTER, None) == [HistoryRow(ADDRESS, PRINTER, 300, 350, None)]
-    assert [past.mac for past in read_past(path, ADDRESS, None)] == [PRINTER, PHONE]
+    assert read_history(path, ADDRESS, 160) == [HistoryRow(ADDRESS, PHONE, 100, 200, 200)]
+    assert read_history(path, ADDRESS, 250) == []
+    assert read_history(path, PRINTER, None) == [HistoryRow(ADDRESS, PRINTER, 300, 350, None)]
+    assert [past.mac for past in read_history(path, ADDRESS, None)] == [PRINTER, PHONE]
 
 
 def test_an_address_that_goes_to_somebody_else_was_had_until_it_was_last_heard(tmp_path: Path) -> None:
     committed(tmp_path / "store", seen(100), seen(150), seen(300, PRINTER))
-    assert read_past(tmp_path / "store", ADDRESS, None)[1] == HistoryRow(ADDRESS, PHONE, 100, 150, 150)
+    assert read_history(tmp_path / "store", ADDRESS, None)[1] == HistoryRow(ADDRESS, PHONE, 100, 150, 150)
 
 
 def test_nothing_is_kept_for_longer_than_it_may_be(tmp_path: Path) -> None:
     path = tmp_path / "store"
     committed(path, seen(100), seen(200, is_end=True), seen(300, PRINTER, kept_since=250))
-    assert [past.mac for past in read_past(path, ADDRESS, None)] == [PRINTER]
+    assert [past.mac for past in read_history(path, ADDRESS, None)] == [PRINTER]
     assert remembered(path).has_history
     committed(path, SavePast(None, math.inf))
     assert not remembered(path).has_history
@@ -81,8 +81,8 @@ def test_it_gets_to_the_writing_process_as_it_is() -> None:
 def test_a_lease_of_another_node_is_taken_to_have_ended_when_nothing_is_heard_of_it(tmp_path: Path) -> None:
     path = tmp_path / "store"
     committed(path, seen(100, until=400), seen(300, until=600), seen(900, until=1200))
-    assert [(past.began_at, past.ended_at) for past in read_past(path, PHONE, None)] == [(900, 1200), (100, 600)]
-    assert read_past(path, ADDRESS, 700) == []
+    assert [(past.began_at, past.ended_at) for past in read_history(path, PHONE, None)] == [(900, 1200), (100, 600)]
+    assert read_history(path, ADDRESS, 700) == []
 
 
 def node() -> Node:
@@ -111,20 +111,20 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
 def test_a_client_that_renews_often_is_not_written_down_each_time(clock: Clock) -> None:
     saved: list[SavePast] = []
     history = History(node(), saved.append, None, BackgroundTasks(lambda *_: None, lambda _: None), exchange())
-    history.note(("lease", "10.0.3.7", "02:00:00:00:00:01"))
+    history.record(("lease", "10.0.3.7", "02:00:00:00:00:01"))
     assert saved == []
-    history.keep(3600, 0.0, has_history=False)
+    history.set_retention(3600, 0.0, has_history=False)
     for _ in range(10):
-        history.note(("lease", "10.0.3.7", "02:00:00:00:00:01"))
-        clock.now += WRITTEN_EVERY_S / 5
+        history.record(("lease", "10.0.3.7", "02:00:00:00:00:01"))
+        clock.now += WRITE_INTERVAL_S / 5
     assert len(saved) == 2
-    history.note(("release", "10.0.3.7", "02:00:00:00:00:01"))
+    history.record(("release", "10.0.3.7", "02:00:00:00:00:01"))
     assert saved[-1].past is not None
     assert saved[-1].past.until == clock.now
     saved.clear()
-    history.run(FORGET_EVERY_S)
+    history.run(PRUNE_INTERVAL_S)
     assert saved == [SavePast(None, clock.now - 3600)]
-    history.keep(0, 0.0)
+    history.set_retention(0, 0.0)
     assert saved[-1] == SavePast(None, math.inf)
     assert history.deadline() == math.inf
 
@@ -159,12 +159,10 @@ def asked_of_others(config: NodeConfig) -> tuple[dict[bytes, tuple[HistoryRow, .
     pass_time(together, 30)
     for number, host in enumerate(together.hosts):
         seen_there = HistoryRow(ADDRESS, PHONE, 100 + number, 200, None if number == 1 else 300)
-        host.api.exchange.read_history = lambda subject, at, row=seen_there: settled(
-            [row] if subject == ADDRESS else []
-        )  # type: ignore[misc]
+        host.api.cluster.read_history = lambda subject, at, row=seen_there: settled([row] if subject == ADDRESS else [])  # type: ignore[misc]
     together.swarm.cut = lambda sender, receiver: 2 in (sender, receiver)
     found: list[Any] = []
-    together.hosts[0].api.exchange.query_history(ADDRESS, 0, together.swarm.now).then(found.append)
+    together.hosts[0].api.cluster.query_history(ADDRESS, 0, together.swarm.now).then(found.append)
     pass_time(together, 3)
     (answer,) = found
     return answer  # type: ignore[no-any-return]
@@ -181,9 +179,9 @@ def test_without_a_key_the_past_stays_at_its_node() -> None:
     assert asked_of_others(CONFIG) == ({}, set())
     together = Together()
     node = together.hosts[1]
-    node.api.exchange.read_history = lambda subject, at: pytest.fail("a stranger asked")
+    node.api.cluster.read_history = lambda subject, at: pytest.fail("a stranger asked")
     question = HeardMemo(write(HistoryRequest(1, ADDRESS, 0)), together.swarm.addresses[0], is_trusted=True)
-    node.api.exchange.receive(question, together.swarm.now)
+    node.api.cluster.receive(question, together.swarm.now)
 
 
 def test_of_a_thousand_nodes_a_few_are_asked_at_a_time() -> None:
@@ -219,9 +217,9 @@ def test_a_row_ends_with_its_lease_although_its_node_missed_the_release(monkeypa
     monkeypatch.setattr(module, "boot_time", lambda: together.swarm.now)
     address, host = grant(together.swarm, 1, 1), together.hosts[0]
     history = History(
-        host.node, lambda _: None, None, BackgroundTasks(lambda *_: None, lambda _: None), host.api.exchange
+        host.node, lambda _: None, None, BackgroundTasks(lambda *_: None, lambda _: None), host.api.cluster
     )
-    history.keep(3600, 0.0)
+    history.set_retention(3600, 0.0)
     row = HistoryRow(int(IPv4Address(address)), client(1)[:6], 100, 200, None)
     monkeypatch.setattr(history, "read", lambda subject, at: settled([row]))
     monkeypatch.setattr(host, "history", history.answer, raising=False)

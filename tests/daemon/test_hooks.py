@@ -330,7 +330,7 @@ def run_one(hooks: Hooks) -> None:
 def test_an_event_comes_with_its_values(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
     hooks = make_hooks(TELL)
     hooks.events = frozenset({"claim"})
-    hooks.tell("blocks-claimed", {"blocks": [3, 7]})
+    hooks.call_for_event("blocks-claimed", {"blocks": [3, 7]})
     run_one(hooks)
     assert (tmp_path / "hook.arguments").read_text() == "claim\n"
     assert (tmp_path / "hook.env").read_text() == "DDHCP_BLOCKS=3 7\nDDHCP_EVENT=claim\nDDHCP_SEQUENCE=1\n"
@@ -355,7 +355,7 @@ def test_a_list_that_no_variable_can_hold_is_on_standard_input(
     hooks = make_hooks(TELL)
     hooks.events = frozenset({"unclaim"})
     blocks = list(range(100_000, 130_000))
-    hooks.tell("blocks-given-up", {"blocks": blocks})
+    hooks.call_for_event("blocks-given-up", {"blocks": blocks})
     run_one(hooks)
     assert json.loads((tmp_path / "hook.json").read_text())["blocks"] == blocks
     assert "DDHCP_BLOCKS" not in (tmp_path / "hook.env").read_text()
@@ -363,10 +363,10 @@ def test_a_list_that_no_variable_can_hold_is_on_standard_input(
 
 def test_only_what_was_asked_for_is_told(make_hooks: Callable[[str], Hooks]) -> None:
     hooks = make_hooks(TELL)
-    hooks.tell("blocks-claimed", {"blocks": [3]})
+    hooks.call_for_event("blocks-claimed", {"blocks": [3]})
     hooks.events = frozenset({"peer-up"})
-    hooks.tell("blocks-claimed", {"blocks": [3]})
-    hooks.tell("lease-granted", {})
+    hooks.call_for_event("blocks-claimed", {"blocks": [3]})
+    hooks.call_for_event("lease-granted", {})
     assert hooks.start_queued() == []
 
 

@@ -22,8 +22,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from ddhcp.clock import boot_time
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.daemon.api.bridge import MAX_WAITING, Bridge, Busy
 from ddhcp.daemon.api.commands import Api
+from ddhcp.daemon.api.request_queue import MAX_WAITING, Busy, RequestQueue
 from ddhcp.daemon.http.access import Access, read_token
 from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS
 from ddhcp.daemon.http.event_stream import MAX_STREAMS
@@ -73,7 +73,7 @@ def serve(daemon: Daemon) -> Iterator[Serve]:
 
     def serve(listen: str = "127.0.0.1:0", names: tuple[str, ...] = (), access: Access = WITH_TOKEN) -> HttpServer:
         server = HttpServer(
-            parse_listen(listen), daemon.bridge, daemon.log, daemon.histograms, names=names, access=access
+            parse_listen(listen), daemon.request_queue, daemon.log, daemon.histograms, names=names, access=access
         )
         servers.append(server)
         server.start()
@@ -529,20 +529,20 @@ def test_a_token_file(tmp_path: Path) -> None:
 def test_a_rush_of_questions_is_refused_not_queued_for_ever() -> None:
     log = EventLog(logging.NullHandler(), logging.INFO)
     node = Node(NodeConfig(POOL), random.Random(1))
-    bridge = Bridge(Api(node, Daemon, log.recent))  # type: ignore[arg-type]
+    request_queue = RequestQueue(Api(node, Daemon, log.recent))  # type: ignore[arg-type]
     answers: list[object] = []
     for _ in range(MAX_WAITING):
-        bridge.ask({"command": "events"}, answers.append)
+        request_queue.submit({"command": "events"}, answers.append)
     with pytest.raises(Busy):
-        bridge.ask({"command": "events"}, answers.append)
-    bridge.run(0.0)
+        request_queue.submit({"command": "events"}, answers.append)
+    request_queue.run(0.0)
     assert 0 < len(answers) < MAX_WAITING
-    assert select.select([bridge.fileno()], [], [], 0)[0]  # the rest has its turn later
-    bridge.close()
+    assert select.select([request_queue.fileno()], [], [], 0)[0]  # the rest has its turn later
+    request_queue.close()
     assert len(answers) == MAX_WAITING
     assert isinstance(answers[-1], Busy)
     with pytest.raises(Busy):
-        bridge.ask({"command": "events"}, answers.append)
+        request_queue.submit({"command": "events"}, answers.append)
 
 
 def a_millisecond_of_work() -> None:
@@ -552,22 +552,22 @@ def a_millisecond_of_work() -> None:
 
 
 def test_questions_have_a_share_of_a_busy_loop() -> None:
-    bridge = Bridge(Api(Node(NodeConfig(POOL), random.Random(1)), Daemon, RecentEvents()))  # type: ignore[arg-type]
+    request_queue = RequestQueue(Api(Node(NodeConfig(POOL), random.Random(1)), Daemon, RecentEvents()))  # type: ignore[arg-type]
     answers: list[object] = []
     for _ in range(3):
-        bridge.call(a_millisecond_of_work, answers.append)
-    bridge.is_alone = False
-    bridge.run(boot_time())
-    rested = bridge.deadline()
+        request_queue.call(a_millisecond_of_work, answers.append)
+    request_queue.is_loop_idle = False
+    request_queue.run(boot_time())
+    rested = request_queue.deadline()
     assert rested is not None
-    bridge.run(rested - 0.0001)
+    request_queue.run(rested - 0.0001)
     assert len(answers) == 1, "packets have the loop meanwhile"
-    bridge.run(rested)
+    request_queue.run(rested)
     assert len(answers) == 2
-    bridge.is_alone = True
-    bridge.run(boot_time())
+    request_queue.is_loop_idle = True
+    request_queue.run(boot_time())
     assert len(answers) == 3, "nobody else wants it"
-    bridge.close()
+    request_queue.close()
 
 
 def test_a_head_that_comes_in_one_piece_is_measured_too(server: HttpServer) -> None:

@@ -8,7 +8,7 @@ from ipaddress import IPv4Address
 from typing import Any
 
 from ddhcp.core import dotted
-from ddhcp.daemon.api.bridge import Bridge
+from ddhcp.daemon.api.request_queue import RequestQueue
 from ddhcp.daemon.http.queries import Queries
 from ddhcp.daemon.logs.recent import RecentEvents
 
@@ -16,14 +16,14 @@ FIRST = 0x0A000000
 CLIENTS = 3000
 
 
-class Loop(Bridge):
+class Loop(RequestQueue):
     """Answers for a swarm of many clients, as soon as it is not held up. ``told``: how many it has told."""
 
     def __init__(self) -> None:
         self.told = 0
         self.waiting: list[Callable[[], None]] | None = None
 
-    def ask(self, arguments: dict[str, object], done: Callable[[Any], None]) -> None:
+    def submit(self, arguments: dict[str, object], done: Callable[[Any], None]) -> None:
         if self.waiting is None:
             done(self._answer(**arguments))
         else:
@@ -73,7 +73,7 @@ def test_who_asks_again_before_there_is_an_answer_waits_for_the_same(monkeypatch
         loop.waiting = []
         queries = Queries(loop, RecentEvents())
         asking = [asyncio.ensure_future(clients(queries, sort="mac")) for _ in range(2)]
-        while not loop.waiting:
+        while not loop.waiting and not any(task.done() for task in asking):
             await asyncio.sleep(0)
         loop.process_backlog()
         found = await asyncio.gather(*asking)

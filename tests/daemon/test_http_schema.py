@@ -23,9 +23,9 @@ from test_shared_config import KEYED
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.daemon.api.arguments import RequestError
-from ddhcp.daemon.api.bridge import Bridge
 from ddhcp.daemon.api.commands import Answer, Api
-from ddhcp.daemon.api.health import Facts
+from ddhcp.daemon.api.health import DaemonState
+from ddhcp.daemon.api.request_queue import RequestQueue
 from ddhcp.daemon.http.access import Access
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.http.service import HttpServer
@@ -51,10 +51,10 @@ class Daemon:
         self._node = Node(NodeConfig(Pool(0x0A000000, 20, 32), learning_phase=False, keys=KEYED.keys), random.Random(1))
         self._lease()
         self.shared_config = config_manager(self._node, self.feed_event)
-        self._bridge = Bridge(Api(self._node, self, self._log.recent, clock=lambda: 40.0))
+        self._request_queue = RequestQueue(Api(self._node, self, self._log.recent, clock=lambda: 40.0))
         histograms = {"handling": Histogram(HANDLING_BOUNDS_S), "commit": Histogram(COMMIT_BOUNDS_S)}
         self._http = HttpServer(
-            parse_listen("127.0.0.1:0"), self._bridge, self._log, histograms, names=(), access=Access(TOKEN)
+            parse_listen("127.0.0.1:0"), self._request_queue, self._log, histograms, names=(), access=Access(TOKEN)
         )
         self._http.start()
         self.url = f"http://127.0.0.1:{self._http.address[1]}/api/v1"
@@ -80,10 +80,10 @@ class Daemon:
 
     def _run(self) -> None:
         while True:
-            ready, _, _ = select.select([self._bridge.fileno(), self._ending], [], [])
+            ready, _, _ = select.select([self._request_queue.fileno(), self._ending], [], [])
             if self._ending in ready:
                 return
-            self._bridge.run(40.0)
+            self._request_queue.run(40.0)
 
     def feed_event(self, event: e.Event) -> None:
         self._node.handle(event, 40.0)
@@ -94,8 +94,8 @@ class Daemon:
     def statistics(self) -> dict[str, int]:
         return self._node.statistics()
 
-    def facts(self) -> Facts:
-        return Facts("server0", True, ("client0",), (), "sqlite", None, 40.0)
+    def daemon_state(self) -> DaemonState:
+        return DaemonState("server0", True, ("client0",), (), "sqlite", None, 40.0)
 
     def drain(self) -> None:
         """Nothing stops here."""
@@ -107,7 +107,7 @@ class Daemon:
         self._http.close()
         os.eventfd_write(self._ending, 1)
         self._thread.join()
-        self._bridge.close()
+        self._request_queue.close()
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from pyroute2 import IPRoute
 
-from ddhcp.daemon.links.interfaces import ChangeMonitor, look
+from ddhcp.daemon.links.interfaces import ChangeMonitor, get_interface
 from ddhcp.testbed.waiting import wait_until
 
 PATIENCE_S = 10
@@ -52,8 +52,8 @@ def test_what_there_is_to_know(netlink: IPRoute) -> None:
     for address in ("10.9.0.7", "10.9.0.8", "192.168.3.1"):
         netlink.addr("add", index=index, address=address, prefixlen=20)
     # The kernel makes the link-local address a moment after the carrier is there.
-    wait_until(lambda: (interface := look("edge0")) and interface.link_local, 10, "the link-local address")
-    found = look("edge0")
+    wait_until(lambda: (interface := get_interface("edge0")) and interface.link_local, 10, "the link-local address")
+    found = get_interface("edge0")
     assert found is not None
     assert (found.name, found.index, found.mtu, found.is_up) == ("edge0", index, 1400, True)
     assert found.mac == bytes.fromhex(MAC.replace(":", ""))
@@ -65,7 +65,7 @@ def test_what_there_is_to_know(netlink: IPRoute) -> None:
 def test_an_interface_without_addresses(netlink: IPRoute) -> None:
     index = make_pair(netlink)
     netlink.flush_addr(index=index)
-    found = look("edge0")
+    found = get_interface("edge0")
     assert found is not None
     assert (found.ipv4, found.link_local) == (None, None)
 
@@ -73,14 +73,14 @@ def test_an_interface_without_addresses(netlink: IPRoute) -> None:
 @pytest.mark.parametrize("name", ["edge1", "", "a name longer than any", "näme", "edge0/", "\udc80"])
 def test_what_is_not_there(netlink: IPRoute, name: str) -> None:
     make_pair(netlink)
-    assert look(name) is None
+    assert get_interface(name) is None
 
 
 @pytest.mark.parametrize("end", ["edge0", "edge0b"])
 def test_an_interface_that_is_down_or_without_carrier_is_not_up(netlink: IPRoute, end: str) -> None:
     make_pair(netlink)
     netlink.link("set", index=socket.if_nametoindex(end), state="down")
-    found = look("edge0")
+    found = get_interface("edge0")
     assert found is not None
     assert not found.is_up
 
@@ -93,7 +93,7 @@ def test_a_tentative_link_local_address_is_not_usable(netlink: IPRoute) -> None:
         netlink.link("set", index=socket.if_nametoindex(end), state="up")
     addresses = netlink.get_addr(family=socket.AF_INET6, index=socket.if_nametoindex("edge0"))
     assert [message.get("address")[:4] for message in addresses] == ["fe80"], "the kernel is still trying it"
-    found = look("edge0")
+    found = get_interface("edge0")
     assert found is not None
     assert found.link_local is None
 
@@ -101,7 +101,7 @@ def test_a_tentative_link_local_address_is_not_usable(netlink: IPRoute) -> None:
 def test_on_a_point_to_point_link_the_own_address_counts(netlink: IPRoute) -> None:
     index = make_pair(netlink)
     netlink.addr("add", index=index, address="10.9.9.2", local="10.9.9.1", prefixlen=32)
-    found = look("edge0")
+    found = get_interface("edge0")
     assert found is not None
     assert found.ipv4 == (number("10.9.9.1"), 32)
 
@@ -111,7 +111,7 @@ def test_many_addresses_elsewhere_do_not_matter(netlink: IPRoute) -> None:
     for host in range(1, 1000):
         netlink.addr("add", index=crowded, address=str(ipaddress.IPv4Address(0x0A0A0000 + host)), prefixlen=16)
     netlink.addr("add", index=index, address="10.9.0.1", prefixlen=24)
-    mine, other = look("edge0"), look("edge1")
+    mine, other = get_interface("edge0"), get_interface("edge1")
     assert mine is not None
     assert mine.ipv4 == (number("10.9.0.1"), 24)
     assert other is not None
@@ -178,6 +178,6 @@ def test_nothing_stays_open(netlink: IPRoute) -> None:
     make_pair(netlink)
     before = os.listdir("/proc/self/fd")
     for name in ("edge0", "edge1", "lo"):
-        look(name)
+        get_interface(name)
     ChangeMonitor().close()
     assert os.listdir("/proc/self/fd") == before

@@ -22,7 +22,7 @@ from ddhcp.daemon.names.config import NamesConfig
 from ddhcp.daemon.names.directory import Directory
 from ddhcp.daemon.names.domains import Domains
 from ddhcp.daemon.names.exchange import REPLIES_PER_S, NameExchange
-from ddhcp.daemon.names.holders import MAX_PER_MAC, Holders
+from ddhcp.daemon.names.first_use import MAX_PER_MAC, FirstUseTimes
 from ddhcp.daemon.names.hosts_file import HostsFile, format_entry, static_names
 from ddhcp.daemon.names.leases import LocalLeases, NamedLease
 from ddhcp.daemon.names.poller import PeerPoller
@@ -86,7 +86,7 @@ def labels(table: NameTable) -> dict[int, str]:
 
 
 def test_the_first_holder_has_its_name_whenever_it_has_a_lease() -> None:
-    table = NameTable(Holders())
+    table = NameTable(FirstUseTimes())
     table.put(NamedLease(9, "printer", PRINTER), "", 1)
     table.put(NamedLease(2, "printer", STRANGER), "", 2)
     assert labels(table) == {9: "printer"}
@@ -98,31 +98,31 @@ def test_the_first_holder_has_its_name_whenever_it_has_a_lease() -> None:
 
 @pytest.mark.parametrize("version_0_2", [False, True])
 def test_the_first_holder_is_known_after_a_restart(version_0_2: bool) -> None:
-    holders = Holders()
+    holders = FirstUseTimes()
     NameTable(holders).put(NamedLease(9, "printer", PRINTER), "", 1)
     NameTable(holders).put(NamedLease(2, "printer", STRANGER), "", 2)
-    table = NameTable(Holders("junk\nprinter 0200000000b1 \n" if version_0_2 else holders.dump()))
+    table = NameTable(FirstUseTimes("junk\nprinter 0200000000b1 \n" if version_0_2 else holders.dump()))
     table.put(NamedLease(2, "printer", STRANGER), "", 3)
     table.put(NamedLease(9, "printer", PRINTER), "", 4)
     assert labels(table) == {9: "printer"}
 
 
 def test_a_machine_is_recognised_by_its_duid() -> None:
-    table = NameTable(Holders("laptop 0200000000c1 aabb\n"))
+    table = NameTable(FirstUseTimes("laptop 0200000000c1 aabb\n"))
     table.put(NamedLease(3, "laptop", STRANGER), "", 2)
     table.put(NamedLease(4, "laptop", PRINTER, b"\xffIAID\xaa\xbb"), "", 3)
     assert labels(table) == {4: "laptop"}
 
 
 def test_a_name_follows_its_client_while_the_old_lease_still_runs() -> None:
-    table = NameTable(Holders())
+    table = NameTable(FirstUseTimes())
     for now, address in enumerate((3, 9, 3), 1):
         table.put(NamedLease(address, "laptop", PRINTER, renewed_at=now), "", now)
         assert labels(table) == {address: "laptop"}
 
 
 def test_configured_names_are_for_their_hosts_alone() -> None:
-    table = NameTable(Holders())
+    table = NameTable(FirstUseTimes())
     table.put(NamedLease(2, "printer", STRANGER), "", 1)
     assert labels(table) == {2: "printer"}
     table.protect({"printer": frozenset(), "gateway": frozenset()})
@@ -137,7 +137,7 @@ def test_configured_names_are_for_their_hosts_alone() -> None:
 
 def test_names_in_etc_hosts_are_protected() -> None:
     hosts = "127.0.0.1 localhost\n10.0.0.1\tNode7.mesh.example # router\n10.0.0.9 nas\n0.0.0.0 pc.ads.example\nx"
-    table = NameTable(Holders())
+    table = NameTable(FirstUseTimes())
     table.protect(static_names(hosts, {"mesh.example"}))
     for address, name in enumerate(("localhost", "wpad", "node7", "router", "nas", "pc"), 1):
         table.put(NamedLease(address, name, STRANGER), "", 1)
@@ -146,7 +146,7 @@ def test_names_in_etc_hosts_are_protected() -> None:
 
 
 def test_a_client_that_keeps_renaming_itself_evicts_nobody_else() -> None:
-    holders = Holders()
+    holders = FirstUseTimes()
     holders.record("printer", ("b1", ""), 1)
     for number in range(3 * MAX_PER_MAC):
         holders.record(f"x{number}", ("b2", ""), 2)
@@ -155,7 +155,7 @@ def test_a_client_that_keeps_renaming_itself_evicts_nobody_else() -> None:
 
 
 def test_namesakes_in_two_domains_have_one_short_name() -> None:
-    table = NameTable(Holders())
+    table = NameTable(FirstUseTimes())
     table.put(NamedLease(9, "tv", PRINTER), "home", 1)
     table.put(NamedLease(2, "tv", STRANGER), "guest", 2)
     lines = {format_entry(name, address, "hosts") for address, name in table.resolve().items() if name}
@@ -164,7 +164,7 @@ def test_namesakes_in_two_domains_have_one_short_name() -> None:
 
 @given(st.lists(st.tuples(st.integers(1, 5), st.sampled_from(["pc", "tv", None]), st.integers(1, 3), st.booleans())))
 def test_each_name_has_one_address_and_each_address_one_name(steps: list[tuple[int, str | None, int, bool]]) -> None:
-    table = NameTable(Holders())
+    table = NameTable(FirstUseTimes())
     wanted: dict[int, str] = {}
     for now, (address, name, holder, is_configured) in enumerate(steps):
         if name:
@@ -179,7 +179,7 @@ def test_each_name_has_one_address_and_each_address_one_name(steps: list[tuple[i
 
 @given(st.lists(st.tuples(st.permutations(range(1, 6)), st.integers(0, 9)), min_size=2, max_size=4))
 def test_nodes_agree_despite_different_orders_and_clocks(nodes: list[tuple[list[int], int]]) -> None:
-    tables = [NameTable(Holders()) for _ in nodes]
+    tables = [NameTable(FirstUseTimes()) for _ in nodes]
     for table, (order, clock_offset) in zip(tables, nodes, strict=True):
         for now, address in enumerate(order, 1):
             table.put(NamedLease(address, "pc", bytes([address % 3] * 6), renewed_at=now), "", now, clock_offset)
@@ -275,7 +275,7 @@ def make_file(daemon: Daemon, tmp_path: Path) -> Callable[..., NameService]:
     def make(path: Path = tmp_path / "hosts") -> NameService:
         return NameService(
             NamesConfig("mesh.example", HostsFile(path, "hosts")), daemon.node, daemon.exchange,
-            store=tmp_path / "store", bridge=daemon.bridge, log=daemon.log, clock=lambda: daemon.now,
+            store=tmp_path / "store", request_queue=daemon.request_queue, log=daemon.log, clock=lambda: daemon.now,
         )  # fmt: skip
 
     return make
@@ -301,7 +301,7 @@ def test_the_file_follows_the_leases(
     assert len(path.read_text().splitlines()) == 1
     assert path.stat().st_mode & 0o777 == 0o644
     written.clear()
-    daemon.bridge.tell(lambda: daemon.lease(7, b"Printer"))
+    daemon.request_queue.call_soon(lambda: daemon.lease(7, b"Printer"))
     assert written.wait(PATIENCE_S)
     assert path.read_text().splitlines()[1].endswith("\tprinter.mesh.example printer")
     names.close()
@@ -337,7 +337,7 @@ def test_a_file_that_cannot_be_written_is_told_once(
     names.publish()
     names.publish()
     heard = threading.Event()
-    daemon.bridge.tell(heard.set)  # behind what the file had to tell
+    daemon.request_queue.call_soon(heard.set)  # behind what the file had to tell
     assert heard.wait(PATIENCE_S)
     assert [event.name for event in daemon.log.recent.last(10)] == ["names-failed"]
     assert names.error == "No such file or directory"

@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.daemon.assemble import node_config
 from ddhcp.daemon.cli import parse
+from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.hooks import parse_command
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.process.sd_notify import ServiceManager
-from ddhcp.daemon.reload import Change, Reloader, Reloads
+from ddhcp.daemon.reload import Change, Reloader, ReloadRunner
 from ddhcp.errors import SettingsError
 from ddhcp.settings import Settings, dhcp, schema
 
@@ -152,7 +152,7 @@ def test_the_loop_goes_on_while_the_file_is_read(tmp_path: Path) -> None:
             ((key, _),) = selector.select(PATIENCE_S)
             key.data(0.0)
 
-        reloads = Reloads(
+        reloads = ReloadRunner(
             slow, EventLog(logging.NullHandler(), logging.INFO), ServiceManager({}),  # type: ignore[arg-type]
             watch=lambda descriptor, callback: selector.register(descriptor, selectors.EVENT_READ, callback),  # type: ignore[arg-type, return-value]
             unwatch=selector.unregister,  # type: ignore[arg-type]

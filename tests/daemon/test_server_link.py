@@ -9,11 +9,11 @@ import time
 import pytest
 
 from ddhcp.daemon.links import server_link
-from ddhcp.daemon.links.server_link import Incoming, open_socket
+from ddhcp.daemon.links.server_link import PeerReceiver, open_socket
 
 
 def test_it_is_told_how_long_a_datagram_lay_in_the_socket(monkeypatch: pytest.MonkeyPatch) -> None:
-    incoming = Incoming()
+    incoming = PeerReceiver()
     with (
         contextlib.closing(open_socket("lo")) as receiver,
         contextlib.closing(socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)) as sender,
@@ -23,8 +23,8 @@ def test_it_is_told_how_long_a_datagram_lay_in_the_socket(monkeypatch: pytest.Mo
             sender.sendto(b"x", receiver.getsockname())
             now = time.time()
             monkeypatch.setattr(server_link.time, "clock_gettime", lambda clock, at=now + ahead_s: at)
-            (event,) = incoming.take_from(receiver, is_multicast=True)
+            (event,) = incoming.receive_from(receiver, is_multicast=True)
             monkeypatch.undo()
             assert (event.data, event.multicast) == (b"x", True)
             assert event.waited_s == pytest.approx(waited_s, abs=5.0)
-        assert incoming.take_from(receiver, is_multicast=True) == []
+        assert incoming.receive_from(receiver, is_multicast=True) == []

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 from test_api import CONFIG, SERVER_ID, client, lease
-from test_clients_of_all import NAMES, Together
-from test_shared_hosts import PHONE, PRINTER, command, pass_time, reload, reserved, restart
+from test_client_list import NAMES, Together
+from test_shared_reservations import PHONE, PRINTER, command, pass_time, reload, reserved, restart
 
 from ddhcp.core import NodeConfig
 from ddhcp.daemon.api.arguments import RequestError
@@ -208,7 +208,7 @@ def test_a_replica_releases_a_lease_only_if_its_owner_is_unreachable(cluster: Cl
     reload(cluster.hosts[2], "swarm.shared-config = false")
     with pytest.raises(RequestError, match=r"yard.* did not confirm"):
         cluster.run(0, "release", address=address)
-    cluster.hosts[2].api.exchange.shares_leases = False
+    cluster.hosts[2].api.cluster.shares_leases = False
     with pytest.raises(RequestError, match="not leased"):
         cluster.run(0, "release", address=address)
     cluster.isolate(2)

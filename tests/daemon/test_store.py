@@ -29,7 +29,7 @@ from ddhcp.errors import StartError
 from ddhcp.store.committer import MAX_WAITING, Batch, Committer
 from ddhcp.store.contents import StoreContents
 from ddhcp.store.database import Handover, MemoryStore, SqliteStore
-from ddhcp.store.writer import WritingThread
+from ddhcp.store.writer import WriterThread
 
 PATIENCE_S = 10
 
@@ -166,7 +166,7 @@ def test_a_newer_schema_and_an_unusable_place_are_refused(tmp_path: Path) -> Non
 
 
 def committing_to(disk: FakeDisk) -> Committer:
-    return Committer(disk, WritingThread(lambda handover: disk))
+    return Committer(disk, WriterThread(lambda handover: disk))
 
 
 class FakeDisk(MemoryStore):
@@ -281,7 +281,7 @@ def test_a_store_that_was_begun_anew_is_told() -> None:
     for is_new in (False, True, False):
         disk.is_new = is_new
         committer.put([ForgetLease(1)], [])
-        assert [batch.is_first for batch in finished(committer)] == [is_new]
+        assert [batch.is_recreated for batch in finished(committer)] == [is_new]
     committer.close()
 
 

@@ -12,13 +12,13 @@ import pytest
 from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.daemon.api.subnets import subnet_problems, subnet_rows
-from ddhcp.daemon.assemble import node_config, pool_network
+from ddhcp.daemon.core_config import node_config, pool_network
 from ddhcp.daemon.links.client_link import client_link
 from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.errors import StartError
 from ddhcp.settings.loader import parse
 from ddhcp.store.database import SqliteStore
-from ddhcp.store.location import find_store, pin_store, stored_pool
+from ddhcp.store.location import find_store, link_legacy_store, stored_pool
 from support.segment import address, discover
 
 LAN, GUESTS = "192.168.1.2/24", "10.20.0.1/24"
@@ -106,7 +106,7 @@ def test_the_store_of_an_earlier_version_is_found_and_kept(tmp_path: Path) -> No
     (tmp_path / "eth0-1-10.0.0.0-24-32.sqlite").touch()
     assert find_store(tmp_path, "eth0", small) == stale
     assert find_store(tmp_path, "eth0", None) == latest
-    pin_store(latest, "eth0")
+    link_legacy_store(latest, "eth0")
     assert find_store(tmp_path, "eth0", small) == latest
     assert (stored_pool(latest), stored_pool(tmp_path / "none")) == (large, None)
 

@@ -34,7 +34,7 @@ from ddhcp.core.policy import (
 from ddhcp.core.records import StoredBlock, StoredLease
 from ddhcp.core.state.leases import LeaseTable
 from ddhcp.daemon.api.commands import Api
-from ddhcp.daemon.api.health import Facts
+from ddhcp.daemon.api.health import DaemonState
 from ddhcp.daemon.logs.recent import RecentEvents
 from ddhcp.daemon.logs.setup import EventFormatter
 from ddhcp.dhcp import constants as c
@@ -283,8 +283,8 @@ class Session:
     def statistics(self) -> dict[str, int]:
         return self.node.statistics()
 
-    def facts(self) -> Facts:
-        return Facts("server0", self.server_link, (LINK.name,), (), "sqlite", None, self.now)
+    def daemon_state(self) -> DaemonState:
+        return DaemonState("server0", self.server_link, (LINK.name,), (), "sqlite", None, self.now)
 
     def drain(self) -> None:
         pass

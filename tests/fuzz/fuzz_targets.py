@@ -22,8 +22,8 @@ from ddhcp.control_protocol import protocol
 from ddhcp.core import Node
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.daemon.assemble import node_config
 from ddhcp.daemon.control_socket.handler import ControlHandler
+from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.effect_runner import EffectRunner
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.setup import EventFormatter

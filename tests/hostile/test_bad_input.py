@@ -1,7 +1,7 @@
 """Known bad inputs, I1 to I36, by number. What is refused is counted under its reason; the next client is served.
 
 Not here, because they are not about DHCP messages: I9 (tests/daemon/test_store_rows.py), I32 (tests/daemon/
-test_control_abuse.py), I33 (tests/daemon/test_settings_file.py).
+test_control_bad_input.py), I33 (tests/daemon/test_settings_file.py).
 """
 
 from __future__ import annotations

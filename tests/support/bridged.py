@@ -1,4 +1,4 @@
-"""A test node whose API is called from other threads through a Bridge."""
+"""A test node whose API is called from other threads through a RequestQueue."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ import threading
 
 from ddhcp.core import Node
 from ddhcp.core import events as e
-from ddhcp.daemon.api.bridge import Bridge
 from ddhcp.daemon.api.commands import Answer, Api
-from ddhcp.daemon.api.health import Facts
+from ddhcp.daemon.api.health import DaemonState
+from ddhcp.daemon.api.request_queue import RequestQueue
 from ddhcp.daemon.logs.event_log import EventLog
 from support.shared_config import config_manager
 
@@ -27,17 +27,17 @@ class BridgedNode:
         self.store_error: str | None = None
         self.shared_config = config_manager(self.node, self.feed_event)
         self.api = Api(self.node, self, self.log.recent, clock=lambda: self.now)
-        self.bridge = Bridge(self.api)
+        self.request_queue = RequestQueue(self.api)
         self._ending = os.eventfd(0)
         self._thread = threading.Thread(target=self._run)
         self._thread.start()
 
     def _run(self) -> None:
         while True:
-            ready, _, _ = select.select([self.bridge.fileno(), self._ending], [], [])
+            ready, _, _ = select.select([self.request_queue.fileno(), self._ending], [], [])
             if self._ending in ready:
                 return
-            self.bridge.run(self.now)
+            self.request_queue.run(self.now)
 
     def feed_event(self, event: e.Event) -> None:
         self.node.handle(event, self.now)
@@ -45,8 +45,8 @@ class BridgedNode:
     def statistics(self) -> dict[str, int]:
         return self.node.statistics()
 
-    def facts(self) -> Facts:
-        return Facts("server0", True, ("client0",), (), "sqlite", self.store_error, 5.0)
+    def daemon_state(self) -> DaemonState:
+        return DaemonState("server0", True, ("client0",), (), "sqlite", self.store_error, 5.0)
 
     def drain(self) -> None:
         self.drained.set()
@@ -58,4 +58,4 @@ class BridgedNode:
         """Stop the thread."""
         os.eventfd_write(self._ending, 1)
         self._thread.join()
-        self.bridge.close()
+        self.request_queue.close()

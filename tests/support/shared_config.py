@@ -10,7 +10,7 @@ from typing import Any
 
 from ddhcp.core import Node, NodeConfig
 from ddhcp.core import events as e
-from ddhcp.daemon.assemble import node_config
+from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.runtime.deferred import Deferred, settled
 from ddhcp.daemon.shared_config.manager import ConfigManager, Runtime
 from ddhcp.daemon.shared_config.storage import ConfigFile

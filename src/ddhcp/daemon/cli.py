@@ -106,7 +106,7 @@ class _Parser(argparse.ArgumentParser):
         raise StartError(f"{message}; ddhcp -h shows the usage")
 
 
-def _reads(kind: ValueType[object]) -> Callable[[str], object]:
+def _argument_type(kind: ValueType[object]) -> Callable[[str], object]:
     """Adapt a value type to an argparse ``type`` callable."""
     item = kind.item if isinstance(kind, ListOf) else kind
 
@@ -146,7 +146,7 @@ def _add_flag(group: argparse._ArgumentGroup, setting: Setting[object]) -> None:
     if "(default" not in text:
         text += f" (default {_default_text(setting)})"
     group.add_argument(
-        *setting.flags, dest=setting.key, metavar=setting.kind.metavar, type=_reads(setting.kind),
+        *setting.flags, dest=setting.key, metavar=setting.kind.metavar, type=_argument_type(setting.kind),
         action="append" if isinstance(setting.kind, ListOf) else "store", default=argparse.SUPPRESS,
         help=text.replace("%", "%%"),
     )  # fmt: skip

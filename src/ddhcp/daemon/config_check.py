@@ -19,12 +19,12 @@ from ..settings import Settings, dhcp, locate_problems, names, schema, with_erro
 from ..settings.config_warnings import config_warnings
 from ..settings.listen_address import parse_listen
 from ..settings.setting import Problem
-from .assemble import hook_command, key_source, misfits, network_warnings, node_config, pool_network
-from .http.access import HOW_TO_READ, is_private, read_token
+from .core_config import hook_command, key_source, network_mismatches, network_warnings, node_config, pool_network
+from .http.access import READ_ACCESS_HINT, is_private, read_token
 from .http.service import require_libraries
 from .links.client_link import client_link
-from .links.host_network import look_around
-from .links.interfaces import Interface, look
+from .links.host_network import detect_network_defaults
+from .links.interfaces import Interface, get_interface
 from .names.config import names_config
 from .process.privileges import find_identity
 
@@ -34,21 +34,21 @@ def check(settings: Settings) -> list[str]:
 
     Raises :class:`~.errors.SettingsError` with all errors that would prevent startup.
     """
-    clients, remarks = _check_interfaces(settings)
-    wrong: list[str] = []
+    clients, warnings = _check_interfaces(settings)
+    errors: list[str] = []
     for make in _startup_steps(settings, clients):
         try:
             make()
         except StartError as error:
-            wrong += str(error).splitlines()
-    if wrong:
-        raise SettingsError(wrong)
-    remarks += _mismatch_warnings(settings, clients)
+            errors += str(error).splitlines()
+    if errors:
+        raise SettingsError(errors)
+    warnings += _mismatch_warnings(settings, clients)
     return locate_problems(
         settings,
         [
             *config_warnings(settings),
-            *remarks,
+            *warnings,
             *_missing_options(settings),
             *_http_access_warnings(settings),
             *_unwritable_paths(settings),
@@ -58,13 +58,17 @@ def check(settings: Settings) -> list[str]:
 
 def client_networks(settings: Settings) -> list[NetworkView]:
     """Return the networks of the existing client interfaces, with their default options."""
-    found = [found for name in settings[schema.CLIENT_INTERFACES] if (found := _look(name)) is not None and found.ipv4]
+    found = [
+        found
+        for name in settings[schema.CLIENT_INTERFACES]
+        if (found := _find_interface(name)) is not None and found.ipv4
+    ]
     if not found:
         return []
     node = Node(node_config(settings, pool_network(settings, found), found), random.Random(0))
     for interface in found:
-        around = look_around(interface) if settings.file else None
-        node.handle(ClientLinkUp(replace(client_link(interface), surroundings=around)), 0.0)
+        defaults = detect_network_defaults(interface) if settings.file else None
+        node.handle(ClientLinkUp(replace(client_link(interface), surroundings=defaults)), 0.0)
     return node.client_networks()
 
 
@@ -125,23 +129,23 @@ def _unwritable_paths(settings: Settings) -> Iterable[Problem]:
 
 def _check_interfaces(settings: Settings) -> tuple[list[Interface], list[Problem]]:
     """The client interfaces that have an address, and a warning for each of the others."""
-    found, remarks = [], []
+    found, warnings = [], []
     for name in settings[schema.CLIENT_INTERFACES]:
-        interface = _look(name)
+        interface = _find_interface(name)
         if interface is not None and interface.ipv4 is not None:
             found.append(interface)
             continue
         lack = "is not on this machine" if interface is None else "has no IPv4 address"
-        remarks.append(Problem(f"{name} {lack}; it is served once it is ready", schema.CLIENT_INTERFACES.place))
-    return found, remarks
+        warnings.append(Problem(f"{name} {lack}; it is served once it is ready", schema.CLIENT_INTERFACES.place))
+    return found, warnings
 
 
 def _mismatch_warnings(settings: Settings, clients: Sequence[Interface]) -> Iterable[Problem]:
     """Warn about client interfaces whose network does not fit the pool."""
     config = node_config(settings, pool_network(settings, clients), clients)
     yield from network_warnings(settings, config, clients)
-    for misfit in misfits(config, clients, len(settings[schema.CLIENT_INTERFACES])):
-        yield Problem(misfit.text, schema.NETWORK_SETTING.place)
+    for mismatch in network_mismatches(config, clients, len(settings[schema.CLIENT_INTERFACES])):
+        yield Problem(mismatch.text, schema.NETWORK_SETTING.place)
 
 
 def _missing_options(settings: Settings) -> Iterable[Problem]:
@@ -158,11 +162,11 @@ def _http_access_warnings(settings: Settings) -> Iterable[Problem]:
     listen = settings[schema.HTTP_LISTEN]
     readers = (schema.HTTP_OPEN, schema.HTTP_TOKEN_FILE, schema.HTTP_READ_TOKEN_FILE)
     if listen is not None and not any(settings[each] for each in readers) and not is_private(parse_listen(listen)):
-        yield Problem(f"all requests will be denied; {HOW_TO_READ}", schema.HTTP_LISTEN.place)
+        yield Problem(f"all requests will be denied; {READ_ACCESS_HINT}", schema.HTTP_LISTEN.place)
 
 
-def _look(name: str) -> Interface | None:
+def _find_interface(name: str) -> Interface | None:
     try:
-        return look(name)
+        return get_interface(name)
     except OSError:  # netlink is unavailable
         return None

@@ -17,12 +17,12 @@ from ..store.database import Store
 from .hooks import Hooks
 from .logs.event_log import EventLog
 
-TELL_AGAIN_S = 60.0  # between log lines about the same disk error
+ERROR_LOG_INTERVAL_S = 60.0  # between log lines about the same disk error
 _STALLED: Final = "the disk does not respond"
 _perf_counter: Final = perf_counter  # Final avoids a global lookup in compiled code
 
 
-class Driven(Protocol):
+class CoreNode(Protocol):
     """The methods of :class:`~ddhcp.core.Node` that the effect runner calls.
 
     A protocol, because compiled code would reject test doubles of the class.
@@ -46,7 +46,7 @@ class EffectRunner(Outbox):
 
     def __init__(
         self,
-        node: Driven,
+        node: CoreNode,
         store: Store,
         committer: Committer,
         log: EventLog,
@@ -84,7 +84,7 @@ class EffectRunner(Outbox):
         self.perform(self._node.handle(event, now), now)
         self.handling.observe(_perf_counter() - began)
 
-    def take(self, event: e.Event, now: float) -> None:
+    def feed_guarded(self, event: e.Event, now: float) -> None:
         """Pass an event to the node like :meth:`feed`, but report exceptions instead of raising them."""
         try:
             self.feed(event, now)
@@ -97,7 +97,7 @@ class EffectRunner(Outbox):
     def tell(self, effect: f.Log) -> None:
         self._log.write(effect.level, effect.event, effect.fields)
         if self._hooks is not None:
-            self._hooks.tell(effect.event, effect.fields)
+            self._hooks.call_for_event(effect.event, effect.fields)
 
     def call(self, effect: f.RunHook) -> None:
         for listener in self.listeners:
@@ -141,7 +141,7 @@ class EffectRunner(Outbox):
                 self._log.write(logging.WARNING, "store-recovered", {"seconds": round(now - self._failing_since)})
                 self._failing_since = None
             self.saved(batch.rows.values())
-            if batch.is_first:
+            if batch.is_recreated:
                 self._save_everything(now)
             self.written(batch.waiting, now)
             self._set_store_error(None, now)
@@ -151,7 +151,7 @@ class EffectRunner(Outbox):
         has_changed = (error is None) != (self.store_error is None)
         self.store_error = error
         if has_changed:
-            self.take(e.StoreHealth(error is None), now)
+            self.feed_guarded(e.StoreHealth(error is None), now)
 
     def _on_failed(self, error: str, withheld: int, now: float) -> None:
         """Count a failed lease store commit and its ``withheld`` datagrams, and log it at a limited rate."""
@@ -159,8 +159,8 @@ class EffectRunner(Outbox):
         self._counters["daemon.answers_withheld"] += withheld
         self._withheld += withheld
         if self._failing_since is None:
-            self._failing_since, self._logged_at, self._logged_error = now, -TELL_AGAIN_S, None
-        if error != self._logged_error or now - self._logged_at >= TELL_AGAIN_S:
+            self._failing_since, self._logged_at, self._logged_error = now, -ERROR_LOG_INTERVAL_S, None
+        if error != self._logged_error or now - self._logged_at >= ERROR_LOG_INTERVAL_S:
             self._logged_error, self._logged_at = error, now
             fields = {"error": error, "answers_withheld": self._withheld, "advice": "check the disk"}
             self._log.write(logging.ERROR, "store-failed", fields)

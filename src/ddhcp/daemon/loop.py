@@ -24,22 +24,22 @@ from ..store.committer import Committer
 from ..store.contents import StoreContents
 from ..store.database import Store
 from ..store.writer import Writer
-from .api.bridge import Bridge
 from .api.history import History
-from .assemble import misfits, network_warnings
+from .api.request_queue import RequestQueue
 from .cluster.legacy_reservations import migrate_hosts
 from .control_socket.handler import ControlHandler
 from .control_socket.server import ControlSocket
+from .core_config import network_mismatches, network_warnings
 from .effect_runner import EffectRunner
 from .hooks import Hooks
 from .links.client_link import ClientSockets
-from .links.interfaces import Interface, with_address
+from .links.interfaces import Interface, interfaces_with_ipv4
 from .links.links import Links
 from .logs.event_log import EventLog
 from .names.exchange import NameExchange
 from .names.leases import LocalLeases
 from .process.sd_notify import ServiceManager
-from .reload import Change, Reloader, Reloads
+from .reload import Change, Reloader, ReloadRunner
 from .runtime.background_task import BackgroundTasks
 from .runtime.exception_guard import Callback, ExceptionGuard
 from .runtime.timer import BootTimer
@@ -53,11 +53,11 @@ if TYPE_CHECKING:  # optional components are imported on first use
     from .names.service import NameService
     from .registry import RegistryClient
 
-STOP_WITHIN_S = 5.0  # for flushing leases to replicas and to the store
+STOP_TIMEOUT_S = 5.0  # for flushing leases to replicas and to the store
 CLOCK_SET_WITHIN_S = 600.0  # routers without an RTC set their clock within this time after boot
-STOOD_STILL_S = 2.0  # a larger forward jump of the wall clock means a VM pause or a clock step
-HOOKS_WITHIN_S = 8.0  # for queued hooks at shutdown; the service manager allows 15 s in total
-AFTER_EXCEPTION_S = 1.0  # back-off after a timer handler raised
+MIN_CLOCK_JUMP_S = 2.0  # a larger forward jump of the wall clock means a VM pause or a clock step
+HOOKS_TIMEOUT_S = 8.0  # for queued hooks at shutdown; the service manager allows 15 s in total
+EXCEPTION_BACKOFF_S = 1.0  # back-off after a timer handler raised
 
 _COUNTERS = tuple(
     f"daemon.{name}"
@@ -97,12 +97,12 @@ class Loop:
         registry: RegistryClient | None = None,
         shares_clients: bool = True,
         history_s: int = 0,
-        look_around: Callable[[Interface], e.Surroundings] | None = None,
+        detect_defaults: Callable[[Interface], e.Surroundings] | None = None,
     ) -> None:
         self._node = node
         self._service = service or ServiceManager({})
         self._log = log
-        self._remembered = store.load()
+        self._stored = store.load()
         self._counters = dict.fromkeys(_COUNTERS, 0)
         self._guard = ExceptionGuard(log, self._counters)
         self._committer = Committer(store, writer)
@@ -112,18 +112,18 @@ class Loop:
         self._warned: set[str] = set()
         self._links = Links(
             self._selector, log, server_interface=server_interface, client_interfaces=client_interfaces,
-            counters=self._counters, look_around=look_around, is_known=lambda event: node.is_known(event),
+            counters=self._counters, detect_defaults=detect_defaults, is_known=lambda event: node.is_known(event),
             registry=registry, on_network=self._on_network,
             is_routed=lambda name: name in node.config.policy.relay_interfaces,
         )  # fmt: skip
         self._effect_runner = EffectRunner(
             node, store, self._committer, log, hooks, self._counters, self._links.send, self._guard.report
         )
-        self._links.feed = self._effect_runner.take
-        self._reloads = Reloads(
+        self._links.feed = self._effect_runner.feed_guarded
+        self._reloads = ReloadRunner(
             reloader, log, self._service, watch=self._watch, unwatch=self._unwatch, apply=self._apply_change
         )
-        self._operator = ControlHandler(
+        self._control_handler = ControlHandler(
             node,
             log,
             self._links,
@@ -137,24 +137,24 @@ class Loop:
             history=lambda arguments: self._history.answer(arguments),
             config=config,
         )
-        self._exchange = self._operator.api.exchange
+        self._cluster = self._control_handler.api.cluster
         tasks = BackgroundTasks(self._watch, self._unwatch)
-        self._history = History(node, self._effect_runner.store, store.path, tasks, self._exchange)
+        self._history = History(node, self._effect_runner.store, store.path, tasks, self._cluster)
         self._history_s = history_s
-        self._effect_runner.listeners.append(self._history.note)
-        self._exchange.shares_leases = shares_clients
+        self._effect_runner.listeners.append(self._history.record)
+        self._cluster.shares_leases = shares_clients
         self._config = config
         config.start(Runtime(node, tasks.run, self._activate_shared, log.write))
-        leases = LocalLeases(node, lambda lease: self._operator.api.host_names().configured(lease), boot_time)
+        leases = LocalLeases(node, lambda lease: self._control_handler.api.host_names().configured(lease), boot_time)
         self._name_exchange = NameExchange(
-            node, leases, self._operator.feed_event, lambda: self._exchange.shares_leases
+            node, leases, self._control_handler.feed_event, lambda: self._cluster.shares_leases
         )
         self._effect_runner.on_memo = self._on_memo
         self._control: ControlSocket | None = None
-        self._bridge: Bridge | None = None
+        self._request_queue: RequestQueue | None = None
         self._http: HttpServer | None = None
         self._names: NameService | None = None
-        self._held_until = 0.0
+        self._backoff_until = 0.0
         self._wall_minus_boot = wall_minus_boot()
         self._stop_by: float | None = None
         self._signals, self._signal_writer = socket.socketpair()
@@ -166,51 +166,53 @@ class Loop:
 
     def open_control(self, path: Path) -> None:
         """Listen for control requests. Raises :class:`~ddhcp.errors.StartError`."""
-        self._control = ControlSocket(path, self._selector, self._operator.answer)
+        self._control = ControlSocket(path, self._selector, self._control_handler.answer)
 
     def open_http(self, listen: ListenAddress, names: tuple[str, ...], access: Access) -> None:
         """Start the HTTP server. Raises :class:`~ddhcp.errors.StartError`."""
         from .http.service import HttpServer
 
-        bridge = self._make_bridge()
+        request_queue = self._open_request_queue()
         histograms = {"handling": self._effect_runner.handling, "commit": self._committer.durations}
-        self._http = HttpServer(listen, bridge, self._log, histograms, names=names, access=access)
+        self._http = HttpServer(listen, request_queue, self._log, histograms, names=names, access=access)
 
     def open_names(self, config: NamesConfig, store: Path | None) -> None:
         """Publish the clients' host names. Their state is persisted beside the lease store at ``store``."""
         from .names.service import NameService
 
         self._effect_runner.listeners.append(self._name_exchange.leases.note_hook)
-        self._names = self._operator.names = NameService(
-            config, self._node, self._name_exchange, store=store, bridge=self._make_bridge(), log=self._log,
-            clock=boot_time,
+        self._names = self._control_handler.names = NameService(
+            config, self._node, self._name_exchange, store=store, request_queue=self._open_request_queue(),
+            log=self._log, clock=boot_time,
         )  # fmt: skip
 
     def _on_memo(self, memo: f.HeardMemo, now: float) -> None:
         if not self._name_exchange.receive(memo, now):
-            self._exchange.receive(memo, now)
+            self._cluster.receive(memo, now)
 
-    def _make_bridge(self) -> Bridge:
-        if self._bridge is None:
-            self._bridge = Bridge(self._operator.api)
-            self._watch(self._bridge.fileno(), self._bridge.run)
-        return self._bridge
+    def _open_request_queue(self) -> RequestQueue:
+        if self._request_queue is None:
+            self._request_queue = RequestQueue(self._control_handler.api)
+            self._watch(self._request_queue.fileno(), self._request_queue.run)
+        return self._request_queue
 
     def report_option_sources(self, settings: Settings) -> None:
         """Pass the source (flag or file line) of each DHCP option to the API."""
-        self._operator.api.set_option_sources(settings.option_source)
+        self._control_handler.api.set_option_sources(settings.option_source)
 
     def warn_about_networks(self, settings: Settings) -> None:
         """Log each warning about the configured routers and client interfaces once."""
-        problems = network_warnings(settings, self._node.config, with_address(settings[schema.CLIENT_INTERFACES]))
+        problems = network_warnings(
+            settings, self._node.config, interfaces_with_ipv4(settings[schema.CLIENT_INTERFACES])
+        )
         for line in locate_problems(settings, [problem for problem in problems if str(problem) not in self._warned]):
             self._log.write(logging.WARNING, "config-warning", {"warning": line})
         self._warned = set(map(str, problems))
 
     def _on_network(self, interface: Interface) -> None:
         """Warn if a client interface's new address does not fit the address pool."""
-        for misfit in misfits(self._node.config, [interface], len(self._links.client_names)):
-            self._log.write(logging.WARNING, misfit.event, misfit.fields)
+        for mismatch in network_mismatches(self._node.config, [interface], len(self._links.client_names)):
+            self._log.write(logging.WARNING, mismatch.event, mismatch.fields)
 
     def adopt_client(self, sockets: ClientSockets) -> None:
         """Serve DHCP on an interface whose sockets are open already."""
@@ -227,23 +229,23 @@ class Loop:
 
         Calls ``on_ready()`` once the stored state is restored. Returns False if the store writer died.
         """
-        is_sound = False
+        is_clean_exit = False
         try:
             self._guard.run(self._start, boot_time())
             on_ready()
-            is_sound = self._serve()
+            is_clean_exit = self._serve()
         finally:
             self._effect_runner.flush()
             self._links.flush()
             if self._hooks is not None:
-                self._hooks.finish(self._signals.fileno(), HOOKS_WITHIN_S if is_sound else 0.0)
+                self._hooks.finish(self._signals.fileno(), HOOKS_TIMEOUT_S if is_clean_exit else 0.0)
             self._log.write(logging.INFO, "stopped")
-        return is_sound
+        return is_clean_exit
 
     def _serve(self) -> bool:
         """Run the event loop until the node has stopped. Returns False if the store writer died."""
         while not (self._effect_runner.has_stopped and self._committer.is_idle):
-            self._turn()
+            self._iterate()
             if self._committer.failure:
                 self._log.write(logging.ERROR, "store-process-ended", {"because": self._committer.failure})
                 return False
@@ -268,8 +270,8 @@ class Loop:
         for part in (self._http, self._names):
             if part is not None:
                 part.close()
-        if self._bridge is not None:
-            self._bridge.close()
+        if self._request_queue is not None:
+            self._request_queue.close()
         self._committer.close()
         self._links.close()
         self._timer.close()
@@ -280,16 +282,16 @@ class Loop:
     # --- one iteration --------------------------------------------------------------------------
 
     def _start(self, now: float) -> None:
-        remembered, self._remembered = self._remembered, StoreContents()  # free the memory afterwards
-        if remembered.set_aside is not None:
-            self._log.write(logging.ERROR, "store-corrupt", {"set_aside": remembered.set_aside})
-        if remembered.skipped:
-            self._log.write(logging.WARNING, "store-rows-skipped", {"rows": remembered.skipped})
+        stored, self._stored = self._stored, StoreContents()  # free the memory afterwards
+        if stored.set_aside is not None:
+            self._log.write(logging.ERROR, "store-corrupt", {"set_aside": stored.set_aside})
+        if stored.skipped:
+            self._log.write(logging.WARNING, "store-rows-skipped", {"rows": stored.skipped})
         self._links.announce_adopted(now)
-        self._effect_runner.take(remembered.start_event(), now)
-        migrate_hosts(remembered.hosts, self._config, self._effect_runner.store)
-        self._history.keep(self._history_s, now, has_history=remembered.has_history)
-        self._links.look(now)
+        self._effect_runner.feed_guarded(stored.start_event(), now)
+        migrate_hosts(stored.hosts, self._config, self._effect_runner.store)
+        self._history.set_retention(self._history_s, now, has_history=stored.has_history)
+        self._links.rescan(now)
         self._effect_runner.flush()
         self._links.flush()
         if self._http is not None:
@@ -297,19 +299,19 @@ class Loop:
         if self._names is not None:
             self._names.start()
 
-    def _turn(self) -> None:
+    def _iterate(self) -> None:
         self._guard.run(self._arm, boot_time())
         watched = self._selector.get_map()
-        is_behind = self._links.is_behind
-        ready = self._selector.select(0 if is_behind else None)
-        if self._bridge is not None:
-            self._bridge.is_alone = len(ready) == 1
+        has_backlog = self._links.has_backlog
+        ready = self._selector.select(0 if has_backlog else None)
+        if self._request_queue is not None:
+            self._request_queue.is_loop_idle = len(ready) == 1
         self._guard.run(self._detect_clock_jump, boot_time())
         for key, _ in ready:
             # An earlier callback may have closed the descriptor, and its number may have been reused.
             if watched.get(key.fd) == key:
                 self._guard.run(key.data, boot_time())
-        if is_behind:
+        if has_backlog:
             self._guard.run(self._links.process_backlog, boot_time())
         self._guard.run(self._wake, boot_time())  # replication is due at once, and shares this commit
         self._effect_runner.flush()
@@ -322,8 +324,8 @@ class Loop:
         """Report a forward jump of the wall clock to the node, since a VM pause also stops the boot clock."""
         before, self._wall_minus_boot = self._wall_minus_boot, wall_minus_boot()
         ahead_s = self._wall_minus_boot - before
-        if ahead_s > STOOD_STILL_S and now > CLOCK_SET_WITHIN_S:
-            self._effect_runner.take(e.ClockStoodStill(ahead_s), now)
+        if ahead_s > MIN_CLOCK_JUMP_S and now > CLOCK_SET_WITHIN_S:
+            self._effect_runner.feed_guarded(e.ClockStoodStill(ahead_s), now)
 
     def _watch(self, descriptor: int, callback: Callback) -> None:
         self._selector.register(descriptor, selectors.EVENT_READ, callback)
@@ -336,41 +338,41 @@ class Loop:
     def _arm(self, now: float) -> None:
         deadline = self._node.deadline()
         if deadline is not None:
-            deadline = max(deadline, self._held_until)
-        exchange_at = min(self._exchange.deadline(), self._history.deadline())
+            deadline = max(deadline, self._backoff_until)
+        cluster_at = min(self._cluster.deadline(), self._history.deadline())
         deadlines = [deadline, self._links.deadline(), self._stop_by, self._service.deadline()]
-        if exchange_at < math.inf:
-            deadlines.append(exchange_at)
+        if cluster_at < math.inf:
+            deadlines.append(cluster_at)
         if self._hooks is not None:
             deadlines.append(self._hooks.deadline())
         if self._control is not None:
             deadlines.append(self._control.deadline())
-        if self._bridge is not None:
-            deadlines.append(self._bridge.deadline())
+        if self._request_queue is not None:
+            deadlines.append(self._request_queue.deadline())
         self._timer.arm(min((at for at in deadlines if at is not None), default=None))
 
     def _on_timer(self, now: float) -> None:
         self._timer.clear()
         self._guard.run(self._wake, now)
-        self._guard.run(self._exchange.run, now)
+        self._guard.run(self._cluster.run, now)
         self._guard.run(self._history.run, now)
-        relook_at = self._links.deadline()
-        if relook_at is not None and relook_at <= now:
-            self._guard.run(self._links.look, now)
+        rescan_at = self._links.deadline()
+        if rescan_at is not None and rescan_at <= now:
+            self._guard.run(self._links.rescan, now)
         if self._hooks is not None:
             self._guard.run(self._hooks.kill_overdue, now)
         if self._control is not None:
-            self._guard.run(self._control.end_overdue, now)
-        if self._bridge is not None:
-            self._guard.run(self._bridge.run, now)
+            self._guard.run(self._control.close_overdue, now)
+        if self._request_queue is not None:
+            self._guard.run(self._request_queue.run, now)
 
     def _wake(self, now: float) -> None:
         deadline = self._node.deadline()
-        if deadline is None or max(deadline, self._held_until) > now:
+        if deadline is None or max(deadline, self._backoff_until) > now:
             return
-        self._held_until = now + AFTER_EXCEPTION_S  # keeps the loop from spinning if the handler raises
+        self._backoff_until = now + EXCEPTION_BACKOFF_S  # keeps the loop from spinning if the handler raises
         self._effect_runner.feed(e.Wake(), now)
-        self._held_until = 0.0
+        self._backoff_until = 0.0
 
     # --- signals and hooks ----------------------------------------------------------------------
 
@@ -391,7 +393,7 @@ class Loop:
         if self._stop_by is None:
             self._log.write(logging.INFO, "stopping", {"signal": reason})
             self._service.stopping()
-            self._stop_by = now + STOP_WITHIN_S
+            self._stop_by = now + STOP_TIMEOUT_S
             self._effect_runner.feed(e.Stop(), now)
 
     def _activate_shared(self, settings: Settings, config: NodeConfig) -> None:
@@ -406,10 +408,10 @@ class Loop:
     def _apply_change(self, change: Change, now: float) -> None:
         """Apply a reloaded configuration."""
         if schema.HISTORY.key in change.applied:
-            self._history.keep(change.settings[schema.HISTORY], now)
+            self._history.set_retention(change.settings[schema.HISTORY], now)
         self._config.finish_reload()
         self._reconfigure(self._config.effective.settings, change.config, now)
-        self._exchange.shares_leases = change.settings[schema.SHARE_CLIENTS]
+        self._cluster.shares_leases = change.settings[schema.SHARE_CLIENTS]
         if self._hooks is not None:
             self._hooks.command = change.hook
             self._hooks.events = frozenset(change.settings[schema.HOOK_EVENTS])
@@ -420,7 +422,7 @@ class Loop:
         if schema.CLIENT_INTERFACES.key in change.applied:
             self._links.serve(change.settings[schema.CLIENT_INTERFACES], now)
         else:
-            self._links.look(now)  # detect default routers and DNS servers again
+            self._links.rescan(now)  # detect default routers and DNS servers again
 
     def _start_hooks(self, now: float) -> None:
         assert self._hooks is not None

@@ -22,20 +22,20 @@ from ..errors import StartError
 from ..settings import Settings, dhcp, schema
 from ..settings.names import publishes_names
 from ..store.database import MemoryStore, SqliteStore
-from ..store.location import pin_store, stored_pool
+from ..store.location import link_legacy_store, stored_pool
 from ..store.writer import make_writer
-from .assemble import hook_command, key_source, node_config, node_name, pool_network
 from .cli import Invocation, default_store_path, parse
+from .core_config import hook_command, key_source, node_config, node_name, pool_network
 from .hooks import Hooks
 from .links.client_link import open_at_start
-from .links.host_network import look_around
-from .links.interfaces import Interface, look, with_address
+from .links.host_network import detect_network_defaults
+from .links.interfaces import Interface, get_interface, interfaces_with_ipv4
 from .links.server_link import check_at_start
 from .logs.event_log import EventLog
 from .logs.setup import make_handler
 from .loop import Loop
-from .process.daemonize import Background, PidFile
-from .process.privileges import Identity, create_directories, drop, find_identity
+from .process.daemonize import Daemonizer, PidFile
+from .process.privileges import Identity, create_directories, drop_privileges, find_identity
 from .process.sd_notify import ServiceManager
 from .reload import Reloader, level_number
 from .shared_config.manager import ConfigManager
@@ -51,7 +51,7 @@ _DEFAULT_PID_FILE = "ddhcp.pid"
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the daemon; returns the exit status."""
-    background: Background | None = None
+    background: Daemonizer | None = None
     try:
         invocation = parse(arguments)
         settings = invocation.settings()
@@ -59,12 +59,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
             return _show(invocation, settings)
         command = hook_command(settings)
         identity = find_identity(settings[schema.USER], settings[schema.GROUP])
-        clients = _ready_clients(settings)
+        clients = _ready_client_interfaces(settings)
         _require_addresses(settings, clients)
-        server = look(settings[schema.SERVER_INTERFACE]) if not settings[schema.REGISTRY_ENDPOINTS] else None
+        server = get_interface(settings[schema.SERVER_INTERFACE]) if not settings[schema.REGISTRY_ENDPOINTS] else None
         config = _with_keys(settings, _config(settings, _home_prefix(settings, clients), clients))
         if settings[schema.DAEMONIZE]:
-            background = Background()
+            background = Daemonizer()
         return _run(settings, config, command, server, clients, background, invocation, identity)
     except (StartError, OSError) as error:
         if background is not None:
@@ -81,8 +81,8 @@ def _show(invocation: Invocation, settings: Settings) -> int:
     """Execute ``--check-config`` or ``--print-config``."""
     from .config_check import check, client_networks  # lazy, for faster startup
 
-    for remark in check(settings):
-        print(f"ddhcp: warning: {remark}", file=sys.stderr)
+    for warning in check(settings):
+        print(f"ddhcp: warning: {warning}", file=sys.stderr)
     if invocation.action == "print-config":
         from ..settings.render import effective
 
@@ -98,7 +98,7 @@ def _run(
     hook: list[str] | None,
     server: Interface | None,
     clients: list[Interface],
-    background: Background | None,
+    background: Daemonizer | None,
     invocation: Invocation,
     identity: Identity | None,
 ) -> int:
@@ -109,7 +109,7 @@ def _run(
     open_http = _http(settings)
     # Default paths follow the invoking user, even with --user.
     control, store = _control_path(settings), _store_path(settings, config.pool)
-    shared = ConfigManager(settings, ConfigFile(store), _builder(settings, config))
+    shared = ConfigManager(settings, ConfigFile(store), _config_builder(settings, config))
     config = replace(shared.effective.config, keys=config.keys)
     registry = _registry(settings, config.pool, store)
     with contextlib.ExitStack() as stack:
@@ -119,12 +119,12 @@ def _run(
             stack.callback(PidFile(_pid_path(settings)).remove)
         if identity is not None:
             _preload_modules(settings)
-            drop(identity)  # before there are threads
+            drop_privileges(identity)  # before there are threads
         reloader = _reloader(invocation, settings, shared)
         loop = _make_loop(shared, config, store, hook, log, service, reloader, registry)
         stack.callback(loop.close)
         if store is not None and not settings[schema.STORE_PATH]:
-            pin_store(store, _store_name(settings))
+            link_legacy_store(store, _store_name(settings))
         loop.warn_about_networks(shared.effective.settings)
         loop.report_option_sources(shared.effective.settings)
         loop.open_control(control)
@@ -133,12 +133,15 @@ def _run(
         if server is not None:
             check_at_start(server)
         elif registry is None:
-            name, advice = settings[schema.SERVER_INTERFACE], f"waiting for it to appear; {_interfaces_here()}"
+            name, advice = settings[schema.SERVER_INTERFACE], f"waiting for it to appear; {_existing_interfaces_hint()}"
             log.write(logging.WARNING, "server-interface-missing", {"interface": name, "advice": advice})
             if background is not None:  # also warn on the terminal, in case the name is a typo
                 print(f"ddhcp: warning: there is no server interface {name!r} yet; {advice}", file=sys.stderr)
-        for name in _unready(settings, clients) if background is not None else ():
-            print(f"ddhcp: warning: client interface {name!r} is not ready yet; {_interfaces_here()}", file=sys.stderr)
+        for name in _unready_client_interfaces(settings, clients) if background is not None else ():
+            print(
+                f"ddhcp: warning: client interface {name!r} is not ready yet; {_existing_interfaces_hint()}",
+                file=sys.stderr,
+            )
         for interface in clients:
             loop.adopt_client(open_at_start(interface))
         loop.install_signal_handlers()
@@ -147,8 +150,8 @@ def _run(
             "started",
             {"version": __version__, "pool": str(config.pool), "block_size": config.pool.block_size},
         )
-        is_sound = loop.run(lambda: _on_ready(background, service))
-    return 0 if is_sound else 1
+        is_clean_exit = loop.run(lambda: _on_ready(background, service))
+    return 0 if is_clean_exit else 1
 
 
 def _preload_modules(settings: Settings) -> None:
@@ -165,7 +168,7 @@ def _preload_modules(settings: Settings) -> None:
         from .http import uvicorn_runner  # noqa: F401
 
 
-def _on_ready(background: Background | None, service: ServiceManager) -> None:
+def _on_ready(background: Daemonizer | None, service: ServiceManager) -> None:
     if background is not None:
         background.ready()
     service.ready()
@@ -231,7 +234,7 @@ def _with_keys(settings: Settings, config: NodeConfig) -> NodeConfig:
     return config if keys is None else replace(config, keys=keys())
 
 
-def _builder(settings: Settings, config: NodeConfig) -> Build:
+def _config_builder(settings: Settings, config: NodeConfig) -> Build:
     """Return a function that builds a ``NodeConfig`` from settings, reusing ``config`` for unchanged ``settings``."""
     pool = config.pool
     derived = None if settings[schema.NETWORK_SETTING] else ipaddress.IPv4Network((pool.prefix, pool.prefix_len))
@@ -239,7 +242,7 @@ def _builder(settings: Settings, config: NodeConfig) -> Build:
     def make_config(new: Settings) -> NodeConfig:
         if new is settings:
             return config
-        clients = _ready_clients(new)
+        clients = _ready_client_interfaces(new)
         return _config(new, new[schema.NETWORK_SETTING] or derived or pool_network(new, clients), clients)
 
     return make_config
@@ -280,7 +283,7 @@ def _make_loop(
         shares_clients=settings[schema.SHARE_CLIENTS],
         config=shared,
         history_s=settings[schema.HISTORY],
-        look_around=look_around if settings.file else None,  # flags alone keep classic behaviour
+        detect_defaults=detect_network_defaults if settings.file else None,  # flags alone keep classic behaviour
     )
 
 
@@ -293,11 +296,11 @@ def _registry(settings: Settings, pool: Pool, store: Path | None) -> RegistryCli
     return open_registry(settings, pool, store)
 
 
-def _ready_clients(settings: Settings) -> list[Interface]:
-    return with_address(settings[schema.CLIENT_INTERFACES])
+def _ready_client_interfaces(settings: Settings) -> list[Interface]:
+    return interfaces_with_ipv4(settings[schema.CLIENT_INTERFACES])
 
 
-def _unready(settings: Settings, clients: list[Interface]) -> list[str]:
+def _unready_client_interfaces(settings: Settings, clients: list[Interface]) -> list[str]:
     ready = {interface.name for interface in clients}
     return [name for name in settings[schema.CLIENT_INTERFACES] if name not in ready]
 
@@ -308,8 +311,8 @@ def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
     is_configured = settings[schema.NETWORK_SETTING] or settings[dhcp.RANGES] or settings.all_of(dhcp.SUBNET)
     if clients or not names or is_configured:
         return
-    if look(names[0]) is None:
-        raise StartError(f"there is no interface {names[0]!r}; {_interfaces_here()}")
+    if get_interface(names[0]) is None:
+        raise StartError(f"there is no interface {names[0]!r}; {_existing_interfaces_hint()}")
     raise StartError(
         f"client interface {names[0]} has no IPv4 address, which clients need to reach the server; "
         f"give it one, for example: ip address add 10.0.0.1/20 dev {names[0]}"
@@ -318,7 +321,7 @@ def _require_addresses(settings: Settings, clients: list[Interface]) -> None:
 
 def _home_prefix(settings: Settings, clients: list[Interface]) -> ipaddress.IPv4Network:
     """Choose the pool's primary prefix; keep the previous run's while the first client interface is not ready."""
-    late = _unready(settings, clients)
+    late = _unready_client_interfaces(settings, clients)
     if settings[schema.NETWORK_SETTING] is None and late and late[0] == settings[schema.CLIENT_INTERFACES][0]:
         store = _store_path(settings, None)
         pool = stored_pool(store) if store is not None else None
@@ -327,7 +330,7 @@ def _home_prefix(settings: Settings, clients: list[Interface]) -> ipaddress.IPv4
     return pool_network(settings, clients)
 
 
-def _interfaces_here() -> str:
+def _existing_interfaces_hint() -> str:
     return f"this machine has: {', '.join(sorted(name for _, name in socket.if_nameindex()))}"
 
 

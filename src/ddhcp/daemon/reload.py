@@ -92,7 +92,7 @@ class Reloader:
         self._settings = change.settings
 
 
-class Reloads:
+class ReloadRunner:
     """Reloads the configuration in a thread, so that a large file does not delay clients.
 
     ``watch`` and ``unwatch`` register descriptors with the loop, which then calls ``apply(change, now)``.
@@ -115,7 +115,7 @@ class Reloads:
         self._unwatch = unwatch
         self._apply = apply
         self._task: BackgroundTask[Change] | None = None
-        self._present: Deferred[dict[str, object]] = Deferred()
+        self._current: Deferred[dict[str, object]] = Deferred()
         self._next: Deferred[dict[str, object]] | None = None  # requested during a running reload
 
     def start(self) -> Deferred[dict[str, object]]:
@@ -130,10 +130,10 @@ class Reloads:
             self._next = self._next or Deferred()
             return self._next
         self._service.reloading()
-        self._present = Deferred()
+        self._current = Deferred()
         self._task = BackgroundTask(self._reloader.prepare)
         self._watch(self._task.fileno(), self._on_prepared)
-        return self._present
+        return self._current
 
     def _on_prepared(self, now: float) -> None:
         assert self._task is not None
@@ -146,15 +146,15 @@ class Reloads:
             self._apply(change, now)
             self._reloader.accept(change)
             answer = {"applied": list(change.applied), "needs_restart": list(change.needs_restart)}
-            told = {"applied": ",".join(change.applied), "needs_restart": ",".join(change.needs_restart)}
-            self._log.write(logging.INFO, "reloaded", {name: keys or "none" for name, keys in told.items()})
+            fields = {"applied": ",".join(change.applied), "needs_restart": ",".join(change.needs_restart)}
+            self._log.write(logging.INFO, "reloaded", {name: keys or "none" for name, keys in fields.items()})
         except StartError as error:
             lines = str(error).splitlines()
             self._log.write(logging.ERROR, "reload-failed", {"because": lines[0], "problems": len(lines)})
             answer = ValueError("; ".join(lines))
         finally:
             self._service.ready()
-            self._present.settle(answer)
+            self._current.settle(answer)
             if self._next is not None:
                 following, self._next = self._next, None
                 self.start().then(following.settle)

@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterable, Mapping, Set
 from functools import cache
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 
-from ..daemon.links.host_network import look_around
-from ..daemon.links.interfaces import look
+from ..daemon.links.host_network import detect_network_defaults
+from ..daemon.links.interfaces import get_interface
 from .options import DNS_SERVERS, ROUTERS
 
 _LONGEST_NETWORK = 30  # a longer prefix is a host address
@@ -74,10 +74,10 @@ def this_machine() -> Machine:
     found, missing_roles = [], {}
     for _, name in socket.if_nameindex():
         with contextlib.suppress(OSError):
-            interface = look(name)
+            interface = get_interface(name)
             if interface is None or interface.ipv4 is None or IPv4Interface(interface.ipv4).is_loopback:
                 continue
-            around = look_around(interface)
+            around = detect_network_defaults(interface)
             for address in map(IPv4Interface, (interface.ipv4, *interface.more_ipv4)):
                 found.append((name, address))
                 roles = {ROUTERS: around.forwards, DNS_SERVERS: int(address.ip) in around.answers_at}

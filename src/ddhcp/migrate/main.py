@@ -16,8 +16,8 @@ from pathlib import Path
 
 from .. import __version__, output
 from ..core import NodeConfig
-from ..daemon.assemble import node_config
 from ..daemon.cli import default_store_path
+from ..daemon.core_config import node_config
 from ..errors import StartError
 from ..settings import Settings, dhcp, load, parse, schema
 from .host_network import this_machine

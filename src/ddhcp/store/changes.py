@@ -40,11 +40,12 @@ from ..core.records import (
 from .history import write_history
 from .pool_change import BlockKeys
 
-ROWS_AT_ONCE: Final = 64  # per statement; limited by the prepared statement cache
-_LEASE_PLACES: Final = "(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
+ROWS_PER_STATEMENT: Final = 64  # per statement; limited by the prepared statement cache
+_LEASE_PLACEHOLDERS: Final = "(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
 _EMPTY: Final = bytearray()
 _INSERTS: Final = [  # by the number of rows
-    "insert or replace into lease values " + ",".join([_LEASE_PLACES] * rows) for rows in range(ROWS_AT_ONCE + 1)
+    "insert or replace into lease values " + ",".join([_LEASE_PLACEHOLDERS] * rows)
+    for rows in range(ROWS_PER_STATEMENT + 1)
 ]
 
 _LEASE_VALUES: Final = 16  # per row, in the order of StoredLease's fields
@@ -150,9 +151,9 @@ class Changes:
                 self._others[key_of(effect)] = effect
 
     @property
-    def are_few_leases(self) -> bool:
+    def fits_one_statement(self) -> bool:
         """Whether the batch only saves leases, and few enough for one SQL statement."""
-        return not self._others and not self._history and 0 < len(self._leases) <= ROWS_AT_ONCE
+        return not self._others and not self._history and 0 < len(self._leases) <= ROWS_PER_STATEMENT
 
     def saved_leases(self) -> list[StoredLease]:
         """Return the leases to insert into the lease store."""
@@ -163,8 +164,8 @@ class Changes:
         for effect in self._others.values():  # first, because a deleted lease may have been saved again
             _write_row(db, effect, keys, to_wall)
         saved = self.saved_leases()
-        for start in range(0, len(saved), ROWS_AT_ONCE):
-            insert_leases(db, saved[start : start + ROWS_AT_ONCE], to_wall)
+        for start in range(0, len(saved), ROWS_PER_STATEMENT):
+            insert_leases(db, saved[start : start + ROWS_PER_STATEMENT], to_wall)
         write_history(db, self._history)
 
 
@@ -213,7 +214,7 @@ def _insert(db: sqlite3.Connection, table: str, *values: object) -> None:
 
 
 def insert_leases(db: sqlite3.Connection, rows: list[StoredLease], to_wall: float) -> None:
-    """Insert or replace up to ``ROWS_AT_ONCE`` leases with one SQL statement."""
+    """Insert or replace up to ``ROWS_PER_STATEMENT`` leases with one SQL statement."""
     values: list[object] = []
     for row in rows:
         held_until = row.held_until + to_wall if row.granted_s else 0.0

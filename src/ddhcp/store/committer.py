@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from ..core.effects import Effect, Key, StoreEffect, key_of
 from ..histogram import COMMIT_BOUNDS_S, Histogram
 from .database import Store
-from .writer import Result, Writer, WriterEnded
+from .writer import CommitResult, Writer, WriterExited
 
 MAX_WAITING = 24576  # effects waiting for a commit, three per reply; the excess is dropped and clients retransmit
 STALLED_AFTER_S = 5.0  # a commit that takes longer counts as failing: its clients have retransmitted by then
@@ -23,13 +23,13 @@ class Batch:
     """The lease database rows of one commit, and the replies and other actions that wait for it.
 
     A completed batch includes the rows of earlier failed ones. ``error``: why the commit failed; ``waiting`` must then
-    be dropped. ``is_first``: the store was recreated, so all earlier rows must be saved again.
+    be dropped. ``is_recreated``: the store was recreated, so all earlier rows must be saved again.
     """
 
     rows: dict[Key, StoreEffect] = field(default_factory=dict)
     waiting: list[Effect] = field(default_factory=list)
     error: str | None = None
-    is_first: bool = False
+    is_recreated: bool = False
 
 
 class Committer:
@@ -117,7 +117,7 @@ class Committer:
             return
         try:
             self._writer.write(self._in_flight.rows.values())
-        except WriterEnded as error:
+        except WriterExited as error:
             self.failure = str(error)
 
     def _take_results(self, wait_s: float) -> list[Batch]:
@@ -126,17 +126,17 @@ class Committer:
         try:
             for result in self._writer.results(wait_s):
                 done.append(self._conclude(result))
-        except WriterEnded as error:
+        except WriterExited as error:
             self.failure = str(error)
         return done
 
-    def _conclude(self, result: Result) -> Batch:
+    def _conclude(self, result: CommitResult) -> Batch:
         if result.is_retry or self._in_flight is None:
             batch = Batch()
         else:
             batch, self._in_flight = self._in_flight, None
         batch.rows = self._unwritten | batch.rows
-        batch.error, batch.is_first = result.error, result.is_first
+        batch.error, batch.is_recreated = result.error, result.is_recreated
         self._unwritten = {} if batch.error is None else batch.rows
         if batch.error is None and batch.rows:
             self.durations.observe(result.seconds)
@@ -150,5 +150,5 @@ class Committer:
         done: list[Batch] = []
         while self._in_flight is not None:
             self._store.commit(self._in_flight.rows.values())
-            done.append(self._conclude(Result(False, None, False, 0.0)))
+            done.append(self._conclude(CommitResult(False, None, False, 0.0)))
         return done

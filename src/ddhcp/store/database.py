@@ -21,7 +21,7 @@ from ..core.pool import Pool
 from ..errors import StartError
 from .changes import Changes, insert_leases
 from .contents import StoreContents, read_clock, read_contents
-from .pool_change import BlockKeys, PoolRow, follow_pool, read_pool, row_of, save_pool
+from .pool_change import BlockKeys, PoolRow, migrate_to_pool, read_pool, row_of, save_pool
 from .schema import APPLICATION_ID, MIGRATIONS
 
 EARLIEST_PLAUSIBLE_S = 1_700_000_000.0  # in 2023; an earlier wall clock has not been set since boot
@@ -109,7 +109,7 @@ class SqliteStore:
                     raise StartError(
                         f"store {path} is not a database ({error}); name a new file with --store PATH"
                     ) from None
-                set_aside = self._move_aside()
+                set_aside = self._rename_corrupt_file()
                 self._open(pool)
                 self._contents.set_aside = set_aside
         except (sqlite3.Error, OSError, _CorruptError) as error:
@@ -137,7 +137,7 @@ class SqliteStore:
         return str(self.path), self._pool, self._wall_minus_boot, self._is_clock_saved
 
     @classmethod
-    def taken_over(cls, handover: Handover) -> SqliteStore:
+    def from_handover(cls, handover: Handover) -> SqliteStore:
         """Create the writer's instance of a store closed by :meth:`hand_over`. The first commit opens the file."""
         path, pool, wall_minus_boot, is_clock_saved = handover
         store = cls.__new__(cls)
@@ -166,7 +166,7 @@ class SqliteStore:
             self._wall_minus_boot, self._is_clock_saved = clock
             self.disconnect()  # rolls back
             if isinstance(error, _CorruptError):
-                raise OSError(f"{error}; the file is now {self._move_aside()}") from None
+                raise OSError(f"{error}; the file is now {self._rename_corrupt_file()}") from None
             raise
         is_new, self._is_recreated = self._is_recreated, False
         return is_new
@@ -210,7 +210,7 @@ class SqliteStore:
             if pool is None:
                 self._pool = read_pool(db)
             else:
-                follow_pool(db, pool)
+                migrate_to_pool(db, pool)
             self._contents = read_contents(db, BlockKeys(self._pool), -self._wall_minus_boot)
 
     def _written_at(self) -> float | None:
@@ -270,7 +270,7 @@ class SqliteStore:
                 self._db.close()
             self._db = None
 
-    def _move_aside(self) -> Path:
+    def _rename_corrupt_file(self) -> Path:
         self.disconnect()
         stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
         aside = self.path.with_name(f"{self.path.name}.corrupt-{stamp}")
@@ -325,7 +325,7 @@ class SqliteStore:
         step = offset - self._wall_minus_boot
         return abs(step) > MAX_CLOCK_ERROR_S and boot_time() + offset >= EARLIEST_PLAUSIBLE_S
 
-    def _follow_wall_clock(self, db: sqlite3.Connection) -> None:
+    def _adjust_for_clock_step(self, db: sqlite3.Connection) -> None:
         """Shift all stored timestamps after a wall-clock step, and record the offset for this boot."""
         has_stepped = self._has_clock_stepped()
         if self._is_clock_saved and not has_stepped:
@@ -349,11 +349,11 @@ class SqliteStore:
 
         Each statement has to reacquire the GIL, so the common batch of a few leases is one autocommitted statement.
         """
-        if changes.are_few_leases and self._is_clock_saved and not self._has_clock_stepped():
+        if changes.fits_one_statement and self._is_clock_saved and not self._has_clock_stepped():
             insert_leases(db, changes.saved_leases(), self._wall_minus_boot)
             return
         db.execute("begin immediate")
-        self._follow_wall_clock(db)
+        self._adjust_for_clock_step(db)
         changes.write(db, BlockKeys(self._pool), self._wall_minus_boot)
         db.execute("commit")
 

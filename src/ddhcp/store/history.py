@@ -50,7 +50,7 @@ def write_history(db: sqlite3.Connection, changes: Iterable[SavePast]) -> None:
         db.execute("delete from past where heard_at < ?", (kept_since,))
 
 
-def read_past(path: Path, subject: int | bytes, at: float | None) -> list[HistoryRow]:
+def read_history(path: Path, subject: int | bytes, at: float | None) -> list[HistoryRow]:
     """Return the lease history of an IPv4 or MAC address, newest first, optionally at one time only. Raises OSError."""
     column = "address" if isinstance(subject, int) else "mac"
     try:

@@ -21,20 +21,20 @@ _MAX_TEXT_BYTES: Final = 4096
 _CHADDR_BYTES: Final = 16
 _NODE_ADDRESS_BYTES: Final = 16
 _MAX_UINT8: Final = 0xFF
-_MAX_INSTANT: Final = 1e11
+_MAX_TIMESTAMP: Final = 1e11
 _ROWS_READ_AT_ONCE = 1000
 
 
 def read_leases(db: sqlite3.Connection, to_boot: float) -> list[StoredLease]:
     """Return the valid leases, adding ``to_boot`` to their timestamps."""
     found: list[StoredLease] = []
-    same: dict[Any, Any] = {}  # interns values that many leases share
+    interned: dict[Any, Any] = {}  # interns values that many leases share
     db.text_factory = bytearray  # distinguishes text from blobs without decoding it
     try:
         cursor = db.execute(_LEASES)
         while rows := cursor.fetchmany(_ROWS_READ_AT_ONCE):
             for row in rows:
-                lease = _parse_row(row, to_boot, same)
+                lease = _parse_row(row, to_boot, interned)
                 if lease is not None:
                     found.append(lease)
     finally:
@@ -42,7 +42,7 @@ def read_leases(db: sqlite3.Connection, to_boot: float) -> list[StoredLease]:
     return found
 
 
-def _parse_row(row: tuple[Any, ...], to_boot: float, same: dict[Any, Any]) -> StoredLease | None:
+def _parse_row(row: tuple[Any, ...], to_boot: float, interned: dict[Any, Any]) -> StoredLease | None:
     """Return the lease in a row, or None if the row is invalid: SQLite stores any type in any column."""
     address, identity, chaddr, state, expires_at, hostname, granted_s, held_until = row[:8]
     generation, allocator, term_s, is_pending, has_agreed, relay_info, fqdn_flags = row[8:]
@@ -59,9 +59,9 @@ def _parse_row(row: tuple[Any, ...], to_boot: float, same: dict[Any, Any]) -> St
         or not isinstance(hostname, bytes)
         or len(hostname) > _MAX_TEXT_BYTES
         or not isinstance(expires_at, float)
-        or not -_MAX_INSTANT < expires_at < _MAX_INSTANT
+        or not -_MAX_TIMESTAMP < expires_at < _MAX_TIMESTAMP
         or not isinstance(held_until, float)
-        or not -_MAX_INSTANT < held_until < _MAX_INSTANT
+        or not -_MAX_TIMESTAMP < held_until < _MAX_TIMESTAMP
         or not isinstance(granted_s, int)
         or not 0 <= granted_s <= _MAX_UINT32
         or not isinstance(generation, int)
@@ -80,7 +80,7 @@ def _parse_row(row: tuple[Any, ...], to_boot: float, same: dict[Any, Any]) -> St
     ):
         return None
     return StoredLease(
-        address, identity, chaddr, name, expires_at + to_boot, hostname, same.setdefault(granted_s, granted_s),
-        held_until + to_boot if granted_s else 0.0, 0, generation, same.setdefault(allocator, allocator),
-        same.setdefault(term_s, term_s), is_pending != 0, has_agreed != 0, relay_info, fqdn_flags,
+        address, identity, chaddr, name, expires_at + to_boot, hostname, interned.setdefault(granted_s, granted_s),
+        held_until + to_boot if granted_s else 0.0, 0, generation, interned.setdefault(allocator, allocator),
+        interned.setdefault(term_s, term_s), is_pending != 0, has_agreed != 0, relay_info, fqdn_flags,
     )  # fmt: skip

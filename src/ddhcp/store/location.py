@@ -32,7 +32,7 @@ def _written_at(path: Path) -> float:
     return max((each.stat().st_mtime for each in (path, Path(f"{path}-wal")) if each.exists()), default=0.0)
 
 
-def pin_store(path: Path, name: str) -> None:
+def link_legacy_store(path: Path, name: str) -> None:
     """Link ``name.sqlite`` to a lease database that an earlier version named after its pool, which may change.
 
     A symbolic link does that atomically. Renaming could separate the database from its write-ahead log and its lock.

@@ -63,7 +63,7 @@ def read_pool(db: sqlite3.Connection) -> PoolRow | None:
         return None
 
 
-def follow_pool(db: sqlite3.Connection, pool: Pool) -> None:
+def migrate_to_pool(db: sqlite3.Connection, pool: Pool) -> None:
     """Make the stored address blocks match ``pool``. Those outside it are kept, since subnets can be added later."""
     former = read_pool(db)
     if former == row_of(pool):

@@ -35,20 +35,20 @@ _MAX_ERROR_CHARACTERS = 4096
 
 
 @dataclass(slots=True, frozen=True)
-class Result:
+class CommitResult:
     """The outcome of a lease database commit, as reported by the writer.
 
-    ``is_retry``: it held only rows that had failed before. ``error``: None on success. ``is_first``: the store was
+    ``is_retry``: it held only rows that had failed before. ``error``: None on success. ``is_recreated``: the store was
     recreated. ``seconds``: its duration.
     """
 
     is_retry: bool
     error: str | None
-    is_first: bool
+    is_recreated: bool
     seconds: float
 
 
-class WriterEnded(OSError):
+class WriterExited(OSError):
     """The store writer has exited, so nothing can be persisted any more."""
 
 
@@ -84,7 +84,7 @@ class Writer:
         self._send(marshal.dumps(handover))
 
     def write(self, rows: Iterable[StoreEffect]) -> None:
-        """Submit a batch of store changes; the previous one must have completed. Raises :class:`WriterEnded`."""
+        """Submit a batch of store changes; the previous one must have completed. Raises :class:`WriterExited`."""
         data = pack(rows)
         if self._size > _LARGE_BATCH_BYTES:
             os.ftruncate(self._memory, 0)
@@ -96,10 +96,10 @@ class Writer:
         try:
             self._socket.send(message)
         except OSError as error:
-            raise WriterEnded(str(error)) from None
+            raise WriterExited(str(error)) from None
 
-    def results(self, wait_s: float = 0.0) -> Iterator[Result]:
-        """Yield the available commit results, waiting up to ``wait_s`` for the first. Raises :class:`WriterEnded`."""
+    def results(self, wait_s: float = 0.0) -> Iterator[CommitResult]:
+        """Yield the available commit results, waiting up to ``wait_s`` for the first. Raises :class:`WriterExited`."""
         if wait_s > 0:
             select.select([self._socket], [], [], wait_s)
         while True:
@@ -108,10 +108,10 @@ class Writer:
             except BlockingIOError:
                 return
             except OSError as error:
-                raise WriterEnded(str(error)) from None
+                raise WriterExited(str(error)) from None
             if not data:
-                raise WriterEnded("it exited unexpectedly")
-            yield Result(*marshal.loads(data))
+                raise WriterExited("it exited unexpectedly")
+            yield CommitResult(*marshal.loads(data))
 
     def end(self, within_s: float) -> bool:
         """Stop the lease store writer after a final retry. On timeout, kill it and return False."""
@@ -126,10 +126,10 @@ class Writer:
         return bool(ended)
 
 
-class WritingThread(Writer):
+class WriterThread(Writer):
     """Writes the lease store in a thread instead of a child process. ``take_over`` opens the store."""
 
-    def __init__(self, take_over: Callable[[Handover], Writable] = SqliteStore.taken_over) -> None:
+    def __init__(self, take_over: Callable[[Handover], Writable] = SqliteStore.from_handover) -> None:
         self._take_over = take_over
         super().__init__()
 
@@ -156,7 +156,7 @@ def make_writer() -> Writer:
     """Return a lease store writer process, or a thread on a machine with one CPU or little memory."""
     memory_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     is_small = memory_bytes < SMALL_BYTES or len(os.sched_getaffinity(0)) == 1
-    return WritingThread() if is_small else Writer()
+    return WriterThread() if is_small else Writer()
 
 
 def _run_writer(daemon: int, sock: socket.socket, memory: int) -> NoReturn:
@@ -164,7 +164,7 @@ def _run_writer(daemon: int, sock: socket.socket, memory: int) -> NoReturn:
     status = 1
     try:
         _detach(daemon, sock.fileno(), memory)
-        serve(sock, memory, SqliteStore.taken_over)
+        serve(sock, memory, SqliteStore.from_handover)
         status = 0
     finally:
         os._exit(status)
@@ -215,11 +215,11 @@ def serve(sock: socket.socket, memory: int, take_over: Callable[[Handover], Writ
             if not (size := _receive(sock)):
                 break
             unwritten = _merged(unwritten, unpack(os.pread(memory, _SIZE.unpack(size)[0], 0)))
-        error, is_first, seconds = _commit(store, unwritten)
+        error, is_recreated, seconds = _commit(store, unwritten)
         if error is None:
             unwritten = []
         with contextlib.suppress(BrokenPipeError):  # the next receive detects the disconnect
-            sock.send(marshal.dumps((is_retry, error, is_first, seconds)))
+            sock.send(marshal.dumps((is_retry, error, is_recreated, seconds)))
     _commit(store, unwritten)
     store.disconnect()
 
@@ -243,7 +243,7 @@ def _commit(store: Writable, rows: list[StoreEffect]) -> tuple[str | None, bool,
         return None, False, 0.0
     began = time.perf_counter()
     try:
-        is_first = store.commit(rows)
+        is_recreated = store.commit(rows)
     except Exception as error:  # any error fails the batch, and the writer must survive it
         return (str(error) or type(error).__name__)[:_MAX_ERROR_CHARACTERS], False, 0.0
-    return None, is_first, time.perf_counter() - began
+    return None, is_recreated, time.perf_counter() - began

@@ -22,34 +22,34 @@ class RequestError(ValueError):
         self.kind = kind
 
 
-def number(arguments: Arguments, name: str, default: int | None, most: int, least: int = 0) -> int:
-    """Return the integer API argument ``name``, which must be between ``least`` and ``most``."""
+def int_argument(arguments: Arguments, name: str, default: int | None, maximum: int, minimum: int = 0) -> int:
+    """Return the integer API argument ``name``, which must be between ``minimum`` and ``maximum``."""
     value = arguments.get(name)
     if value is None and default is not None:
         return default
-    if isinstance(value, bool) or not isinstance(value, int) or not least <= value <= most:
-        raise RequestError(f'"{name}" must be a whole number from {least} to {most}')
+    if isinstance(value, bool) or not isinstance(value, int) or not minimum <= value <= maximum:
+        raise RequestError(f'"{name}" must be a whole number from {minimum} to {maximum}')
     return value
 
 
-def text(arguments: Arguments, name: str, longest: int) -> str:
+def string_argument(arguments: Arguments, name: str, max_length: int) -> str:
     """Return the string API argument ``name``, or "" if it is absent."""
     value = arguments.get(name, "")
-    if not isinstance(value, str) or len(value) > longest:
-        raise RequestError(f'"{name}" must be text of at most {longest} characters')
+    if not isinstance(value, str) or len(value) > max_length:
+        raise RequestError(f'"{name}" must be text of at most {max_length} characters')
     return value
 
 
-def mac_in(arguments: Arguments, name: str) -> bytes:
+def mac_argument(arguments: Arguments, name: str) -> bytes:
     """Parse the API argument ``name`` as a MAC address."""
-    given = text(arguments, name, MAX_SEARCH)
+    given = string_argument(arguments, name, MAX_SEARCH)
     chaddr = parse_mac(given)
     if chaddr is None:
         raise RequestError(f'"{name}" must be a hardware address such as 02:00:00:00:00:01, not {given!r}')
     return chaddr[:ETHERNET_SIZE]
 
 
-def switch(arguments: Arguments, name: str) -> bool:
+def bool_argument(arguments: Arguments, name: str) -> bool:
     """Return the boolean API argument ``name``, or False if it is absent."""
     value = arguments.get(name, False)
     if not isinstance(value, bool):
@@ -57,9 +57,9 @@ def switch(arguments: Arguments, name: str) -> bool:
     return value
 
 
-def address_in(arguments: Arguments, name: str) -> int:
+def address_argument(arguments: Arguments, name: str) -> int:
     """Parse the API argument ``name`` as an IPv4 address."""
     try:
-        return int(IPv4Address(text(arguments, name, MAX_SEARCH)))
+        return int(IPv4Address(string_argument(arguments, name, MAX_SEARCH)))
     except AddressValueError:
         raise RequestError(f'"{name}" must be an IPv4 address such as 10.0.0.5') from None

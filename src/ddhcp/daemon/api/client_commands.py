@@ -16,7 +16,16 @@ from ..runtime.deferred import Deferred, both, settled
 from ..shared_config import edits
 from ..shared_config.entries import DENY
 from ..shared_config.records import MAX_ENTRIES, Changes, RecordMap
-from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, address_in, mac_in, switch, text
+from .arguments import (
+    MAX_SEARCH,
+    Answer,
+    Arguments,
+    RequestError,
+    address_argument,
+    bool_argument,
+    mac_argument,
+    string_argument,
+)
 from .config_commands import CONFIRM_BULK_S, ConfigCommands
 from .reservation_list import ReservationList
 from .rows import hostname_text, mac_text, node_text
@@ -39,8 +48,8 @@ class ClientCommands:
 
     def reserve(self, arguments: Arguments) -> Deferred[Answer]:
         """Add or edit a host reservation, and report if another client still leases the reserved address."""
-        old_mac = mac_in(arguments, "old_mac") if arguments.get("old_mac") else None
-        host = replace(self._host(arguments), replaces=switch(arguments, "replace"), old_mac=old_mac)
+        old_mac = mac_argument(arguments, "old_mac") if arguments.get("old_mac") else None
+        host = replace(self._host(arguments), replaces=bool_argument(arguments, "replace"), old_mac=old_mac)
         lease: Deferred[tuple[bytes, Client] | None] = settled(None)
         if host.address is not None:
             address = int(host.address)
@@ -60,15 +69,19 @@ class ClientCommands:
             blocker = _lease_row(found[1]) if found and found[1].mac != host.mac else None
             return answer | {"shared": self._hosts.rows(), "blocked_by": blocker}
 
-        return both(self._config.change(make, arguments), lease).made(report)
+        return both(self._config.change(make, arguments), lease).map(report)
 
     def _host(self, arguments: Arguments) -> edits.HostEdit:
-        mac, name, inspect = mac_in(arguments, "mac"), text(arguments, "name", MAX_NAME_BYTES), self._node.inspect
+        mac, name, inspect = (
+            mac_argument(arguments, "mac"),
+            string_argument(arguments, "name", MAX_NAME_BYTES),
+            self._node.inspect,
+        )
         if not name.isascii() or " " in name:
             raise RequestError(f"{name!r} is not a host name; use the letters a to z, digits and hyphens")
         if arguments.get("address") in (None, ""):
             return edits.HostEdit(mac, None, name)
-        address = address_in(arguments, "address")
+        address = address_argument(arguments, "address")
         if inspect.is_reserved(address) and not inspect.is_for_a_host(address):
             raise RequestError(f"{dotted(address)} belongs to a server or router, or is held back", "conflict")
         return edits.HostEdit(mac, IPv4Address(address), name)
@@ -78,7 +91,7 @@ class ClientCommands:
         rows = arguments.get("hosts")
         if not isinstance(rows, list) or len(rows) > MAX_ENTRIES or not all(isinstance(row, dict) for row in rows):
             raise RequestError(f'"hosts" must be a list of at most {MAX_ENTRIES} objects with mac, address and name')
-        labels = [text(row, "label", MAX_SEARCH) or f"row {number}" for number, row in enumerate(rows, 1)]
+        labels = [string_argument(row, "label", MAX_SEARCH) or f"row {number}" for number, row in enumerate(rows, 1)]
         hosts = []
         for label, row in zip(labels, rows, strict=True):
             try:
@@ -100,8 +113,8 @@ class ClientCommands:
 
     def unreserve(self, arguments: Arguments) -> Deferred[Answer]:
         """Remove a device's shared reservations, or only that of ``address``."""
-        mac = mac_in(arguments, "mac")
-        address = IPv4Address(address_in(arguments, "address")) if arguments.get("address") else None
+        mac = mac_argument(arguments, "mac")
+        address = IPv4Address(address_argument(arguments, "address")) if arguments.get("address") else None
 
         def make(shared: RecordMap) -> Changes:
             changes = edits.unreserve(shared.values, mac, address)
@@ -109,16 +122,16 @@ class ClientCommands:
                 raise RequestError(f"{mac_text(mac)} has no shared reservation", "not-found")
             return changes
 
-        return self._config.change(make, arguments).made(lambda answer: answer | {"shared": self._hosts.rows()})
+        return self._config.change(make, arguments).map(lambda answer: answer | {"shared": self._hosts.rows()})
 
     def deny(self, arguments: Arguments) -> Deferred[Answer]:
         """Add a device to the shared deny list."""
-        key = DENY + mac_in(arguments, "mac").hex(":")
+        key = DENY + mac_argument(arguments, "mac").hex(":")
         return self._config.change(lambda shared: {key: "true"}, arguments)
 
     def allow(self, arguments: Arguments) -> Deferred[Answer]:
         """Remove a device from the shared deny list."""
-        mac, current = mac_in(arguments, "mac"), self._config.manager.effective
+        mac, current = mac_argument(arguments, "mac"), self._config.manager.effective
         key = DENY + mac.hex(":")
         if key in current.shared.values:
             return self._config.change(lambda shared: {key: None}, arguments)
@@ -129,10 +142,10 @@ class ClientCommands:
 
     def release(self, arguments: Arguments) -> Deferred[Answer]:
         """Release a lease on the node that holds it. ``mac`` and ``client_id``, if given, must match the client."""
-        address = address_in(arguments, "address")
-        mac = mac_in(arguments, "mac") if text(arguments, "mac", MAX_SEARCH) else None
+        address = address_argument(arguments, "address")
+        mac = mac_argument(arguments, "mac") if string_argument(arguments, "mac", MAX_SEARCH) else None
         has_id = arguments.get("client_id") is not None
-        client_id = text(arguments, "client_id", _MAX_CLIENT_ID_DIGITS).lower() if has_id else None
+        client_id = string_argument(arguments, "client_id", _MAX_CLIENT_ID_DIGITS).lower() if has_id else None
 
         def end(found: tuple[bytes, Client] | None) -> Deferred[Answer]:
             if found is None:

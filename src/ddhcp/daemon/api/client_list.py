@@ -9,7 +9,7 @@ from ...core import Node, Pool, dotted
 from ...core.records import StoredLease
 from ...core.views import Sighting
 from ..cluster.dispatcher import ClusterDispatcher
-from ..cluster.lease_query import NodeResult
+from ..cluster.lease_query import ReportedLease
 from ..cluster.messages import UNKNOWN_S
 from ..runtime.deferred import Deferred
 from .lease_list import LeaseList
@@ -23,85 +23,87 @@ Row = dict[str, object]
 class ClientList:
     """Paginates the clients of all nodes in address order."""
 
-    def __init__(self, node: Node, pool: Pool, leases: LeaseList, exchange: ClusterDispatcher) -> None:
+    def __init__(self, node: Node, pool: Pool, leases: LeaseList, cluster: ClusterDispatcher) -> None:
         self._node = node
         self._pool = pool
         self._leases = leases
-        self._exchange = exchange
-        self._survey = exchange.survey
+        self._cluster = cluster
+        self._lease_query = cluster.lease_query
 
-    def first_page(self, limit: int, now: float, *, is_count: bool) -> Row | Deferred[Row]:
+    def first_page(self, limit: int, now: float, *, count_only: bool) -> Row | Deferred[Row]:
         """Query the peers, and return the first ``limit`` clients once they have replied or timed out."""
-        asked = self._exchange.ask_all(now)
+        asked = self._cluster.query_all_leases(now)
         if asked is None:
-            return self.page(0, limit, now, is_count=is_count)
-        return asked.made(lambda at: self.page(0, limit, at, is_count=is_count))
+            return self.page(0, limit, now, count_only=count_only)
+        return asked.map(lambda at: self.page(0, limit, at, count_only=count_only))
 
-    def page(self, first: int, limit: int, now: float, *, is_count: bool) -> Row:
+    def page(self, first: int, limit: int, now: float, *, count_only: bool) -> Row:
         """Return up to ``limit`` clients from address ``first``, the next cursor and the nodes that did not reply.
 
         ``count_only``: return only the number of clients, which is ten times faster.
         """
         leases, following = self._node.inspect.leases(first, limit)
-        found = self._survey.found
+        found = self._lease_query.result
         others = found.clients if found is not None else ()
-        at = bisect_left(others, first, key=lambda told: told.client.address)
-        chosen: dict[int, StoredLease | NodeResult] = {told.client.address: told for told in others[at : at + limit]}
+        at = bisect_left(others, first, key=lambda reported: reported.client.address)
+        chosen: dict[int, StoredLease | ReportedLease] = {
+            reported.client.address: reported for reported in others[at : at + limit]
+        }
         for lease in leases:
-            told = chosen.get(lease.address)
-            if lease.state == "leased" or not isinstance(told, NodeResult) or told.client.state != "leased":
+            reported = chosen.get(lease.address)
+            if lease.state == "leased" or not isinstance(reported, ReportedLease) or reported.client.state != "leased":
                 chosen[lease.address] = lease
-        copies, following_copy = self._copies(first, limit, now)
+        copies, next_replica = self._replicas(first, limit, now)
         for lease in copies:
             chosen.setdefault(lease.address, lease)
         # Each source is paginated, so the merged page ends at the lowest cursor.
-        ends = [each for each in (following, following_copy) if each is not None]
-        ends += [told.client.address for told in others[at + limit : at + limit + 1]]
+        ends = [each for each in (following, next_replica) if each is not None]
+        ends += [reported.client.address for reported in others[at + limit : at + limit + 1]]
         addresses = sorted(address for address in chosen if not ends or address < min(ends))
         ends += addresses[limit : limit + 1]
         shown = addresses[:limit]
         return {
-            **({"count": len(shown)} if is_count else {}),
-            "leases": [] if is_count else [self._row(chosen[address], now) for address in shown],
+            **({"count": len(shown)} if count_only else {}),
+            "leases": [] if count_only else [self._row(chosen[address], now) for address in shown],
             "next": dotted(min(ends)) if ends else None,
             "nodes": self._nodes(),
         }
 
-    def _copies(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
+    def _replicas(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
         """Return local replicas of unresponsive nodes' leases, and the next cursor."""
-        lost, inspect = self._exchange.lost(now), self._node.inspect
+        lost, inspect = self._cluster.unavailable_nodes(now), self._node.inspect
         if not lost:
             return [], None
         return inspect.leases(
             first, limit, lambda x: x.expires_at > now and inspect.copied_from(x.address) in lost, copies=True
         )
 
-    def _row(self, client: StoredLease | NodeResult, now: float) -> Row:
+    def _row(self, client: StoredLease | ReportedLease, now: float) -> Row:
         if isinstance(client, StoredLease):
-            return self._leases.row(client, is_copy=self._node.inspect.lease(client.address) is None)
-        x, told_at = client.client, client.at
+            return self._leases.row(client, is_replica=self._node.inspect.lease(client.address) is None)
+        x, reported_at = client.client, client.at
         identity = b"\0" + x.client_id if x.client_id else b"\1"
-        lease = StoredLease(x.address, identity, x.mac.ljust(16, b"\0"), x.state, told_at + x.left_s)
-        seen = Sighting(x.at or client.source, _instant(told_at, x.since_s), _instant(told_at, x.heard_s))
+        lease = StoredLease(x.address, identity, x.mac.ljust(16, b"\0"), x.state, reported_at + x.left_s)
+        seen = Sighting(x.at or client.source, _timestamp(reported_at, x.since_s), _timestamp(reported_at, x.heard_s))
         return lease_row(
             lease, self._pool, now, name=x.name, seen=seen, owner=client.source, inspect=self._node.inspect
         )
 
     def _nodes(self) -> Row:
         """Summarise the lease query: peers asked, pending and unresponsive."""
-        found, name_of = self._survey.found, self._node.inspect.name_of
+        found, name_of = self._lease_query.result, self._node.inspect.name_of
         missing = found.missing if found is not None else {}
         return {
-            "asked": self._survey.nodes,
-            "waiting": self._survey.waiting,
+            "asked": self._lease_query.nodes,
+            "waiting": self._lease_query.waiting,
             "missing": [
                 {"address": address_text(address), "name": name_of(address) or None, "why": why}
                 for address, why in list(missing.items())[:MAX_NAMED]
             ],
             "missing_left_out": max(0, len(missing) - MAX_NAMED),
-            "too_many_clients": found is not None and found.is_cut,
+            "too_many_clients": found is not None and found.is_truncated,
         }
 
 
-def _instant(told_at: float, ago_s: int) -> float | None:
-    return None if ago_s == UNKNOWN_S else told_at - ago_s
+def _timestamp(reported_at: float, ago_s: int) -> float | None:
+    return None if ago_s == UNKNOWN_S else reported_at - ago_s

@@ -17,7 +17,7 @@ from ..runtime.deferred import Deferred, settled
 from ..shared_config import document, edits, entries
 from ..shared_config.manager import NEEDS_KEY, ConfigManager, Edit, NotEditable
 from ..shared_config.records import CONFLICT, Changes, Record, RecordMap
-from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, switch, text
+from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, bool_argument, string_argument
 from .health import WARNING, Problem
 from .rows import address_text
 
@@ -42,12 +42,12 @@ class ConfigCommands:
         self, make: Callable[[RecordMap], Changes], arguments: Arguments, timeout_s: float = CONFIRM_S
     ) -> Deferred[Answer]:
         """Apply a configuration edit and report which nodes confirmed it. Honours the argument ``dry_run``."""
-        dry_run = switch(arguments, "dry_run")
+        dry_run = bool_argument(arguments, "dry_run")
 
         def confirm(edit: Edit) -> Deferred[Answer]:
             if dry_run:
                 return settled(_difference(edit) | {"version": edit.before.version})
-            return self._poll(timeout_s).made(lambda nodes: _difference(edit) | self._outcome(edit) | nodes)
+            return self._poll(timeout_s).map(lambda nodes: _difference(edit) | self._outcome(edit) | nodes)
 
         return self.manager.edit(make, dry_run=dry_run).map_error(_as_request_error).chain(confirm)
 
@@ -59,7 +59,7 @@ class ConfigCommands:
     def _poll(self, timeout_s: float) -> Deferred[Answer]:
         now = self._clock()
         peers = [peer for peer in self._node.inspect.peers(now) if peer.is_ours is not False]
-        return self._confirmations.collect(peers if self.manager.is_enabled else [], timeout_s, now).made(self._nodes)
+        return self._confirmations.collect(peers if self.manager.is_enabled else [], timeout_s, now).map(self._nodes)
 
     def _nodes(self, results: list[PeerResult]) -> Answer:
         confirmed = [_node_row(self._node.config.name, self._node.inspect.address, self.manager.note())]
@@ -76,8 +76,11 @@ class ConfigCommands:
 
     def apply(self, arguments: Arguments) -> Deferred[Answer]:
         """Replace the shared configuration with the DHCP policy of a TOML file."""
-        toml, source = text(arguments, "toml", MAX_REQUEST), text(arguments, "source", _MAX_SOURCE) or "input"
-        prune = switch(arguments, "prune")
+        toml, source = (
+            string_argument(arguments, "toml", MAX_REQUEST),
+            string_argument(arguments, "source", _MAX_SOURCE) or "input",
+        )
+        prune = bool_argument(arguments, "prune")
         details: Answer = {}
 
         def make(shared: RecordMap) -> Changes:
@@ -88,7 +91,7 @@ class ConfigCommands:
             details.update(ignored=parsed.ignored, kept=len(shared.values.keys() - changes.keys()))
             return changes
 
-        return self.change(make, arguments, CONFIRM_BULK_S).made(lambda answer: answer | details)
+        return self.change(make, arguments, CONFIRM_BULK_S).map(lambda answer: answer | details)
 
     def set_values(self, arguments: Arguments) -> Deferred[Answer]:
         """Change global settings or options by name; null restores the default."""
@@ -107,7 +110,7 @@ class ConfigCommands:
 
     def show(self, arguments: Arguments) -> Deferred[Answer]:
         """Format the shared configuration as TOML; with ``effective``, including this node's own policy."""
-        current, is_effective = self.manager.effective, switch(arguments, "effective")
+        current, is_effective = self.manager.effective, bool_argument(arguments, "effective")
 
         def work() -> Answer:
             values = document.values_of(current.settings) if is_effective else current.shared.values
@@ -131,7 +134,7 @@ class ConfigCommands:
                 ],
             }
 
-        return self._poll(CONFIRM_S).made(report)
+        return self._poll(CONFIRM_S).map(report)
 
     def status(self) -> Answer:
         """Return the status fields on peer authentication (``key``) and the shared configuration (``config``)."""
@@ -176,13 +179,13 @@ class ConfigCommands:
 
     def subnet_settings(self, arguments: Arguments) -> Answer:
         """Return a subnet's ranges, routers, DNS servers and lease time, and which are set in the local file."""
-        network, current = NETWORK.parse(text(arguments, "network", MAX_SEARCH)), self.manager.effective
+        network, current = NETWORK.parse(string_argument(arguments, "network", MAX_SEARCH)), self.manager.effective
         local = [name for name, value in _subnet_fields(_subnet(current.local, network)).items() if value]
         return {"network": str(network), **_subnet_fields(_subnet(current.settings, network)), "local": local}
 
     def set_subnet(self, arguments: Arguments) -> Deferred[Answer]:
         """Change the ranges, routers, DNS servers or lease time of a subnet."""
-        network = NETWORK.parse(text(arguments, "network", MAX_SEARCH))
+        network = NETWORK.parse(string_argument(arguments, "network", MAX_SEARCH))
         given = {name: arguments[name] for name in edits.SUBNET_FIELDS if arguments.get(name) is not None}
         if not given:
             raise RequestError(f"give at least one of {', '.join(edits.SUBNET_FIELDS)}")

@@ -76,7 +76,7 @@ def explain_address(node: Node, pool: Pool, address: int, now: float, row: Lease
     if address not in pool:
         return answer | {
             "block": None, "lease": None, "reserved": False,
-            "decisions": [_decision_row(*each, now) for each in _about_address(node, address, None)],
+            "decisions": [_decision_row(*each, now) for each in _decisions_for_address(node, address, None)],
             "because": [f"{dotted(address)} is not in the pool {pool}: this swarm never hands it out, and a client on "
                         "this network that asks for it is refused."],
         }  # fmt: skip
@@ -84,7 +84,7 @@ def explain_address(node: Node, pool: Pool, address: int, now: float, row: Lease
     inspect = node.inspect
     block, lease = inspect.block(index, now), inspect.lease(address)
     reserved = inspect.is_reserved(address)
-    because = [*_about_block(pool, index, block, inspect.totals())]
+    because = [*_describe_block(pool, index, block, inspect.totals())]
     host = next((host for host in node.reservations() if host.address == address), None)
     if host is not None:
         who = "This swarm" if host.is_shared else "The configuration"
@@ -94,10 +94,10 @@ def explain_address(node: Node, pool: Pool, address: int, now: float, row: Lease
     elif reserved:
         because.append("The address is reserved (network, broadcast, server or router): it is never leased.")
     elif lease is not None:
-        because += _about_lease_and_place(lease, inspect, now)
+        because += _describe_lease_and_location(lease, inspect, now)
     elif block is not None and block.state == BlockState.OURS:
         because.append("The address has no lease: it is free.")
-    decisions = _about_address(node, address, lease)
+    decisions = _decisions_for_address(node, address, lease)
     return answer | {
         "block": block_row(block, pool) if block is not None else None,
         "lease": row(lease) if lease is not None else None,
@@ -113,15 +113,15 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     lease = inspect.lease_of(chaddr)
     decisions = node.decisions.of(chaddr)
     decision = decisions[-1] if decisions else None
-    because = [_about_decision(decision, now)] if decision is not None else []
+    because = [_describe_decision(decision, now)] if decision is not None else []
     is_denied = decision is not None and decision.reason in _DENIALS
     block: BlockView | None = None
     if_nowhere: list[str] = []  # reasons that apply only if no peer has a lease for the client either
     if lease is not None:
-        because += _about_lease_and_place(lease, inspect, now)
+        because += _describe_lease_and_location(lease, inspect, now)
         index = pool.index_of(lease.address)
         block = inspect.block(index, now)
-        because += _about_block(pool, index, block, inspect.totals())
+        because += _describe_block(pool, index, block, inspect.totals())
     else:
         if_nowhere.append(f"This node has no lease of {mac_text(chaddr)} in its own blocks.")
         if not is_denied:
@@ -141,7 +141,7 @@ def explain_client(node: Node, pool: Pool, chaddr: bytes, now: float, row: Lease
     }
 
 
-def _about_address(node: Node, address: int, lease: StoredLease | None) -> list[tuple[bytes, Decision]]:
+def _decisions_for_address(node: Node, address: int, lease: StoredLease | None) -> list[tuple[bytes, Decision]]:
     """Return the outcomes of recent DHCP requests for an address or from its client, oldest first."""
     found: Iterable[tuple[bytes, Decision]] = node.decisions.about(address)
     if lease is not None:
@@ -158,26 +158,26 @@ def _decision_row(chaddr: bytes, decision: Decision, now: float) -> dict[str, ob
         "message": decision.message,
         "outcome": decision.outcome,
         "reason": decision.reason,
-        "why": _why(decision),
+        "why": _reason_text(decision),
         "address": dotted(decision.address) if decision.address else None,
     }
 
 
-def _why(decision: Decision) -> str:
+def _reason_text(decision: Decision) -> str:
     if decision.outcome == "asking" and not decision.address:
         return "this node is looking the client up on its peers"
     return _REASONS.get(decision.reason, decision.reason.replace("-", " "))
 
 
-def _about_decision(decision: Decision, now: float) -> str:
+def _describe_decision(decision: Decision, now: float) -> str:
     about = f" for {dotted(decision.address)}" if decision.address else ""
-    reason = _why(decision)
+    reason = _reason_text(decision)
     outcome = _OUTCOMES.get(decision.outcome, decision.outcome)
     text = f"Its last {decision.message}{about}, {duration(max(0.0, now - decision.at))} ago, was {outcome}"
     return f"{text}: {reason}." if reason else f"{text}."
 
 
-def _about_block(pool: Pool, index: int, block: BlockView | None, totals: Totals) -> list[str]:
+def _describe_block(pool: Pool, index: int, block: BlockView | None, totals: Totals) -> list[str]:
     first = pool.first_address(index)
     name = f"Block {index} ({dotted(first)} to {dotted(first + pool.block_size - 1)})"
     if block is None:
@@ -203,15 +203,15 @@ def _about_block(pool: Pool, index: int, block: BlockView | None, totals: Totals
             return [f"{name} is never used: none of its addresses can be leased."]
 
 
-def _about_lease_and_place(lease: StoredLease, inspect: Inspection, now: float) -> list[str]:
+def _describe_lease_and_location(lease: StoredLease, inspect: Inspection, now: float) -> list[str]:
     place = inspect.place(lease.address)
     if not place or lease.state != "leased":
-        return [_about_lease(lease, now)]
+        return [_describe_lease(lease, now)]
     where = node_text(inspect.name_of(place), place)
-    return [_about_lease(lease, now), f"The client was last heard in the realm of {where}."]
+    return [_describe_lease(lease, now), f"The client was last heard in the realm of {where}."]
 
 
-def _about_lease(lease: StoredLease, now: float) -> str:
+def _describe_lease(lease: StoredLease, now: float) -> str:
     who, left_s = mac_text(lease.chaddr), lease.expires_at - now
     left = duration(max(0.0, left_s))
     address = dotted(lease.address)

@@ -42,7 +42,7 @@ class Problem:
 
 
 @dataclass(frozen=True, slots=True)
-class Facts:
+class DaemonState:
     """The daemon's input to the health checks. Error fields are None while there is no error.
 
     ``clients_missing``: unusable client interfaces. ``server_link_error``: why the server link is down.
@@ -65,7 +65,7 @@ class Facts:
     ddns_backlog: int = 0
 
 
-def level_of(problems: Iterable[Problem]) -> str:
+def worst_level(problems: Iterable[Problem]) -> str:
     """Return the worst level among ``problems``: "ok", "warning" or "failing"."""
     levels = {problem.level for problem in problems}
     return FAILING if FAILING in levels else WARNING if WARNING in levels else "ok"
@@ -76,7 +76,7 @@ def problems(
     address: bytes,
     totals: Totals,
     peers: list[PeerView],
-    facts: Facts,
+    daemon: DaemonState,
     recent: RecentEvents,
     others: Sequence[str] = (),
     registry: RegistryView | None = None,
@@ -86,28 +86,28 @@ def problems(
     ``others``: the parameters of other swarms on the server link.
     """
     found = [
-        *_links(facts),
-        *_store(facts),
+        *_links(daemon),
+        *_store(daemon),
         *_registry(registry),
         *_waiting(totals),
-        *_peers(node, address, peers, others, facts),
+        *_peers(node, address, peers, others, daemon),
         *_disputes(recent),
-        *_hooks(facts),
-        *_names(facts),
+        *_hooks(daemon),
+        *_names(daemon),
     ]
     return sorted(found, key=lambda problem: problem.level != FAILING)
 
 
-def _links(facts: Facts) -> Iterable[Problem]:
-    if not facts.server_link_up:
-        why = facts.server_link_error or "check `ip link` and its IPv6 address"
+def _links(daemon: DaemonState) -> Iterable[Problem]:
+    if not daemon.server_link_up:
+        why = daemon.server_link_error or "check `ip link` and its IPv6 address"
         yield Problem(
             "server-link-down", FAILING,
-            f"The server interface {facts.server_interface} carries no packets: {why}. Meanwhile no block can be "
+            f"The server interface {daemon.server_interface} carries no packets: {why}. Meanwhile no block can be "
             "claimed and no lease replicated. Only a node with a failover partner keeps serving indefinitely.",
         )  # fmt: skip
-    is_any_up = not set(facts.client_interfaces) <= set(facts.clients_missing)
-    for name in facts.clients_missing:
+    is_any_up = not set(daemon.client_interfaces) <= set(daemon.clients_missing)
+    for name in daemon.clients_missing:
         yield Problem(
             "client-link-down",
             WARNING if is_any_up else FAILING,
@@ -115,11 +115,11 @@ def _links(facts: Facts) -> Iterable[Problem]:
         )
 
 
-def _store(facts: Facts) -> Iterable[Problem]:
-    if facts.store_error is not None:
+def _store(daemon: DaemonState) -> Iterable[Problem]:
+    if daemon.store_error is not None:
         yield Problem(
             "store-failing", FAILING,
-            f"Leases cannot be written to the disk ({facts.store_error}), so clients get no answers from this node. "
+            f"Leases cannot be written to the disk ({daemon.store_error}), so clients get no answers from this node. "
             "Check for a full or failing disk; writes are retried automatically.",
         )  # fmt: skip
 
@@ -154,7 +154,7 @@ def _waiting(totals: Totals) -> Iterable[Problem]:
 
 
 def _peers(
-    node: NodeView, address: bytes, peers: list[PeerView], others: Sequence[str], facts: Facts
+    node: NodeView, address: bytes, peers: list[PeerView], others: Sequence[str], daemon: DaemonState
 ) -> Iterable[Problem]:
     # With long leases a healthy peer announces rarely, so it counts until it is overdue by its own schedule.
     limit_s = SILENT_AFTER * node.block_timeout_s
@@ -162,25 +162,25 @@ def _peers(
     if not heard and others:
         yield Problem(
             "other-swarm", WARNING,
-            f"The only nodes on {facts.server_interface} belong to another swarm: they have "
+            f"The only nodes on {daemon.server_interface} belong to another swarm: they have "
             f"{' and '.join(others[:3])}, this one has {Pool(node.prefix, node.prefix_len, node.block_size)} in "
             f"blocks of {node.block_size}. To share addresses, use the same block-bits (-b) and, with classic or "
             "older nodes, the same network (-N).",
         )  # fmt: skip
-    elif not heard and facts.server_link_up and facts.uptime_s > SILENT_AFTER * node.block_timeout_s:
+    elif not heard and daemon.server_link_up and daemon.uptime_s > SILENT_AFTER * node.block_timeout_s:
         yield Problem(
             "no-peers", WARNING,
-            f"No other node was seen on {facts.server_interface} for "
+            f"No other node was seen on {daemon.server_interface} for "
             f"{duration(SILENT_AFTER * node.block_timeout_s)}. If it should have peers, check that all firewalls "
             "allow UDP ports 1234 and 1235 over IPv6, and that all nodes use the same link, key and block size (-b).",
         )  # fmt: skip
-    called = {peer.address: peer.name for peer in heard}
+    peer_names = {peer.address: peer.name for peer in heard}
     addresses: dict[bytes, set[bytes]] = {node.node_id: {address}} if address != UNKNOWN else {}
     for peer in heard:
         addresses.setdefault(peer.node_id, set()).add(peer.address)
     for node_id, owners in addresses.items():
         if len(owners) > 1:
-            names = ", ".join(called.get(owner) or str(address_text(owner)) for owner in sorted(owners)[:4])
+            names = ", ".join(peer_names.get(owner) or str(address_text(owner)) for owner in sorted(owners)[:4])
             yield Problem(
                 "equal-node-ids", WARNING,
                 f"Nodes {names} have the same node ID, {node_id.hex()}. Some classic builds never set their ID, so "
@@ -198,26 +198,26 @@ def _disputes(recent: RecentEvents) -> Iterable[Problem]:
         )  # fmt: skip
 
 
-def _hooks(facts: Facts) -> Iterable[Problem]:
-    if facts.hook_error is not None:
-        yield Problem("hook-failing", WARNING, f"The hook command cannot be run: {facts.hook_error}.")
-    if facts.hooks_dropped:
+def _hooks(daemon: DaemonState) -> Iterable[Problem]:
+    if daemon.hook_error is not None:
+        yield Problem("hook-failing", WARNING, f"The hook command cannot be run: {daemon.hook_error}.")
+    if daemon.hooks_dropped:
         yield Problem(
             "hooks-dropped", WARNING,
-            f"{facts.hooks_dropped} calls of the hook command were dropped since the start, some recently, because "
+            f"{daemon.hooks_dropped} calls of the hook command were dropped since the start, some recently, because "
             "it is too slow. Make it return at once and work in the background.",
         )  # fmt: skip
 
 
-def _names(facts: Facts) -> Iterable[Problem]:
-    if facts.ddns_error is not None:
+def _names(daemon: DaemonState) -> Iterable[Problem]:
+    if daemon.ddns_error is not None:
         yield Problem(
             "ddns-failing", WARNING,
-            f"DNS updates fail: {facts.ddns_error}. Backlog: {facts.ddns_backlog} name(s), retried automatically.",
+            f"DNS updates fail: {daemon.ddns_error}. Backlog: {daemon.ddns_backlog} name(s), retried automatically.",
         )  # fmt: skip
-    if facts.names_error is not None:
+    if daemon.names_error is not None:
         yield Problem(
             "names-failing", WARNING,
-            f"The hosts file cannot be written ({facts.names_error}), so name servers read stale names. "
+            f"The hosts file cannot be written ({daemon.names_error}), so name servers read stale names. "
             "Let the daemon's user write there. Its systemd unit allows that in /run/ddhcp/names.",
         )  # fmt: skip

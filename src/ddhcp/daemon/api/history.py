@@ -15,23 +15,23 @@ from ...clock import boot_time
 from ...core import Node, dotted
 from ...core.effects import SavePast
 from ...core.records import StoredPast
-from ...store.history import MAX_ROWS, HistoryRow, read_past
+from ...store.history import MAX_ROWS, HistoryRow, read_history
 from ..cluster.dispatcher import ClusterDispatcher
 from ..runtime.background_task import BackgroundTasks
 from ..runtime.deferred import Deferred, both, settled
-from .arguments import MAX_NUMBER, MAX_SEARCH, Answer, RequestError, number, text
+from .arguments import MAX_NUMBER, MAX_SEARCH, Answer, RequestError, int_argument, string_argument
 from .rows import ETHERNET_SIZE, address_text, mac_text, parse_mac
 
-WRITTEN_EVERY_S: Final = 600.0  # minimum interval between history writes for a renewing client
-FORGET_EVERY_S: Final = 3600.0
+WRITE_INTERVAL_S: Final = 600.0  # minimum interval between history writes for a renewing client
+PRUNE_INTERVAL_S: Final = 3600.0
 MAX_VERIFIED: Final = 8  # open rows per query that are checked against the current leases
-MAX_KNOWN: Final = 65536  # cached last writes; a miss costs one extra write
+MAX_CACHED_WRITES: Final = 65536  # cached last writes; a miss costs one extra write
 
 
 class History:
     """The lease history.
 
-    ``save`` writes to the store, whose file is ``path``. ``kept_s`` is the retention time; 0 disables recording.
+    ``save`` writes to the store, whose file is ``path``. ``retention_s`` is the retention time; 0 disables recording.
     """
 
     def __init__(
@@ -40,31 +40,31 @@ class History:
         save: Callable[[SavePast], None],
         path: Path | None,
         tasks: BackgroundTasks,
-        exchange: ClusterDispatcher,
+        cluster: ClusterDispatcher,
     ) -> None:
-        self._exchange = exchange
-        exchange.read_history = self.read
+        self._cluster = cluster
+        cluster.read_history = self.read
         self._node = node
         self._save = save
         self._path = path
         self._tasks = tasks
-        self.kept_s = 0
+        self.retention_s = 0
         self._written: dict[str, tuple[str, float]] = {}  # address -> MAC address and time of the last write
-        self._forget_at = math.inf
+        self._prune_at = math.inf
 
-    def keep(self, kept_s: int, now: float, *, has_history: bool = True) -> None:
+    def set_retention(self, retention_s: int, now: float, *, has_history: bool = True) -> None:
         """Set the lease history's retention time. ``has_history``: the store may have rows to prune."""
-        self.kept_s = kept_s
-        self._forget_at = now + FORGET_EVERY_S if kept_s else math.inf
+        self.retention_s = retention_s
+        self._prune_at = now + PRUNE_INTERVAL_S if retention_s else math.inf
         if has_history:
-            self._forget_old()
+            self._prune()
 
-    def _forget_old(self) -> None:
-        self._save(SavePast(None, time.time() - self.kept_s if self.kept_s else math.inf))
+    def _prune(self) -> None:
+        self._save(SavePast(None, time.time() - self.retention_s if self.retention_s else math.inf))
 
-    def note(self, arguments: tuple[str, ...]) -> None:
+    def record(self, arguments: tuple[str, ...]) -> None:
         """Record in the lease history an ACK or the end of a lease, given as hook arguments."""
-        if not self.kept_s or arguments[0] not in ("lease", "release"):
+        if not self.retention_s or arguments[0] not in ("lease", "release"):
             return
         kind, address, mac = arguments
         at = time.time()
@@ -72,59 +72,59 @@ class History:
             self._written.pop(address, None)
         else:
             device, written_at = self._written.get(address, ("", 0.0))
-            if device == mac and 0 <= at - written_at < WRITTEN_EVERY_S:
+            if device == mac and 0 <= at - written_at < WRITE_INTERVAL_S:
                 return
             self._written[address] = (mac, at)
-            if len(self._written) > MAX_KNOWN:
+            if len(self._written) > MAX_CACHED_WRITES:
                 del self._written[next(iter(self._written))]
         number = int(IPv4Address(address))
-        until = at if kind == "release" else self._until(number, at)
+        until = at if kind == "release" else self._estimate_end(number, at)
         past = StoredPast(number, bytes.fromhex(mac.replace(":", "")), at, until)
-        self._save(SavePast(past, at - self.kept_s))
+        self._save(SavePast(past, at - self.retention_s))
 
-    def _until(self, address: int, at: float) -> float | None:
+    def _estimate_end(self, address: int, at: float) -> float | None:
         """Estimate a lease's end for the history; None for this node's own leases, whose end is recorded later."""
         is_own = self._node.inspect.lease(address) is not None
         if is_own:
             return None
         times = (each.profile.lease_time_s for each in self._node.config.policy.subnets if address in each.network)
-        return at + (next(times, None) or self._node.lease_time_s) + WRITTEN_EVERY_S
+        return at + (next(times, None) or self._node.lease_time_s) + WRITE_INTERVAL_S
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to prune the lease history; infinity if never."""
-        return self._forget_at
+        return self._prune_at
 
     def run(self, now: float) -> None:
         """Prune lease history rows older than the retention time."""
-        if now >= self._forget_at:
-            self._forget_at = now + FORGET_EVERY_S
-            self._forget_old()
+        if now >= self._prune_at:
+            self._prune_at = now + PRUNE_INTERVAL_S
+            self._prune()
 
     def read(self, subject: int | bytes, at: float | None) -> Deferred[list[HistoryRow]]:
         """Read the local lease history of an IPv4 or MAC address."""
         path = self._path
-        return self._tasks.run(lambda: read_past(path, subject, at) if path is not None and self.kept_s else [])
+        return self._tasks.run(lambda: read_history(path, subject, at) if path is not None and self.retention_s else [])
 
     def answer(self, arguments: Mapping[str, object]) -> Deferred[Answer]:
         """Combine the lease history of all nodes for an IPv4 or MAC address. Raises :class:`RequestError`."""
-        subject = text(arguments, "subject", MAX_SEARCH)
-        at = None if arguments.get("at") is None else number(arguments, "at", None, MAX_NUMBER)
+        subject = string_argument(arguments, "subject", MAX_SEARCH)
+        at = None if arguments.get("at") is None else int_argument(arguments, "at", None, MAX_NUMBER)
         chaddr = parse_mac(subject)
         try:
             wanted = chaddr[:ETHERNET_SIZE] if chaddr is not None else int(IPv4Address(subject))
         except AddressValueError:
             raise RequestError(f"{subject!r} is neither an IPv4 address nor a hardware address") from None
-        if not self.kept_s and not self._exchange.shares_history:
+        if not self.retention_s and not self._cluster.shares_history:
             raise RequestError("this node keeps no lease history; set store.history to a time such as 30d", "conflict")
-        others = self._exchange.query_history(wanted, at or 0, boot_time())
-        return both(self.read(wanted, at), others).made(lambda found: self._merge(*found)).chain(self._close_ended)
+        others = self._cluster.query_history(wanted, at or 0, boot_time())
+        return both(self.read(wanted, at), others).map(lambda found: self._merge(*found)).chain(self._close_ended)
 
     def _merge(self, own: list[HistoryRow], others: tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]) -> Answer:
         answers, silent = others
         rows = [self._row(past, self._node.inspect.address) for past in own]
-        rows += [self._row(past, node) for node, told in answers.items() for past in told]
+        rows += [self._row(past, node) for node, reported in answers.items() for past in reported]
         rows.sort(key=itemgetter("began_at"), reverse=True)
-        return {"history": rows[:MAX_ROWS], "kept_s": self.kept_s, "silent": [self._name(node) for node in silent]}
+        return {"history": rows[:MAX_ROWS], "kept_s": self.retention_s, "silent": [self._name(node) for node in silent]}
 
     def _close_ended(self, answer: dict[str, Any]) -> Deferred[Answer]:
         """Fill in the missing end times in a lease history response, by asking the nodes whether each lease is over."""
@@ -139,7 +139,7 @@ class History:
         result: Deferred[Answer] = settled(answer)
         for row in [row for row in rows if row["ended_at"] is None][:MAX_VERIFIED]:
             address, mac = int(IPv4Address(row["address"])), bytes.fromhex(row["mac"].replace(":", ""))
-            result = both(result, self._exchange.has_ended(address, mac, boot_time())).made(partial(close, row))
+            result = both(result, self._cluster.has_ended(address, mac, boot_time())).map(partial(close, row))
         return result
 
     def _name(self, node: bytes) -> str | None:

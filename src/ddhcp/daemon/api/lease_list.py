@@ -10,7 +10,7 @@ from ...core.records import StoredLease
 from ..host_names import HostNames
 from .rows import ETHERNET_SIZE, hostname_text, lease_row
 
-Test = Callable[[StoredLease], bool]
+LeaseFilter = Callable[[StoredLease], bool]
 
 
 class LeaseList:
@@ -30,17 +30,17 @@ class LeaseList:
             self._reservations, self._host_names = reservations, HostNames(reservations)
         return self._host_names
 
-    def row(self, lease: StoredLease, *, is_copy: bool = False) -> dict[str, object]:
+    def row(self, lease: StoredLease, *, is_replica: bool = False) -> dict[str, object]:
         """Convert a lease to an API row. ``is_replica``: the lease belongs to a peer's address block."""
-        return self._rows([lease], is_copy=is_copy)[0]
+        return self._rows([lease], is_replica=is_replica)[0]
 
-    def _rows(self, leases: list[StoredLease], *, is_copy: bool) -> list[dict[str, object]]:
+    def _rows(self, leases: list[StoredLease], *, is_replica: bool) -> list[dict[str, object]]:
         inspect, pool, names, now = self._node.inspect, self._pool, self.names(), self._clock()
         rows = []
         for lease in leases:
-            block = inspect.block(pool.index_of(lease.address), now) if is_copy else None
+            block = inspect.block(pool.index_of(lease.address), now) if is_replica else None
             owner = block.owner_address if block is not None else b""
-            seen = inspect.sighting(lease.address) if not is_copy else None
+            seen = inspect.sighting(lease.address) if not is_replica else None
             rows.append(lease_row(lease, pool, now, name=names.of(lease), seen=seen, owner=owner, inspect=inspect))
         return rows
 
@@ -48,24 +48,24 @@ class LeaseList:
         self, first: int, limit: int, *, search: str, state: str, copies: bool
     ) -> tuple[list[dict[str, object]], int | None]:
         """Return up to ``limit`` lease rows from address ``first``, and the next cursor (None at the end)."""
-        wanted = _wanted(search.strip().lower(), state, self.names())
+        wanted = _build_filter(search.strip().lower(), state, self.names())
         found, following = self._node.inspect.leases(first, limit, wanted, copies=copies)
-        return self._rows(found, is_copy=copies), following
+        return self._rows(found, is_replica=copies), following
 
 
-def _wanted(text: str, state: str, names: HostNames) -> Test | None:
+def _build_filter(text: str, state: str, names: HostNames) -> LeaseFilter | None:
     """Build a lease filter for a state and search text, or return None to match all.
 
     A search scans every lease, so it tests only the fields (IP, MAC, name) that could contain the text.
     """
-    tests: list[Test] = []
+    tests: list[LeaseFilter] = []
     if text and not text.strip("0123456789."):
         tests.append(lambda lease: text in dotted(lease.address))
     digits = re.sub(r"[:\-]", "", text)
     if len(digits) >= 2 and not digits.strip("0123456789abcdef"):
         tests.append(lambda lease: digits in lease.chaddr[:ETHERNET_SIZE].hex())
     if text:
-        tests.append(_name_test(text, names))
+        tests.append(_name_filter(text, names))
 
     def wanted(lease: StoredLease) -> bool:
         if state and lease.state != state:
@@ -75,7 +75,7 @@ def _wanted(text: str, state: str, names: HostNames) -> Test | None:
     return tests[0] if len(tests) == 1 and not state else wanted if tests or state else None
 
 
-def _name_test(text: str, names: HostNames) -> Test:
+def _name_filter(text: str, names: HostNames) -> LeaseFilter:
     if text.isascii() and "\\" not in text and not names.has_any:
         needle = text.encode()
         return lambda lease: needle in lease.hostname.lower()

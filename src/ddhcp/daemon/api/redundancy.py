@@ -10,7 +10,7 @@ from ...core import Node, dotted
 from ...core.events import DeclarePeerDown
 from ...core.views import RedundancyView, ReplicaPeerView
 from ...durations import duration
-from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, text
+from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, string_argument
 from .health import WARNING, Problem
 from .rows import address_text
 
@@ -90,7 +90,7 @@ def unanswered_problems(node: Node, now: float) -> Iterator[Problem]:
 
 def declare_peer_down(node: Node, feed: Callable[[DeclarePeerDown], None], arguments: Arguments, now: float) -> Answer:
     """Execute ``peer-down`` (Kea's partner-down). Raises :class:`RequestError` if the peer is still running."""
-    peer = _find_peer(node, text(arguments, "node", MAX_SEARCH).strip(), now)
+    peer = _find_peer(node, string_argument(arguments, "node", MAX_SEARCH).strip(), now)
     if peer.state == "up":
         raise RequestError(
             f"{_label(peer)} is up (last heard {duration(int(peer.silent_s))} ago); stop it, and wait until "

@@ -43,7 +43,7 @@ class ConfigSync:
         self._merged = deque([manager.shared.digests], maxlen=MAX_MERGED)
         self._pending: dict[bytes, Digests] = {}
         self._known = frozenset[bytes]()
-        self._has_news = False
+        self._has_changed = False
         self._started_at = math.inf
         self._check_at = 0.0
         self._changed_at = self._compare_at = -math.inf
@@ -100,11 +100,11 @@ class ConfigSync:
 
     def _on_change(self) -> None:
         self._merged.append(self._manager.shared.digests)
-        self._has_news = True
+        self._has_changed = True
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to synchronise the shared configuration."""
-        if self._has_news or (self._pending and not self._client.is_busy):
+        if self._has_changed or (self._pending and not self._client.is_busy):
             return 0.0
         return min(self._check_at, self._client.deadline())
 
@@ -112,15 +112,15 @@ class ConfigSync:
         """Announce configuration changes, continue downloads and compare with peers."""
         self._client.run(now)
         self._fetch_next(now)
-        if self._has_news:
-            self._has_news, self._changed_at = False, now
-            behind = self._behind(self._peers(now)) if self._manager.is_enabled else []
+        if self._has_changed:
+            self._has_changed, self._changed_at = False, now
+            behind = self._outdated_peers(self._peers(now)) if self._manager.is_enabled else []
             for peer in self._rng.sample(behind, min(FANOUT, len(behind))):
                 self.compare(peer)
         if now >= self._check_at:
             self._check(now)
 
-    def _behind(self, peers: Sequence[bytes]) -> list[bytes]:
+    def _outdated_peers(self, peers: Sequence[bytes]) -> list[bytes]:
         current = (hash(self._manager.shared.digests), None)
         return [peer for peer in peers if self._reported.get(peer, 0) not in current]
 
@@ -140,7 +140,7 @@ class ConfigSync:
             self._manager.refresh()
         if not self._manager.is_enabled or not peers:
             return
-        behind = self._behind(peers)
+        behind = self._outdated_peers(peers)
         is_recent = now < self._changed_at + RECENT_S
         if is_small:
             targets = [p for p in behind if is_starting or is_recent or p in returned or p in self._reported]

@@ -47,14 +47,14 @@ class ClusterDispatcher:
         self._feed = feed
         self._config = config
         self.shares_leases = True
-        self.survey = LeaseQuery(self._targets, self._send)
+        self.lease_query = LeaseQuery(self._targets, self._send)
         self.read_history: Callable[[int | bytes, float | None], Deferred[list[HistoryRow]]] = lambda *_: settled([])
         self._sync = ConfigSync(config, self._send, self._reachable, random.Random())
         self.confirmations = Confirmations(config, self._sync)
         self._responder = LeaseResponder(node, names)
         self._history_polls: Polls[tuple[HistoryRow, ...]] = Polls()
         self._lease_polls: Polls[m.LeaseReply] = Polls()
-        self._timed = (self.survey, self._sync, self.confirmations, self._history_polls, self._lease_polls)
+        self._timed = (self.lease_query, self._sync, self.confirmations, self._history_polls, self._lease_polls)
         self._tokens, self._filled_at = float(BURST), -math.inf
         self._waiting: list[tuple[float, Deferred[float]]] = []  # for the end of a lease query, with their deadlines
 
@@ -98,7 +98,7 @@ class ClusterDispatcher:
             case m.ClientsRequest():
                 self._send(source, self._responder.page(message, now))
             case m.ClientsReply():
-                self.survey.handle_reply(source, message, now)
+                self.lease_query.handle_reply(source, message, now)
                 self._settle(now)
             case m.LeaseRequest():
                 self._reply_lease(source, message, now)
@@ -117,13 +117,13 @@ class ClusterDispatcher:
 
     # --- all leases -----------------------------------------------------------------------------
 
-    def ask_all(self, now: float) -> Deferred[float] | None:
+    def query_all_leases(self, now: float) -> Deferred[float] | None:
         """Query all nodes for their leases, unless the last result is recent.
 
         The result is the time at which all had replied or the wait timed out. None if there is nothing to wait for.
         """
-        self.survey.want(now)
-        if not self.survey.waiting:
+        self.lease_query.refresh(now)
+        if not self.lease_query.waiting:
             return None
         result: Deferred[float] = Deferred()
         self._waiting.append((now + WAIT_S, result))
@@ -131,14 +131,14 @@ class ClusterDispatcher:
 
     def _settle(self, now: float) -> None:
         if self._waiting:
-            due = [result for until, result in self._waiting if until <= now or not self.survey.waiting]
+            due = [result for until, result in self._waiting if until <= now or not self.lease_query.waiting]
             self._waiting = [each for each in self._waiting if each[1] not in due]
             for result in due:
                 result.settle(now)
 
-    def lost(self, now: float) -> set[bytes]:
+    def unavailable_nodes(self, now: float) -> set[bytes]:
         """Return the nodes that cannot list their leases because they are unreachable or too old."""
-        found = self.survey.found
+        found = self.lease_query.result
         missing = found.missing if found is not None else {}
         silent = {peer.address for peer in self._node.inspect.peers(now) if peer.state == "silent"}
         return silent | {address for address, why in missing.items() if why in ("silent", "older")}
@@ -165,7 +165,7 @@ class ClusterDispatcher:
             holders = ((peer, lease) for peer, reply in replies.items() for lease in reply.clients)
             return next(holders, (b"", replica) if replica else None)
 
-        return poll.made(choose)
+        return poll.map(choose)
 
     def has_ended(self, address: int, mac: bytes, now: float) -> Deferred[bool]:
         """Return whether ``mac`` no longer leases ``address``; False if the node responsible does not reply."""
@@ -177,7 +177,7 @@ class ClusterDispatcher:
         def is_over(reply: m.LeaseReply) -> bool:
             return not reply.is_private and all(lease.mac != mac for lease in reply.clients)
 
-        return poll.made(lambda found: not found[1] and all(map(is_over, found[0].values())))
+        return poll.map(lambda found: not found[1] and all(map(is_over, found[0].values())))
 
     def _remote_owner(self, address: int, now: float) -> list[bytes]:
         pool, inspect = self._node.subnets.pool, self._node.inspect
@@ -192,7 +192,7 @@ class ClusterDispatcher:
         poll = self._lease_polls.begin(
             [holder], lambda peer, number: self._send(peer, m.LeaseRequest(number, client.address, client.mac)), now
         )
-        return poll.made(lambda found: any(reply.clients for reply in found[0].values()))
+        return poll.map(lambda found: any(reply.clients for reply in found[0].values()))
 
     def _reply_lease(self, source: bytes, request: m.LeaseRequest, now: float) -> None:
         if not self.shares_leases:
@@ -241,4 +241,4 @@ class ClusterDispatcher:
             if peer.state == "stopped" or peer.heard_ago_s > GONE_AFTER_S:
                 continue
             reason = "" if peer.reads_memos else "classic" if peer.is_ours is False else "older"
-            yield Target(peer.address, reason, is_doubtful=peer.state == "silent")
+            yield Target(peer.address, reason, was_unreachable=peer.state == "silent")

@@ -20,9 +20,9 @@ TIMEOUTS_S: Final = (0.4, 0.8, 1.2)  # per attempt
 MAX_CLIENTS: Final = 65536  # about 20 MB
 MAX_PAGES: Final = 8192  # per node
 MAX_NODES: Final = 4096
-REST: Final = 4  # pause between rounds, as a multiple of the last round's duration
-MIN_REST_S: Final = 1.0
-FORGET_AFTER_S: Final = 120.0  # without a request
+PAUSE_FACTOR: Final = 4  # pause between rounds, as a multiple of the last round's duration
+MIN_PAUSE_S: Final = 1.0
+RESULT_TTL_S: Final = 120.0  # without a request
 
 Address = bytes  # a node's address on the server link
 
@@ -31,16 +31,16 @@ Address = bytes  # a node's address on the server link
 class Target:
     """A node to query for its leases.
 
-    ``reason``: why it is skipped, if it is. ``is_doubtful``: it was unreachable, so it gets one attempt only.
+    ``reason``: why it is skipped, if it is. ``was_unreachable``: it was unreachable, so it gets one attempt only.
     """
 
     address: Address
     reason: str = ""
-    is_doubtful: bool = False
+    was_unreachable: bool = False
 
 
 @dataclass(slots=True, frozen=True)
-class NodeResult:
+class ReportedLease:
     """A lease, the node that reported it, and when."""
 
     source: Address
@@ -53,46 +53,46 @@ class QueryResult:
     """The result of the lease query to all nodes that started at ``at``.
 
     ``clients`` is in address order and keeps earlier results of unreachable nodes. ``missing`` gives the reason for
-    each node without a reply. ``is_cut``: there are more than MAX_CLIENTS.
+    each node without a reply. ``is_truncated``: there are more than MAX_CLIENTS.
     """
 
     at: float
-    clients: tuple[NodeResult, ...] = ()
+    clients: tuple[ReportedLease, ...] = ()
     missing: dict[Address, str] = field(default_factory=dict)
-    is_cut: bool = False
+    is_truncated: bool = False
 
 
 @dataclass(slots=True)
 class _PendingRequest:
     """The progress of the lease query to one node: next address, attempts, reply deadline and pages received."""
 
-    is_doubtful: bool
+    was_unreachable: bool
     first: int = 0
-    asked: int = 0
+    attempts: int = 0
     until: float = math.inf
     pages: int = 0
 
 
 class LeaseQuery:
-    """Queries all nodes for leases. ``targets(now)`` lists the peers; ``ask(address, request)`` sends a request."""
+    """Queries all nodes for leases. ``targets(now)`` lists the peers; ``send(address, request)`` sends a request."""
 
     def __init__(
-        self, targets: Callable[[float], Iterable[Target]], ask: Callable[[Address, ClientsRequest], None]
+        self, targets: Callable[[float], Iterable[Target]], send: Callable[[Address, ClientsRequest], None]
     ) -> None:
         self._targets = targets
-        self._ask = ask
-        self.found: QueryResult | None = None
+        self._send = send
+        self.result: QueryResult | None = None
         self.nodes = 0  # queried in this round
         self._number = 0
         self._began_at = -math.inf
-        self._rests_until = -math.inf
-        self._wanted_at = -math.inf
+        self._paused_until = -math.inf
+        self._requested_at = -math.inf
         self._run_at = math.inf
         self._queue: deque[Address] = deque()
         self._tokens = float(BURST)
         self._filled_at = -math.inf
         self._open: dict[Address, _PendingRequest] = {}
-        self._clients: dict[int, NodeResult] = {}  # by address
+        self._clients: dict[int, ReportedLease] = {}  # by address
         self._missing: dict[Address, str] = {}
         self._silent: set[Address] = set()  # in the last round
         self._is_cut = False
@@ -100,22 +100,22 @@ class LeaseQuery:
     @property
     def waiting(self) -> int:
         """The number of reachable nodes that have not sent their last page of leases."""
-        return sum(not request.is_doubtful for request in self._open.values())
+        return sum(not request.was_unreachable for request in self._open.values())
 
     def is_silent(self, address: Address, heard_at: float) -> bool:
         """Whether a node missed the last lease query and has sent nothing since."""
-        found = self.found
-        return found is not None and found.missing.get(address) == "silent" and heard_at < found.at
+        result = self.result
+        return result is not None and result.missing.get(address) == "silent" and heard_at < result.at
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to send or retry lease queries; infinity if never."""
-        forget_at = self._wanted_at + FORGET_AFTER_S if self.found is not None else math.inf
+        forget_at = self._requested_at + RESULT_TTL_S if self.result is not None else math.inf
         return min(self._run_at, forget_at)
 
-    def want(self, now: float) -> None:
+    def refresh(self, now: float) -> None:
         """Start a lease query to all nodes, unless one is in progress or the last result is recent."""
-        self._wanted_at = now
-        if self._open or now < self._rests_until:
+        self._requested_at = now
+        if self._open or now < self._paused_until:
             return
         self._number = (self._number + 1) & 0xFFFFFFFF
         self._began_at = now
@@ -124,8 +124,10 @@ class LeaseQuery:
             if target.reason or len(self._open) >= MAX_NODES:
                 self._missing[target.address] = target.reason or "too-many-nodes"
                 continue
-            is_doubtful = target.is_doubtful or target.address in self._silent
-            self._open[target.address] = _PendingRequest(is_doubtful, asked=len(TIMEOUTS_S) - 1 if is_doubtful else 0)
+            was_unreachable = target.was_unreachable or target.address in self._silent
+            self._open[target.address] = _PendingRequest(
+                was_unreachable, attempts=len(TIMEOUTS_S) - 1 if was_unreachable else 0
+            )
         self._silent = set()
         self.nodes = len(self._open)
         self._queue.extend(self._open)
@@ -146,14 +148,14 @@ class LeaseQuery:
             self._missing[source] = "private"
         room = MAX_CLIENTS - len(self._clients)
         for client in reply.clients[:room]:
-            self._take(NodeResult(source, now, client))
+            self._add_lease(ReportedLease(source, now, client))
         self._is_cut = self._is_cut or len(reply.clients) > room
         request.pages += 1
         if reply.following and request.pages >= MAX_PAGES:
             self._missing[source] = "endless"
         elif reply.following and not self._is_cut:
-            request.first, request.asked, request.until = reply.following, 0, math.inf
-            request.is_doubtful = False
+            request.first, request.attempts, request.until = reply.following, 0, math.inf
+            request.was_unreachable = False
             self._queue.appendleft(source)  # finish one node before starting another
             self._send_queued(now)
             return
@@ -162,14 +164,14 @@ class LeaseQuery:
 
     def run(self, now: float) -> None:
         """Retry overdue lease queries and give up on unreachable nodes."""
-        if now >= self._wanted_at + FORGET_AFTER_S:
-            self.found = None
+        if now >= self._requested_at + RESULT_TTL_S:
+            self.result = None
         if now < self._run_at:
             return
         for address, request in list(self._open.items()):
             if request.until > now:
                 continue
-            if request.asked < len(TIMEOUTS_S):
+            if request.attempts < len(TIMEOUTS_S):
                 request.until = math.inf
                 self._queue.append(address)
             else:
@@ -187,10 +189,10 @@ class LeaseQuery:
             request = self._open.get(address)
             if request is None or request.until < math.inf:  # a late reply has arrived
                 continue
-            request.until = now + TIMEOUTS_S[request.asked]
-            request.asked += 1
+            request.until = now + TIMEOUTS_S[request.attempts]
+            request.attempts += 1
             self._tokens -= 1
-            self._ask(address, ClientsRequest(self._number, request.first))
+            self._send(address, ClientsRequest(self._number, request.first))
         self._run_at = min((request.until for request in self._open.values()), default=math.inf)
         if self._queue:
             self._run_at = min(self._run_at, now + (1 - self._tokens) / REQUESTS_PER_S)
@@ -198,31 +200,31 @@ class LeaseQuery:
     def _end_if_done(self, now: float) -> None:
         if self._began_at == -math.inf or self.waiting:
             return
-        self.found = self._gathered()
+        self.result = self._build_result()
         if self._open:
             return
         self._clients, self._missing = {}, {}
-        self._rests_until = now + max(MIN_REST_S, REST * (now - self._began_at))
+        self._paused_until = now + max(MIN_PAUSE_S, PAUSE_FACTOR * (now - self._began_at))
         self._began_at, self._run_at = -math.inf, math.inf
         self._queue.clear()
 
-    def _gathered(self) -> QueryResult:
+    def _build_result(self) -> QueryResult:
         """Combine this query's leases with earlier ones of unreachable nodes."""
         silent = self._silent | self._open.keys()
-        if silent and self.found is not None:
-            for reply in self.found.clients:
+        if silent and self.result is not None:
+            for reply in self.result.clients:
                 if reply.source in silent:
-                    self._take(reply)
+                    self._add_lease(reply)
         clients = tuple(self._clients[address] for address in sorted(self._clients))
         return QueryResult(self._began_at, clients, self._missing | dict.fromkeys(silent, "silent"), self._is_cut)
 
-    def _take(self, reply: NodeResult) -> None:
+    def _add_lease(self, reply: ReportedLease) -> None:
         """Add a lease reported by a peer to the query result, keeping one lease per address."""
         before = self._clients.setdefault(reply.client.address, reply)
-        if before is not reply and _weight(reply) > _weight(before):
+        if before is not reply and _precedence(reply) > _precedence(before):
             self._clients[reply.client.address] = reply
 
 
-def _weight(reply: NodeResult) -> tuple[bool, float]:
+def _precedence(reply: ReportedLease) -> tuple[bool, float]:
     """Rank the leases that several nodes report for one address: an active one wins, then the latest."""
     return reply.client.state == "leased", reply.at

@@ -19,9 +19,9 @@ Address = bytes  # a node's address on the server link
 class _Poll(Generic[A]):
     """The state of one request sent to several nodes."""
 
-    def __init__(self, nodes: Sequence[Address], ask: Callable[[Address, int], None]) -> None:
+    def __init__(self, nodes: Sequence[Address], send: Callable[[Address, int], None]) -> None:
         self.queue = list(reversed(nodes))
-        self.ask = ask
+        self.send = send
         self.waiting: set[Address] = set()
         self.answers: dict[Address, A] = {}
         self.run_at = math.inf
@@ -36,7 +36,7 @@ class Polls(Generic[A]):
         self._number = 0
 
     def begin(
-        self, nodes: Sequence[Address], ask: Callable[[Address, int], None], now: float
+        self, nodes: Sequence[Address], send: Callable[[Address, int], None], now: float
     ) -> Deferred[tuple[dict[Address, A], set[Address]]]:
         """Send a request to several peers at a limited rate, by calling ``send(address, number)`` for each.
 
@@ -46,7 +46,7 @@ class Polls(Generic[A]):
         if len(self._polls) >= MAX_POLLS:
             raise ValueError("too many queries are in progress; try again in a moment")
         self._number = (self._number + 1) & 0xFFFFFFFF
-        poll = self._polls[self._number] = _Poll[A](nodes, ask)
+        poll = self._polls[self._number] = _Poll[A](nodes, send)
         poll.run_at = now
         self.run(now)
         return poll.result
@@ -69,7 +69,7 @@ class Polls(Generic[A]):
                 for _ in range(min(BURST, len(poll.queue))):
                     address = poll.queue.pop()
                     poll.waiting.add(address)
-                    poll.ask(address, number)
+                    poll.send(address, number)
                 poll.run_at = now + (BURST / REQUESTS_PER_S if poll.queue else WAIT_S)
             if not poll.queue and (not poll.waiting or now >= poll.run_at):
                 del self._polls[number]

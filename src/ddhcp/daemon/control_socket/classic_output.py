@@ -41,7 +41,7 @@ def blocks_text(node: NodeView, blocks: Iterable[BlockView]) -> str:
     ]
     known = list(blocks)
     in_use = sum(block.state in (BlockState.CLAIMED, BlockState.OURS) for block in known)
-    shown = _most_important(known)
+    shown = _limit_rows(known)
     tail = ["", f"blocks in use: {in_use}"]
     if len(shown) < len(known):
         tail.append(f"blocks left out: {len(known) - len(shown)}")
@@ -71,7 +71,7 @@ def statistics_text(stats: Mapping[str, int]) -> str:
     return "".join(f"{name} {stats.get(name, 0)}\n" for name in (*CLASSIC_STATISTICS, *ours))
 
 
-def _most_important(blocks: list[BlockView]) -> list[BlockView]:
+def _limit_rows(blocks: list[BlockView]) -> list[BlockView]:
     if len(blocks) <= MAX_BLOCK_ROWS:
         return blocks
     room = MAX_BLOCK_ROWS - sum(block.state == BlockState.OURS for block in blocks)

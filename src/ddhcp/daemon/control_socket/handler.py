@@ -13,7 +13,7 @@ from ...core import Node
 from ...core import events as e
 from ..api.arguments import Answer, Arguments
 from ..api.commands import Api, check_option
-from ..api.health import Facts
+from ..api.health import DaemonState
 from ..effect_runner import EffectRunner
 from ..hooks import Hooks
 from ..links.links import Links
@@ -94,7 +94,7 @@ class ControlHandler:
                 return text
             case _:
                 answer = self.api.answer(request.arguments)
-                return answer.made(_as_line) if isinstance(answer, Deferred) else _as_line(answer)
+                return answer.map(_as_line) if isinstance(answer, Deferred) else _as_line(answer)
 
     # --- the API's Host protocol ----------------------------------------------------------------
 
@@ -106,10 +106,10 @@ class ControlHandler:
         """All counters and gauges of the daemon."""
         return self._statistics()
 
-    def facts(self) -> Facts:
+    def daemon_state(self) -> DaemonState:
         """Return the daemon state that health checks need."""
         up = self._links.clients_up()
-        return Facts(
+        return DaemonState(
             server_interface=self._links.server_name,
             server_link_up=self._links.server_is_up,
             server_link_error=self._links.server_link_error,

@@ -101,7 +101,7 @@ class ControlSocket:
         """Close the oldest idle control connection; return whether there was one."""
         idle = next((sock for sock in self._connections if self._is_idle(sock)), None)
         if idle is not None:
-            self._end(idle)
+            self._close_connection(idle)
         return idle is not None
 
     def _is_idle(self, sock: socket.socket) -> bool:
@@ -140,15 +140,17 @@ class ControlSocket:
         except OSError:
             pass
         except BaseException:
-            self._end(sock)  # otherwise the loop would spin on the error
+            self._close_connection(sock)  # otherwise the loop would spin on the error
             raise
-        self._end(sock)
+        self._close_connection(sock)
 
     def _on_answer(self, sock: socket.socket, answer: str | Exception) -> None:
         """Start sending a deferred response on a control connection."""
         connection = self._connections.get(sock)
         if connection is not None:
-            connection.answer = memoryview(_refusal(answer) if isinstance(answer, Exception) else answer.encode())
+            connection.answer = memoryview(
+                _error_response(answer) if isinstance(answer, Exception) else answer.encode()
+            )
             self._selector.register(sock, selectors.EVENT_WRITE, partial(self._progress, sock))
 
     def _respond(self, data: bytes) -> bytes | Deferred[str]:
@@ -157,10 +159,10 @@ class ControlSocket:
         try:
             answer = self._answer(parse_request(data))
         except ValueError as error:
-            return _refusal(error)
+            return _error_response(error)
         return answer if isinstance(answer, Deferred) else answer.encode()
 
-    def _end(self, sock: socket.socket) -> None:
+    def _close_connection(self, sock: socket.socket) -> None:
         del self._connections[sock]
         with contextlib.suppress(KeyError):  # not registered while its response is deferred
             self._selector.unregister(sock)
@@ -173,17 +175,17 @@ class ControlSocket:
             self._selector.register(self._listener, selectors.EVENT_READ, self._accept)
 
     def deadline(self) -> float | None:
-        """Return when :meth:`end_overdue` is next due to time out control connections, or None."""
+        """Return when :meth:`close_overdue` is next due to time out control connections, or None."""
         instants = [connection.until for connection in self._connections.values()]
         if self._accept_again_at is not None:
             instants.append(self._accept_again_at)
         return min(instants, default=None)
 
-    def end_overdue(self, now: float) -> None:
+    def close_overdue(self, now: float) -> None:
         """Close control connections that took too long; accept again after a pause."""
         for sock, connection in list(self._connections.items()):
             if connection.until <= now:
-                self._end(sock)
+                self._close_connection(sock)
         if self._accept_again_at is not None and self._accept_again_at <= now:
             self._accept_again_at = None
             self._listen()
@@ -191,7 +193,7 @@ class ControlSocket:
     def close(self) -> None:
         """Close all control connections and unlink the socket, unless another daemon has replaced it."""
         for sock in list(self._connections):
-            self._end(sock)
+            self._close_connection(sock)
         with contextlib.suppress(KeyError):
             self._selector.unregister(self._listener)
         self._listener.close()
@@ -200,5 +202,5 @@ class ControlSocket:
                 self.path.unlink()
 
 
-def _refusal(error: Exception) -> bytes:
+def _error_response(error: Exception) -> bytes:
     return ERROR_PREFIX + str(error).encode("utf-8", "backslashreplace") + b"\n"

@@ -27,11 +27,11 @@ def parse_command(text: str) -> list[str]:
     if not os.path.isfile(path):
         raise StartError(f"hook command {name!r} is not an executable file or a shell script; give its full path")
     command = [os.path.abspath(path), *command[1:]]  # the daemon changes its directory
-    vector(command)
+    build_argv(command)
     return command
 
 
-def vector(command: list[str]) -> list[str]:
+def build_argv(command: list[str]) -> list[str]:
     """Return the argv for a hook, prefixed with the shell if needed. Raises :class:`StartError`.
 
     Evaluated on every run, because the script may have been edited.

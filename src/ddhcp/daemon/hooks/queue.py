@@ -37,12 +37,12 @@ class HookQueue:
 
     def __init__(self) -> None:
         self._number = 0  # latest sequence number
-        self._by_worth = tuple(OrderedDict[int, Call]() for _ in range(3))
+        self._by_priority = tuple(OrderedDict[int, Call]() for _ in range(3))
         # (is LOW_PRIORITY, IP or MAC address) -> sequence number of the latest queued call.
         self._latest: dict[tuple[bool, str], int] = {}
 
     def __len__(self) -> int:
-        return sum(map(len, self._by_worth))
+        return sum(map(len, self._by_priority))
 
     def put(self, call: Call) -> bool:
         """Queue a hook call, and return whether one was dropped on overflow.
@@ -52,38 +52,38 @@ class HookQueue:
         subjects = _dedup_keys(call)
         latest = {self._latest.get(subject, 0) for subject in subjects}
         if len(latest) == 1:
-            waiting = self._by_worth[_priority(call)].get(latest.pop())
+            waiting = self._by_priority[_priority(call)].get(latest.pop())
             if waiting is not None and waiting.arguments == call.arguments:
                 return False
         self._number += 1
-        room = self._eviction_candidates(call)
-        if room is not None and not room:
+        evictable = self._eviction_candidates(call)
+        if evictable is not None and not evictable:
             return True
-        if room is not None:
-            self._remove(next(iter(room)))
+        if evictable is not None:
+            self._remove(next(iter(evictable)))
         numbered = Call(call.arguments, {**call.values, "sequence": str(self._number)}, call.document)
-        self._by_worth[_priority(call)][self._number] = numbered
+        self._by_priority[_priority(call)][self._number] = numbered
         self._latest.update(dict.fromkeys(subjects, self._number))
-        return room is not None
+        return evictable is not None
 
     def take(self, *, low_priority: bool) -> Call | None:
         """Pop the next hook call, or return None. ``low_priority``: LOW_PRIORITY calls are eligible."""
-        heads = [next(iter(calls)) for calls in self._by_worth[1:] if calls]
+        heads = [next(iter(calls)) for calls in self._by_priority[1:] if calls]
         if heads:
             return self._remove(min(heads))
-        return self._remove(next(iter(self._by_worth[0]))) if low_priority and self._by_worth[0] else None
+        return self._remove(next(iter(self._by_priority[0]))) if low_priority and self._by_priority[0] else None
 
     def _eviction_candidates(self, call: Call) -> OrderedDict[int, Call] | None:
         """Return the hook calls to evict from: None if there is room, empty if ``call`` itself should be dropped."""
-        worth, least = _priority(call), self._by_worth[0]
-        if worth == 0 and len(least) >= MAX_LOW_PRIORITY:
+        priority, least = _priority(call), self._by_priority[0]
+        if priority == 0 and len(least) >= MAX_LOW_PRIORITY:
             return least
         if len(self) < MAX_QUEUED:
             return None
-        return next((calls for calls in self._by_worth[: worth + 1] if calls), OrderedDict())
+        return next((calls for calls in self._by_priority[: priority + 1] if calls), OrderedDict())
 
     def _remove(self, number: int) -> Call:
-        call = next(calls for calls in self._by_worth if number in calls).pop(number)
+        call = next(calls for calls in self._by_priority if number in calls).pop(number)
         for subject in _dedup_keys(call):
             if self._latest.get(subject) == number:
                 del self._latest[subject]

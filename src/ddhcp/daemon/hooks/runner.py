@@ -18,7 +18,7 @@ from ...clock import boot_time
 from ...errors import StartError
 from ...settings.hook_events import EVENTS
 from ..logs.event_log import EventLog
-from .command import vector
+from .command import build_argv
 from .queue import LOW_PRIORITY, Call, HookQueue
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ MAX_RUNNING_LOW_PRIORITY = 2  # limit for calls that any host can trigger
 MAX_RUNNING_AT_STOP = 16  # hooks may fork, and the systemd unit allows 64 tasks
 MAX_RUN_S = 30.0  # a hook that runs longer is killed
 MAX_VARIABLE = 100_000  # characters; execve(2) rejects strings of 128 KiB (MAX_ARG_STRLEN)
-RECENTLY_S = 600.0  # how long a dropped call is reported as a problem
+DROP_REPORT_S = 600.0  # how long a dropped call is reported as a problem
 
 _CLASSIC_NAMES = ("event", "address", "mac")  # names of a classic call's arguments
 
@@ -40,7 +40,7 @@ class _Running:
 
     process: subprocess.Popen[bytes]
     until: float
-    is_on_request: bool
+    is_low_priority: bool
 
 
 class Hooks:
@@ -57,8 +57,8 @@ class Hooks:
         self._queue = HookQueue()
         self._running: dict[int, _Running] = {}  # by process descriptor
         self.dropped = 0
-        self._dropped_at = -RECENTLY_S
-        self._most, self._most_on_request = MAX_RUNNING, MAX_RUNNING_LOW_PRIORITY
+        self._dropped_at = -DROP_REPORT_S
+        self._max_running, self._max_low_priority = MAX_RUNNING, MAX_RUNNING_LOW_PRIORITY
         self.error: str | None = None
 
     def call(self, arguments: tuple[str, ...]) -> None:
@@ -66,12 +66,12 @@ class Hooks:
         if self.command is not None:
             self._put(Call(arguments, dict(zip(_CLASSIC_NAMES, arguments, strict=False))))
 
-    def tell(self, name: str, fields: Mapping[str, object]) -> None:
+    def call_for_event(self, name: str, fields: Mapping[str, object]) -> None:
         """Queue a hook call for a log event, if the corresponding hook event is enabled."""
         event = EVENTS.get(name) if self.events and self.command is not None else None
         if event is None or event not in self.events:
             return
-        values = {key: text for key, value in fields.items() if len(text := _plain(value)) <= MAX_VARIABLE}
+        values = {key: text for key, value in fields.items() if len(text := _environment_value(value)) <= MAX_VARIABLE}
         document = {"event": event, "log_event": name, "time": round(time.time(), 3), **fields}
         self._put(Call((event,), {"event": event, **values}, json.dumps(document, default=str).encode()))
 
@@ -88,7 +88,7 @@ class Hooks:
 
     def dropped_recently(self) -> int:
         """Return the total number of dropped hook calls, or 0 if none was dropped recently."""
-        return self.dropped if boot_time() - self._dropped_at < RECENTLY_S else 0
+        return self.dropped if boot_time() - self._dropped_at < DROP_REPORT_S else 0
 
     def start_queued(self) -> list[int]:
         """Start queued hooks up to the concurrency limit, and return their descriptors to poll."""
@@ -96,9 +96,9 @@ class Hooks:
         if self.command is None:
             self._queue = HookQueue()
             return started
-        low_priority = sum(each.is_on_request for each in self._running.values())
-        while len(self._running) < self._most:
-            call = self._queue.take(low_priority=low_priority < self._most_on_request)
+        low_priority = sum(each.is_low_priority for each in self._running.values())
+        while len(self._running) < self._max_running:
+            call = self._queue.take(low_priority=low_priority < self._max_low_priority)
             if call is None:
                 break
             low_priority += call.event in LOW_PRIORITY
@@ -114,7 +114,7 @@ class Hooks:
         try:
             with _input(call.document) as document:
                 process = subprocess.Popen(
-                    [*vector(command), *call.arguments], stdin=document, stdout=subprocess.DEVNULL,
+                    [*build_argv(command), *call.arguments], stdin=document, stdout=subprocess.DEVNULL,
                     stderr=subprocess.DEVNULL, start_new_session=True, close_fds=True,
                     env=os.environ | {f"DDHCP_{name.upper()}": value for name, value in call.values.items()},
                 )  # fmt: skip
@@ -133,8 +133,8 @@ class Hooks:
         return descriptor
 
     def _failed(self, command: list[str], error: OSError | StartError) -> None:
-        told, self.error = self.error, (error.strerror if isinstance(error, OSError) else None) or str(error)
-        if self.error != told:
+        previous, self.error = self.error, (error.strerror if isinstance(error, OSError) else None) or str(error)
+        if self.error != previous:
             self._log.write(logging.ERROR, "hook-failed", {"command": command[0], "error": self.error})
 
     def reap(self, descriptor: int) -> None:
@@ -160,7 +160,7 @@ class Hooks:
 
         Gives up after ``within_s``, or when ``interrupt`` becomes readable.
         """
-        self._most = self._most_on_request = MAX_RUNNING_AT_STOP
+        self._max_running = self._max_low_priority = MAX_RUNNING_AT_STOP
         until = boot_time() + within_s
         while (left_s := until - boot_time()) > 0:
             self.start_queued()
@@ -180,7 +180,7 @@ class Hooks:
             )
 
 
-def _plain(value: object) -> str:
+def _environment_value(value: object) -> str:
     """Format a value for an environment variable, which cannot contain NUL."""
     text = " ".join(map(str, value)) if isinstance(value, list) else str(value)
     return text.replace("\0", "")

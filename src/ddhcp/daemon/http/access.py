@@ -14,7 +14,7 @@ from ..process.secret_files import read_secret
 
 MIN_TOKEN = 16  # characters
 MAX_TOKEN = 512
-HOW_TO_READ = "set a token with --http-read-token-file, or allow anonymous reads with --http-open"
+READ_ACCESS_HINT = "set a token with --http-read-token-file, or allow anonymous reads with --http-open"
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
 from ..api.arguments import RequestError
-from ..api.bridge import Busy
+from ..api.request_queue import Busy
 from . import metrics
 from .endpoint import Endpoint
 from .event_stream import EventStreams

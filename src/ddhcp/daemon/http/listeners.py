@@ -9,7 +9,7 @@ import socket
 from pathlib import Path
 
 from ...errors import StartError
-from ..links.interfaces import owner_of
+from ..links.interfaces import interface_with_address
 
 BACKLOG = 64
 _LOOPBACK = "lo"
@@ -125,5 +125,5 @@ def devices(host: str) -> tuple[str | None, ...]:
         return (_LOOPBACK,)
     if scope:
         return (scope,)
-    owner = owner_of(address.packed)
+    owner = interface_with_address(address.packed)
     return (None,) if owner in (None, _LOOPBACK) else (owner, _LOOPBACK)

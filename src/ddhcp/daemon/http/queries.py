@@ -22,8 +22,8 @@ from ...control_protocol.client_search import (
     with_vendor,
 )
 from ..api.arguments import RequestError
-from ..api.bridge import Bridge, Busy
 from ..api.commands import API_VERSION, MAX_PAGE
+from ..api.request_queue import Busy, RequestQueue
 from ..logs.recent import RecentEvents
 
 Object = dict[str, Any]
@@ -50,8 +50,8 @@ class Unavailable(Exception):
 class Queries:
     """The HTTP thread's access to the daemon. Any method may raise ``Busy`` or :class:`Unavailable`."""
 
-    def __init__(self, bridge: Bridge, recent: RecentEvents) -> None:
-        self._bridge = bridge
+    def __init__(self, request_queue: RequestQueue, recent: RecentEvents) -> None:
+        self._request_queue = request_queue
         self._recent = recent
         self._cache: dict[tuple[object, ...], tuple[float, asyncio.Future[Object]]] = {}
         self._samples: deque[Object] = deque(maxlen=SAMPLES)
@@ -85,7 +85,7 @@ class Queries:
                 loop.call_soon_threadsafe(settle, answer)
 
         given = {name: value for name, value in arguments.items() if value is not None}
-        self._bridge.ask({"command": command, **given}, done)
+        self._request_queue.submit({"command": command, **given}, done)
         try:
             return await asyncio.wait_for(future, timeout_s)
         except TimeoutError:

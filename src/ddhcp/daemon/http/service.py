@@ -13,11 +13,11 @@ from ...errors import StartError
 from ...gil import shorten_switch_interval
 from ...histogram import Histogram
 from ...settings.listen_address import ListenAddress
-from ..api.bridge import Bridge
+from ..api.request_queue import RequestQueue
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import MAX_REPORTED
 from .acceptor import Acceptor
-from .access import HOW_TO_READ, Access
+from .access import READ_ACCESS_HINT, Access
 
 STOP_TIMEOUT_S = 2.0
 _PACKAGES = ("starlette", "uvicorn", "prometheus-client")
@@ -36,7 +36,7 @@ class HttpServer:
     def __init__(
         self,
         listen: ListenAddress,
-        bridge: Bridge,
+        request_queue: RequestQueue,
         log: EventLog,
         histograms: Mapping[str, Histogram],
         *,
@@ -45,7 +45,7 @@ class HttpServer:
     ) -> None:
         require_libraries()
         self._listen = listen
-        self._bridge = bridge
+        self._request_queue = request_queue
         self._log = log
         self._histograms = histograms
         self._names = names
@@ -69,7 +69,7 @@ class HttpServer:
         }
         self._log.write(logging.INFO, "http-serving", fields)
         if not self._access.has_readers:
-            self._log.write(logging.WARNING, "http-closed", {"advice": HOW_TO_READ})
+            self._log.write(logging.WARNING, "http-closed", {"advice": READ_ACCESS_HINT})
         shorten_switch_interval()
         self._thread.start()
 
@@ -87,7 +87,7 @@ class HttpServer:
 
         try:
             self._server = UvicornRunner(
-                self._acceptor, self._bridge, self._log.recent, self._histograms, names=self._names,
+                self._acceptor, self._request_queue, self._log.recent, self._histograms, names=self._names,
                 access=self._access, check_host=self._listen.path is None, report=self._report,
             )  # fmt: skip
             asyncio.run(self._server.serve())
@@ -105,4 +105,4 @@ class HttpServer:
             return
         self._reported.add(kind)
         fields = {"where": where, "error": f"{type(error).__name__}: {error}"}
-        self._bridge.tell(lambda: self._log.write(logging.ERROR, "http-error", fields))
+        self._request_queue.call_soon(lambda: self._log.write(logging.ERROR, "http-error", fields))

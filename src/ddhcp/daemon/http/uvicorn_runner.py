@@ -13,7 +13,7 @@ import uvicorn
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ...histogram import Histogram
-from ..api.bridge import Bridge
+from ..api.request_queue import RequestQueue
 from ..logs.recent import RecentEvents
 from .acceptor import Acceptor
 from .access import Access
@@ -65,7 +65,7 @@ class UvicornRunner:
     def __init__(
         self,
         acceptor: Acceptor,
-        bridge: Bridge,
+        request_queue: RequestQueue,
         recent: RecentEvents,
         histograms: Mapping[str, Histogram],
         *,
@@ -76,7 +76,7 @@ class UvicornRunner:
     ) -> None:
         self._recent = recent
         self._report = report
-        self._queries = Queries(bridge, recent)
+        self._queries = Queries(request_queue, recent)
         self._streams = EventStreams(recent)
         self._requests: Labelled = {}
         render_metrics = partial(exposition, histograms=histograms, requests=self._requests)

@@ -13,7 +13,7 @@ from ...core.effects import SendDhcp
 from ...core.events import ClientLink, DhcpReceived
 from ...dhcp import constants, udp_frame
 from ...errors import StartError
-from .datagrams import HEADER, STAMP, SendQueue, Slots, enable_timestamps, waited_s
+from .datagrams import HEADER, STAMP, SendQueue, Slots, enable_timestamps, queueing_delay_s
 from .interfaces import Interface
 from .server_port import bind_server_port
 
@@ -99,8 +99,8 @@ class ClientSockets:
         except ConnectionRefusedError:  # ICMP port unreachable for an earlier reply
             return []
         payload = slots.payload
-        sources = slots.names_of(len(received), _SOURCE)
-        infos = slots.control_of(len(received), _RECEIVED_INFO)
+        sources = slots.socket_addresses(len(received), _SOURCE)
+        infos = slots.ancillary_data(len(received), _RECEIVED_INFO)
         events = []
         start = 0
         wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # the clock of kernel timestamps
@@ -115,7 +115,7 @@ class ClientSockets:
                 if control_size < _RECEIVED_BYTES or header != _PACKET_INFO_HEADER:
                     to = _BROADCAST
                 elif may_be_late:
-                    late_s = waited_s(stamp, seconds, nanoseconds, wall_now)
+                    late_s = queueing_delay_s(stamp, seconds, nanoseconds, wall_now)
                     may_be_late = late_s >= _FRESH_S
                 if to != destination_bytes:  # usually the same as for the previous datagram
                     destination, destination_bytes = int.from_bytes(to, "big"), to
@@ -173,10 +173,10 @@ def open_at_start(interface: Interface) -> ClientSockets:
     try:
         return ClientSockets(interface)
     except OSError as error:
-        raise StartError(f"client interface {interface.name}: {explain(error)}") from None
+        raise StartError(f"client interface {interface.name}: {describe_socket_error(error)}") from None
 
 
-def explain(error: OSError) -> str:
+def describe_socket_error(error: OSError) -> str:
     """Describe why the DHCP sockets could not be opened, and the remedy."""
     if error.errno == errno.EADDRINUSE:
         return (

@@ -35,7 +35,7 @@ def enable_timestamps(sock: socket.socket) -> None:
             raise
 
 
-def waited_s(header: bytes, seconds: int, nanoseconds: int, wall_now: float) -> float:
+def queueing_delay_s(header: bytes, seconds: int, nanoseconds: int, wall_now: float) -> float:
     """Return a datagram's queueing delay from its timestamp, or 0 without one.
 
     A wall clock step can make queued datagrams look late, which is no worse than losing them.
@@ -67,7 +67,7 @@ class Slots:
         names, control, headers, parts = map(mmsg.pin, (self.names, self.control, self._headers, self._parts))
         self._pins = (payload, names, control, headers, parts)
         self._address = headers[1]
-        mmsg.lay_out(
+        mmsg.init_headers(
             self._headers, self._parts, count, (payload[1], size), (names[1], name_size), (control[1], control_size)
         )
         self._pristine = bytes(self._headers)
@@ -80,11 +80,11 @@ class Slots:
         count = mmsg.receive(descriptor, self._address, self.count)
         return list(_RECEIVED.iter_unpack(memoryview(self._headers)[: count * mmsg.MESSAGE_SIZE])) if count else []
 
-    def names_of(self, count: int, form: struct.Struct) -> list[tuple[Any, ...]]:
+    def socket_addresses(self, count: int, form: struct.Struct) -> list[tuple[Any, ...]]:
         """Unpack the first ``count`` socket addresses with ``form``, whose size must be ``name_size``."""
         return list(form.iter_unpack(memoryview(self.names)[: count * form.size])) if count else []
 
-    def control_of(self, count: int, form: struct.Struct) -> list[tuple[Any, ...]]:
+    def ancillary_data(self, count: int, form: struct.Struct) -> list[tuple[Any, ...]]:
         """Unpack the first ``count`` messages' ancillary data with ``form``, whose size must be ``control_size``.
 
         Bytes beyond the received length are stale.
@@ -115,7 +115,7 @@ class Slots:
 class SendQueue:
     """Batches outgoing datagrams for one socket, all with the same ``control`` data.
 
-    ``rescue(payload, address)`` is the fallback for a failed send, and returns whether it succeeded.
+    ``fallback(payload, address)`` is the fallback for a failed send, and returns whether it succeeded.
     """
 
     def __init__(
@@ -125,13 +125,13 @@ class SendQueue:
         size: int,
         name_size: int = 0,
         control_size: int = 0,
-        rescue: Callable[[bytes, bytes], bool] = lambda payload, name: False,
+        fallback: Callable[[bytes, bytes], bool] = lambda payload, name: False,
     ) -> None:
         self._socket = sock
         self._descriptor = sock.fileno()
         self._slots = Slots(count, size, name_size, control_size)
         self._name_size = name_size
-        self._rescue = rescue
+        self._fallback = fallback
         self._waiting = 0
         self._errors: list[OSError] = []
 
@@ -170,6 +170,6 @@ class SendQueue:
                 first += self._slots.send(self._descriptor, first, end)
             except OSError as error:
                 name = bytes(self._slots.names[first * self._name_size : (first + 1) * self._name_size])
-                if not self._rescue(self._slots.payload_of(first), name):
+                if not self._fallback(self._slots.payload_of(first), name):
                     self._errors.append(error)
                 first += 1  # skip the failed datagram

@@ -23,7 +23,7 @@ MAX_NAME_SERVERS = 3  # the resolver's MAXNS
 MAX_RESOLVER_BYTES = 65536
 
 
-def look_around(interface: Interface) -> Surroundings:
+def detect_network_defaults(interface: Interface) -> Surroundings:
     """Detect the router and DNS servers that clients on ``interface`` can use."""
     own = [address for address, _ in ((interface.ipv4,) if interface.ipv4 else ()) + interface.more_ipv4]
     return Surroundings(
@@ -72,9 +72,9 @@ def name_servers(files: tuple[Path, ...] = RESOLVER_FILES) -> list[int]:
     return []
 
 
-def _text(path: Path, most: int = -1) -> str:
+def _text(path: Path, max_size: int = -1) -> str:
     try:
         with path.open(encoding="utf-8", errors="replace") as file:
-            return file.read(most)
+            return file.read(max_size)
     except OSError:
         return ""

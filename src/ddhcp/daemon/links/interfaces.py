@@ -62,7 +62,7 @@ class Interface:
     more_ipv4: tuple[tuple[int, int], ...] = ()
 
 
-def look(name: str) -> Interface | None:
+def get_interface(name: str) -> Interface | None:
     """Return the current state of interface ``name``, or None if it does not exist. Raises OSError."""
     encoded = name.encode(errors="replace")
     if not 0 < len(encoded) <= _MAX_NAME_BYTES:
@@ -70,7 +70,7 @@ def look(name: str) -> Interface | None:
     with contextlib.closing(NetlinkClient()) as kernel:
         wanted = _ATTRIBUTE.pack(_ATTRIBUTE.size + len(encoded) + 1, _IFLA_IFNAME) + encoded + b"\0"
         try:
-            answer = kernel.ask(_RTM_GETLINK, 0, _LINK_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, 0) + wanted)
+            answer = kernel.request(_RTM_GETLINK, 0, _LINK_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, 0) + wanted)
         except OSError as error:
             if error.errno == errno.ENODEV:
                 return None
@@ -92,15 +92,17 @@ def look(name: str) -> Interface | None:
     )
 
 
-def with_address(names: Iterable[str]) -> list[Interface]:
+def interfaces_with_ipv4(names: Iterable[str]) -> list[Interface]:
     """Return the named interfaces that exist and have an IPv4 address. Raises OSError."""
-    return [interface for interface in map(look, names) if interface is not None and interface.ipv4 is not None]
+    return [
+        interface for interface in map(get_interface, names) if interface is not None and interface.ipv4 is not None
+    ]
 
 
-def owner_of(address: bytes) -> str | None:
+def interface_with_address(address: bytes) -> str | None:
     """The interface that has an IPv4 or IPv6 address (4 or 16 bytes), None if none has it. Raises OSError."""
     with contextlib.closing(NetlinkClient()) as kernel:
-        for kind, body in kernel.ask(_RTM_GETADDR, _NLM_F_DUMP, _ADDRESS_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, 0)):
+        for kind, body in kernel.request(_RTM_GETADDR, _NLM_F_DUMP, _ADDRESS_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, 0)):
             attributes = dict(read_attributes(body, _ADDRESS_INFO.size)) if kind == _RTM_NEWADDR else {}
             if address == (attributes.get(_IFA_LOCAL) or attributes.get(_IFA_ADDRESS)):
                 return socket.if_indextoname(_ADDRESS_INFO.unpack_from(body)[-1])
@@ -111,8 +113,8 @@ def _addresses(kernel: NetlinkClient, index: int) -> tuple[list[tuple[int, int]]
     """The IPv4 addresses with their prefix lengths, and the usable IPv6 link-local address of an interface."""
     ipv4: list[tuple[int, int]] = []
     link_local: bytes | None = None
-    question = _ADDRESS_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, index)
-    for kind, body in kernel.ask(_RTM_GETADDR, _NLM_F_DUMP, question):
+    query = _ADDRESS_INFO.pack(socket.AF_UNSPEC, 0, 0, 0, index)
+    for kind, body in kernel.request(_RTM_GETADDR, _NLM_F_DUMP, query):
         if kind != _RTM_NEWADDR:
             continue
         family, prefix_len, low_flags, _, its_index = _ADDRESS_INFO.unpack_from(body)
@@ -144,31 +146,31 @@ class NetlinkClient:
             self._socket.setsockopt(_SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
         self._sequence = 0
 
-    def ask(self, kind: int, flags: int, body: bytes) -> list[tuple[int, bytes]]:
+    def request(self, kind: int, flags: int, body: bytes) -> list[tuple[int, bytes]]:
         """Send a netlink request and return the replies as (type, body). Raises OSError."""
         answer: list[tuple[int, bytes]] = []
         for _ in range(_MAX_DUMPS):
             self._sequence += 1
             header = _HEADER.pack(_HEADER.size + len(body), kind, _NLM_F_REQUEST | flags, self._sequence, 0)
             self._socket.sendto(header + body, (0, 0))
-            answer, is_whole = self._receive(is_dump=bool(flags & _NLM_F_DUMP))
-            if is_whole:
+            answer, is_consistent = self._receive(is_dump=bool(flags & _NLM_F_DUMP))
+            if is_consistent:
                 break
         return answer
 
     def _receive(self, is_dump: bool) -> tuple[list[tuple[int, bytes]], bool]:
         answer: list[tuple[int, bytes]] = []
-        is_whole = True
+        is_consistent = True
         while True:
             for kind, flags, sequence, body in _messages(self._socket.recv(_NETLINK_BUFFER_BYTES)):
                 if sequence != self._sequence:
                     continue
-                is_whole = is_whole and not flags & _NLM_F_DUMP_INTERRUPTED
+                is_consistent = is_consistent and not flags & _NLM_F_DUMP_INTERRUPTED
                 if kind == _NLMSG_ERROR:
                     number = -_INT32.unpack_from(body)[0]
                     raise OSError(number, "netlink: " + errno.errorcode.get(number, str(number)))
                 if kind == _NLMSG_DONE:
-                    return answer, is_whole
+                    return answer, is_consistent
                 answer.append((kind, body))
                 if not is_dump:
                     return answer, True

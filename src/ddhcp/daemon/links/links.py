@@ -20,15 +20,15 @@ from ...core.peer import address_text
 from ...dhcp.constants import BROADCAST_ADDRESS
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import Callback
-from .client_link import BATCH, ClientSockets, explain
+from .arp_probe import ArpProber
+from .client_link import BATCH, ClientSockets, describe_socket_error
 from .icmp_probe import IcmpProber
-from .interfaces import ChangeMonitor, Interface, look
+from .interfaces import ChangeMonitor, Interface, get_interface
 from .ipv6 import diagnose_link_local
-from .prober import Prober
 from .receive_queue import ReceiveQueue
 from .routed_link import RoutedLink, interface_for_address
 from .routed_replies import RoutedReplies
-from .routes import RouteLookup
+from .routes import ReversePathCheck
 from .server_link import ServerLink
 
 RESCAN_S = 2.0  # polling interval for missing interfaces, in addition to netlink
@@ -69,7 +69,7 @@ class Links:
     Sockets are registered in ``selector`` with callbacks that take the time. The owner must set ``feed(event, now)``,
     which receives all link events.
 
-    ``look_around(interface)`` detects default routers and DNS servers; None disables that. ``is_known`` recognises
+    ``detect_defaults(interface)`` detects default routers and DNS servers; None disables that. ``is_known`` recognises
     existing clients, which have priority under overload. ``on_network`` is called when a client interface's addresses
     change. With a ``registry``, peers use routed unicast instead of the server interface. ``is_routed(name)``: whether
     unicast replies to requests from that interface follow the routing table.
@@ -84,7 +84,7 @@ class Links:
         client_interfaces: Iterable[str],
         counters: MutableMapping[str, int],
         registry: RegistryChannel | None = None,
-        look_around: Callable[[Interface], Surroundings] | None = None,
+        detect_defaults: Callable[[Interface], Surroundings] | None = None,
         is_known: Callable[[e.DhcpReceived], bool] = lambda event: False,
         on_network: Callable[[Interface], None] = lambda interface: None,
         is_routed: Callable[[str], bool] = lambda name: False,
@@ -92,7 +92,7 @@ class Links:
         self._is_routed = is_routed
         self._routed: RoutedReplies | None = None
         self._icmp: IcmpProber | None = None
-        self._detect_defaults = look_around
+        self._detect_defaults = detect_defaults
         self._on_network = on_network
         self._selector = selector
         self._log = log
@@ -104,11 +104,11 @@ class Links:
         self._clients: dict[str, ClientSockets] = {}
         self._reported: dict[str, e.ClientLink] = {}  # last state reported to the core
         self._is_known = is_known
-        self._routes = RouteLookup()
+        self._routes = ReversePathCheck()
         self._queues: dict[str, ReceiveQueue] = {}  # backlog per overloaded interface
         self._states: dict[str, str] = {}
         self._rescan_at: float | None = None
-        self._probers: dict[str, Prober] = {}
+        self._probers: dict[str, ArpProber] = {}
         self._registry = registry
         if registry is not None:
             registry.start()
@@ -144,7 +144,7 @@ class Links:
             self._close_client(self._clients[name])
             self._states.pop(name, None)
             self.feed(e.ClientLinkDown(name), now)
-        self.look(now)
+        self.rescan(now)
 
     def announce_adopted(self, now: float) -> None:
         """Send the core a link-up event for each client interface that was opened before the event loop started."""
@@ -152,7 +152,7 @@ class Links:
             self._report_client(sockets, now)
 
     def deadline(self) -> float | None:
-        """Return when :meth:`look` is next due to check the interfaces, or None."""
+        """Return when :meth:`rescan` is next due to check the interfaces, or None."""
         return self._rescan_at
 
     def _probe(self, effect: f.ProbeAddress, now: float) -> None:
@@ -168,7 +168,7 @@ class Links:
             return
         prober = self._probers.get(effect.link)
         if prober is None:
-            prober = self._probers[effect.link] = Prober(sockets.interface)
+            prober = self._probers[effect.link] = ArpProber(sockets.interface)
             self._watch(prober.fileno(), partial(self._on_arp, effect.link))
         prober.probe(effect, now)
 
@@ -298,7 +298,7 @@ class Links:
         for answer in self._registry.take() if self._registry is not None else ():
             self.feed(answer, now)
         if self._server is None:  # this node's address may be known now
-            self.look(now)
+            self.rescan(now)
 
     def _on_dhcp(self, sockets: ClientSockets, now: float) -> None:
         events = self._receive(sockets)
@@ -343,7 +343,7 @@ class Links:
         return events
 
     @property
-    def is_behind(self) -> bool:
+    def has_backlog(self) -> bool:
         """Whether client messages are queued for :meth:`process_backlog`."""
         return bool(self._queues)
 
@@ -366,9 +366,9 @@ class Links:
             if deleted is None or sockets.interface.index in deleted:
                 self._close_client(sockets)
                 self.feed(e.ClientLinkDown(sockets.interface.name), now)
-        self.look(now)
+        self.rescan(now)
 
-    def look(self, now: float) -> None:
+    def rescan(self, now: float) -> None:
         """Open and close sockets to match the current state of the interfaces."""
         self._rescan_at = now + RESCAN_S  # retry time if the query fails
         are_up = [self._refresh_server(now)]
@@ -389,20 +389,20 @@ class Links:
     def _refresh_server(self, now: float) -> bool:
         name = self.server_name
         if self._registry is None:
-            interface = look(name)
-            lack = _fault(interface) or _server_fault(interface)
+            interface = get_interface(name)
+            fault = _fault(interface) or _server_fault(interface)
         elif self._registry.address is None:
             name = self.server_name = "registry"
-            interface, lack = None, self._registry.address_problem
+            interface, fault = None, self._registry.address_problem
         else:
             name = self.server_name = address_text(self._registry.address)
             interface = interface_for_address(self._registry.address)
-            lack = None if interface is not None else "this machine does not have that address"
-        if interface is None or interface.link_local is None or lack is not None:
+            fault = None if interface is not None else "this machine does not have that address"
+        if interface is None or interface.link_local is None or fault is not None:
             if self._server is not None:
                 self._close_server()
                 self.feed(e.ServerLinkDown(), now)
-            self._log_state("server", name, lack or "")
+            self._log_state("server", name, fault or "")
             return False
         if self._server is not None and self._server.interface.index == interface.index:
             before = self._server.interface
@@ -433,14 +433,14 @@ class Links:
         self._server = None
 
     def _refresh_client(self, name: str, now: float) -> bool:
-        interface = look(name)
+        interface = get_interface(name)
         sockets = self._clients.get(name)
-        lack = _fault(interface) or _client_fault(interface)
-        if interface is None or lack is not None:
+        fault = _fault(interface) or _client_fault(interface)
+        if interface is None or fault is not None:
             if sockets is not None:
                 self._close_client(sockets)
                 self.feed(e.ClientLinkDown(name), now)
-            self._log_state("client", name, lack or "")
+            self._log_state("client", name, fault or "")
             return False
         if sockets is not None and sockets.interface.index == interface.index:
             sockets.interface = interface
@@ -451,7 +451,7 @@ class Links:
         try:
             sockets = ClientSockets(interface)
         except OSError as error:
-            self._log_state("client", name, explain(error))
+            self._log_state("client", name, describe_socket_error(error))
             return False
         self.adopt_client(sockets)
         self._log_state("client", name, "up")

@@ -70,7 +70,7 @@ def pin(area: bytearray | memoryview) -> tuple[object, int]:
     return view, ctypes.addressof(view)
 
 
-def lay_out(
+def init_headers(
     headers: bytearray, parts: bytearray, count: int, payload: tuple[int, int], name: tuple[int, int],
     control: tuple[int, int],
 ) -> None:  # fmt: skip

@@ -19,8 +19,8 @@ _ROUTE_INFO = struct.Struct("=BBBBBBBBI")  # rtmsg: family, two prefix lengths, 
 _ATTRIBUTE = struct.Struct("=HH")
 _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_MULTIPATH = 1, 4, 5, 9
 _NEXT_HOP = struct.Struct("=HBBi")  # rtnexthop: length, flags, weight, interface
-REMEMBERED_S: Final = 10.0  # cache lifetime of a route lookup
-MAX_REMEMBERED: Final = 8192
+CACHE_TTL_S: Final = 10.0  # cache lifetime of a route lookup
+MAX_CACHED: Final = 8192
 
 
 @dataclass(slots=True, frozen=True)
@@ -40,13 +40,13 @@ class Route:
 def route_to(address: int, via: int = 0) -> Route | None:
     """The best route to an IPv4 address, None if there is none. ``via``: the index of an interface that it must use."""
     wanted = address.to_bytes(4, "big")
-    question = _ROUTE_INFO.pack(socket.AF_INET, 32, 0, 0, 0, 0, 0, 0, _RTM_F_FIB_MATCH)
-    question += _ATTRIBUTE.pack(_ATTRIBUTE.size + len(wanted), _RTA_DST) + wanted
+    query = _ROUTE_INFO.pack(socket.AF_INET, 32, 0, 0, 0, 0, 0, 0, _RTM_F_FIB_MATCH)
+    query += _ATTRIBUTE.pack(_ATTRIBUTE.size + len(wanted), _RTA_DST) + wanted
     if via:
-        question += _ATTRIBUTE.pack(_ATTRIBUTE.size + 4, _RTA_OIF) + via.to_bytes(4, sys.byteorder)
+        query += _ATTRIBUTE.pack(_ATTRIBUTE.size + 4, _RTA_OIF) + via.to_bytes(4, sys.byteorder)
     try:
         with contextlib.closing(NetlinkClient()) as kernel:
-            answer = kernel.ask(_RTM_GETROUTE, 0, question)
+            answer = kernel.request(_RTM_GETROUTE, 0, query)
     except OSError:
         return None
     for kind, body in answer:
@@ -67,18 +67,18 @@ def _next_hops(value: bytes) -> tuple[int, ...]:
     return tuple(indices)
 
 
-class RouteLookup:
+class ReversePathCheck:
     """Checks that relayed messages arrive on an interface with a route to giaddr (RFC 3704 2.3). Caches results."""
 
     def __init__(self) -> None:
-        self._known: OrderedDict[tuple[int, int], tuple[float, bool]] = OrderedDict()
+        self._cache: OrderedDict[tuple[int, int], tuple[float, bool]] = OrderedDict()
 
     def leads_elsewhere(self, address: int, index: int, now: float) -> bool:
         """Whether there are routes to ``address`` and none uses interface ``index``. Default routes are ignored."""
-        known = self._known.get((address, index))
-        if known is None or now - known[0] > REMEMBERED_S:
+        known = self._cache.get((address, index))
+        if known is None or now - known[0] > CACHE_TTL_S:
             known = now, _leads_elsewhere(address, index)
-            remember(self._known, (address, index), known, MAX_REMEMBERED)
+            remember(self._cache, (address, index), known, MAX_CACHED)
         return known[1]
 
 

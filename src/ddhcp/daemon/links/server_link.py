@@ -12,7 +12,7 @@ from ...core.effects import SendMulticast, SendUnicast
 from ...core.events import SwarmReceived
 from ...errors import StartError
 from ...swarm import DDHCP_GROUP, MAX_DATAGRAM, MULTICAST_GROUP, MULTICAST_PORT, UNICAST_PORT
-from .datagrams import STAMP, SendQueue, Slots, enable_timestamps, waited_s
+from .datagrams import STAMP, SendQueue, Slots, enable_timestamps, queueing_delay_s
 from .interfaces import Interface
 
 BATCH = 64  # datagrams read per socket and loop iteration
@@ -38,14 +38,14 @@ def socket_name(address: bytes, port: int, index: int = 0) -> bytes:
     return _NAME.pack(socket.AF_INET6, socket.htons(port), address, index)
 
 
-class Incoming:
+class PeerReceiver:
     """Receives peer datagrams in batches."""
 
     def __init__(self) -> None:
         # The extra byte lets the core detect oversized datagrams.
         self._slots = Slots(BATCH, MAX_DATAGRAM + 1, _NAME.size, STAMP.size)
 
-    def take_from(self, sock: socket.socket, *, is_multicast: bool) -> list[SwarmReceived]:
+    def receive_from(self, sock: socket.socket, *, is_multicast: bool) -> list[SwarmReceived]:
         """Read up to ``BATCH`` pending datagrams with their queueing delays. Raises OSError."""
         slots = self._slots
         try:
@@ -53,14 +53,14 @@ class Incoming:
         except ConnectionRefusedError:
             return []
         payload = slots.payload
-        sources = slots.names_of(len(received), _SENDER)
-        stamps = slots.control_of(len(received), STAMP)
+        sources = slots.socket_addresses(len(received), _SENDER)
+        stamps = slots.ancillary_data(len(received), STAMP)
         events = []
         start = 0
         wall_now = time.clock_gettime(time.CLOCK_REALTIME)  # the clock of kernel timestamps
         for (control_size, _, length), (source,), stamp in zip(received, sources, stamps, strict=True):
             header, seconds, nanoseconds = stamp
-            late_s = waited_s(header, seconds, nanoseconds, wall_now) if control_size >= STAMP.size else 0.0
+            late_s = queueing_delay_s(header, seconds, nanoseconds, wall_now) if control_size >= STAMP.size else 0.0
             events.append(SwarmReceived(bytes(payload[start : start + length]), source, is_multicast, late_s))
             start += slots.size
         return events
@@ -78,7 +78,7 @@ class ServerLink:
     def __init__(self, interface: Interface) -> None:
         self.interface = interface
         self._open(interface)
-        self._incoming = Incoming()
+        self._incoming = PeerReceiver()
         self._outgoing = SendQueue(self.unicast, BATCH, MAX_DATAGRAM, _NAME.size)
 
     def _open(self, interface: Interface) -> None:
@@ -100,7 +100,7 @@ class ServerLink:
 
     def receive(self, sock: socket.socket) -> list[SwarmReceived]:
         """Read up to ``BATCH`` pending datagrams from ``sock``. Raises OSError."""
-        return self._incoming.take_from(sock, is_multicast=sock is not self.unicast)
+        return self._incoming.receive_from(sock, is_multicast=sock is not self.unicast)
 
     def send(self, effect: SendMulticast | SendUnicast) -> None:
         """Send a peer datagram from port 1235. Raises OSError."""

@@ -14,18 +14,18 @@ MAX_EVENTS = 2048  # a reader that falls further behind gets the number of misse
 MAX_TEXT = 256  # characters of one value; no host name or reason is longer
 MAX_ITEMS = 64  # per list value
 
-Plain = str | int | float | bool | None | list[str | int | float]
+JsonValue = str | int | float | bool | None | list[str | int | float]
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
-class Recorded:
+class BufferedEvent:
     """A buffered log event. ``number`` counts from 1 at startup; ``at`` is Unix time."""
 
     number: int
     at: float
     level: str
     name: str
-    fields: dict[str, Plain]
+    fields: dict[str, JsonValue]
 
     def as_json(self) -> dict[str, object]:
         """Return the log event in the API's format."""
@@ -44,7 +44,7 @@ class RecentEvents:
     def __init__(self, instance: str | None = None) -> None:
         self.instance = instance or os.urandom(4).hex()
         self._lock = threading.Lock()
-        self._events: deque[Recorded] = deque(maxlen=MAX_EVENTS)
+        self._events: deque[BufferedEvent] = deque(maxlen=MAX_EVENTS)
         self._latest = 0
         self._listeners: list[Callable[[], None]] = []
 
@@ -55,16 +55,16 @@ class RecentEvents:
 
     def add(self, level: int, name: str, fields: Mapping[str, object] | None = None) -> None:
         """Append a log event to the ring buffer, converting its values to JSON types and truncating long ones."""
-        plain = {str(key): _plain(value) for key, value in (fields or {}).items()}
+        plain = {str(key): _json_value(value) for key, value in (fields or {}).items()}
         with self._lock:
             self._latest += 1
-            event = Recorded(self._latest, time.time(), logging.getLevelName(level).lower(), name, plain)
+            event = BufferedEvent(self._latest, time.time(), logging.getLevelName(level).lower(), name, plain)
             self._events.append(event)
             listeners = self._listeners
         for listener in listeners:
             listener()
 
-    def after(self, number: int, limit: int) -> tuple[list[Recorded], int]:
+    def after(self, number: int, limit: int) -> tuple[list[BufferedEvent], int]:
         """Return up to ``limit`` log events after ``number``, oldest first, and the count of those overwritten."""
         with self._lock:
             if not self._events:
@@ -74,11 +74,11 @@ class RecentEvents:
             missed = max(0, oldest - 1 - number)
             return [self._events[i] for i in range(start, min(len(self._events), start + limit))], missed
 
-    def last(self, limit: int) -> list[Recorded]:
+    def last(self, limit: int) -> list[BufferedEvent]:
         """The latest ``limit`` log events, oldest first."""
         return self.after(max(0, self._latest - limit), limit)[0]
 
-    def latest_of(self, name: str, field: str, value: str) -> Mapping[str, Plain] | None:
+    def latest_of(self, name: str, field: str, value: str) -> Mapping[str, JsonValue] | None:
         """Return the fields of the latest ``name`` event whose ``field`` equals ``value``, or None."""
         with self._lock:
             return next(
@@ -101,7 +101,7 @@ class RecentEvents:
             self._listeners = [other for other in self._listeners if other is not listener]
 
 
-def _plain(value: object) -> Plain:
+def _json_value(value: object) -> JsonValue:
     if value is None or isinstance(value, bool | int | float):
         return value
     if isinstance(value, list | tuple):

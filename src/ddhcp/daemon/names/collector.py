@@ -16,7 +16,7 @@ from ...dhcp import host_label
 from .directory import Directory
 from .domains import Domains
 from .files import read_text, replace_text
-from .holders import Holders
+from .first_use import FirstUseTimes
 from .hosts_file import static_names
 from .leases import LocalLeases, NamedLease
 from .messages import Ranking
@@ -40,7 +40,7 @@ class NameCollector:
     """Feeds the host name table from all sources. One thread calls its methods.
 
     Other threads append to ``peer_listings`` and ``peer_rankings``, and read ``rankings`` and ``domains``.
-    ``holders_path``: where first-use times are persisted, if anywhere.
+    ``first_use_path``: where first-use times are persisted, if anywhere.
     """
 
     def __init__(
@@ -50,7 +50,7 @@ class NameCollector:
         on_loop: LoopCall,
         *,
         default_domain: str | None,
-        holders_path: Path | None,
+        first_use_path: Path | None,
     ) -> None:
         self.peer_listings: deque[dict[bytes, list[NamedLease]]] = deque(maxlen=1)
         self.peer_rankings: deque[list[Ranking]] = deque(maxlen=MAX_QUEUED_RANKINGS)
@@ -59,10 +59,10 @@ class NameCollector:
         self._leases = leases
         self._on_loop = on_loop
         self._default_domain = default_domain
-        self._holders_path = holders_path
-        self._holders = Holders(read_text(holders_path) if holders_path is not None else "")
+        self._first_use_path = first_use_path
+        self._first_use = FirstUseTimes(read_text(first_use_path) if first_use_path is not None else "")
         self._directory = Directory()
-        self._table = NameTable(self._holders)
+        self._table = NameTable(self._first_use)
         self._scan_at = self._save_at = 0.0
         self._configure(node.config)
 
@@ -94,12 +94,12 @@ class NameCollector:
 
     def save(self) -> None:
         """Persist when each client first used its host name, if that changed."""
-        if self._holders_path is None or not self._holders.has_changed:
+        if self._first_use_path is None or not self._first_use.has_changed:
             return
         started_at = time.monotonic()
         with contextlib.suppress(OSError):  # the lease store, on the same disk, reports the fault
-            replace_text(self._holders_path, self._holders.dump(), 0o600)
-            self._holders.has_changed = False
+            replace_text(self._first_use_path, self._first_use.dump(), 0o600)
+            self._first_use.has_changed = False
         self._save_at = started_at + IDLE_FACTOR * (time.monotonic() - started_at)
 
     def _configure(self, config: NodeConfig) -> None:

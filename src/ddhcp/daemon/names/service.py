@@ -14,7 +14,7 @@ from typing import TypeVar
 
 from ...core import Node
 from ...gil import shorten_switch_interval
-from ..api.bridge import Bridge, Busy
+from ..api.request_queue import Busy, RequestQueue
 from ..logs.event_log import EventLog
 from .collector import IDLE_FACTOR, NameCollector
 from .config import NamesConfig
@@ -48,7 +48,7 @@ class NameService:
         exchange: NameExchange,
         *,
         store: Path | None,
-        bridge: Bridge,
+        request_queue: RequestQueue,
         log: EventLog,
         clock: Callable[[], float],
     ) -> None:
@@ -56,12 +56,12 @@ class NameService:
         self._hosts_file = config.hosts_file
         self._node = node
         self._exchange = exchange
-        self._bridge = bridge
+        self._request_queue = request_queue
         self._event_log = log
         self._clock = clock
-        holders, journal = (Path(f"{store}.{suffix}") if store is not None else None for suffix in ("names", "ddns"))
+        first_use, journal = (Path(f"{store}.{suffix}") if store is not None else None for suffix in ("names", "ddns"))
         self._collector = NameCollector(
-            node, exchange.leases, self._on_loop, default_domain=config.domain, holders_path=holders
+            node, exchange.leases, self._on_loop, default_domain=config.domain, first_use_path=first_use
         )
         self._poller = PeerPoller(self._send)
         self._reconciler: Reconciler | None = None
@@ -162,11 +162,11 @@ class NameService:
         def reraise() -> None:
             raise error  # the event loop's guard logs and counts it
 
-        self._bridge.tell(reraise)
+        self._request_queue.call_soon(reraise)
 
     def _on_loop(self, work: Callable[[], T]) -> T:
         results: Queue[T | Exception] = Queue(1)
-        self._bridge.call(work, results.put)
+        self._request_queue.call(work, results.put)
         result = results.get(timeout=LOOP_TIMEOUT_S)
         if isinstance(result, Exception):
             raise result
@@ -186,7 +186,7 @@ class NameService:
 
     def log(self, level: int, event: str, **fields: object) -> None:
         """Log an event from any thread."""
-        self._bridge.tell(lambda: self._event_log.write(level, event, fields))
+        self._request_queue.call_soon(lambda: self._event_log.write(level, event, fields))
 
 
 def _pause_after(started_at: float) -> float:

@@ -11,13 +11,13 @@ import zlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from .holders import Holder, Holders
+from .first_use import ClientKey, FirstUseTimes
 from .leases import NamedLease
 from .messages import Ranking
 
 MAX_NAMES = 100_000  # leases with a name chosen by the client
 # Many programs give these names a special meaning.
-REFUSED = frozenset(
+FORBIDDEN_NAMES = frozenset(
     {"localhost", "wpad", "isatap", "broadcasthost", "ip6-localhost", "ip6-loopback", "gateway", "router"}
 )
 _DUID_AT = 5  # in a client identifier of type 255 (RFC 4361 6.1)
@@ -59,9 +59,9 @@ class _Candidate:
 class NameTable:
     """Resolves host name conflicts between clients. Changes take effect in ``names`` at the next :meth:`resolve`."""
 
-    def __init__(self, holders: Holders) -> None:
+    def __init__(self, first_use: FirstUseTimes) -> None:
         self.names: dict[int, Name] = {}
-        self._holders = holders
+        self._first_use = first_use
         self._protected: Mapping[str, frozenset[int]] = {}
         self._candidates: dict[int, _Candidate] = {}
         self._by_label: dict[str, dict[int, _Candidate]] = {}
@@ -89,7 +89,7 @@ class NameTable:
             renewed_at_s = max(renewed_at_s, before.renewed_at_s)
         # The renewal time orders clients that arrived between two updates of this table.
         seen_at = lease.renewed_at if renewed_at_s and not is_renewal else now
-        first_seen_ms = self._holders.record(lease.label, _holder(lease), int((seen_at + wall_offset) * 1000))
+        first_seen_ms = self._first_use.record(lease.label, _client_key(lease), int((seen_at + wall_offset) * 1000))
         self.remove(lease.address)
         candidate = self._candidates[lease.address] = _Candidate(lease, domain, first_seen_ms, renewed_at_s)
         self._by_label.setdefault(lease.label, {})[lease.address] = candidate
@@ -118,7 +118,7 @@ class NameTable:
             lease = candidate.lease
             if (ranking.mac, ranking.label_crc) != (lease.mac, zlib.crc32(lease.label.encode())):
                 continue
-            candidate.first_seen_ms = self._holders.record(lease.label, _holder(lease), ranking.first_seen_ms)
+            candidate.first_seen_ms = self._first_use.record(lease.label, _client_key(lease), ranking.first_seen_ms)
             candidate.renewed_at_s = max(candidate.renewed_at_s, ranking.renewed_at_s)
             self._dirty_labels.add(lease.label)
 
@@ -142,7 +142,7 @@ class NameTable:
         """Pick the client that gets the host name ``label`` in each domain."""
         candidates = [each for each in self._by_label.get(label, {}).values() if self._is_allowed(each.lease)]
         for each in candidates:  # the leases of one client share its earliest time
-            each.first_seen_ms = self._holders.record(label, _holder(each.lease), each.first_seen_ms)
+            each.first_seen_ms = self._first_use.record(label, _client_key(each.lease), each.first_seen_ms)
         winners: dict[str, _Candidate] = {}
         for candidate in sorted(candidates, key=_Candidate.rank):
             winners.setdefault(candidate.domain, candidate)
@@ -164,10 +164,10 @@ class NameTable:
         if lease.is_configured:
             return True
         exempt = self._protected.get(lease.label)
-        return lease.label not in REFUSED and (exempt is None or lease.address in exempt)
+        return lease.label not in FORBIDDEN_NAMES and (exempt is None or lease.address in exempt)
 
 
-def _holder(lease: NamedLease) -> Holder:
+def _client_key(lease: NamedLease) -> ClientKey:
     """Identify a client by its DUID if it has one, since all interfaces of a machine share that."""
     client_id = lease.client_id
     return lease.mac.hex(), (client_id[_DUID_AT:] if client_id[:1] == b"\xff" else client_id).hex()

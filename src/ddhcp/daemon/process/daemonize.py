@@ -14,7 +14,7 @@ _READY = b"ready"
 _MAX_MESSAGE_BYTES = 4096
 
 
-class Background:
+class Daemonizer:
     """Detaches the daemon with a double fork.
 
     The constructor returns only in the daemon. The original process exits with 0 after :meth:`ready`, or with 2 and a

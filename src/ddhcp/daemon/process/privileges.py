@@ -16,7 +16,7 @@ from ...errors import StartError
 
 CAP_NET_BIND_SERVICE, CAP_NET_RAW = 10, 13  # linux/capability.h
 # Needed to reopen port 67 and the raw sockets whenever an interface returns.
-KEPT = (CAP_NET_BIND_SERVICE, CAP_NET_RAW)
+KEPT_CAPABILITIES = (CAP_NET_BIND_SERVICE, CAP_NET_RAW)
 _PR_SET_KEEPCAPS, _PR_CAPBSET_READ, _PR_CAPBSET_DROP, _PR_SET_NO_NEW_PRIVS = 8, 23, 24, 38
 _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_CLEAR_ALL = 47, 4
 _CAPABILITY_VERSION_3 = 0x20080522
@@ -60,7 +60,7 @@ def create_directories(paths: Iterable[Path], identity: Identity) -> None:
             os.chown(path, identity.uid, identity.gid)
 
 
-def drop(identity: Identity) -> None:
+def drop_privileges(identity: Identity) -> None:
     """Drop root privileges to ``identity``. Call before starting threads. Raises :class:`StartError`."""
     try:
         if os.geteuid() == 0:
@@ -82,13 +82,13 @@ def _drop_bounding_set() -> None:
             is_in = libc.prctl(_PR_CAPBSET_READ, capability) == 1
         except OSError:
             return  # past the last capability
-        if is_in and capability not in KEPT:
+        if is_in and capability not in KEPT_CAPABILITIES:
             libc.prctl(_PR_CAPBSET_DROP, capability)
 
 
 def _keep_capabilities() -> None:
-    """Set the permitted and effective capabilities to :data:`KEPT`, with none inheritable."""
-    kept = sum(1 << capability for capability in KEPT)
+    """Set the permitted and effective capabilities to :data:`KEPT_CAPABILITIES`, with none inheritable."""
+    kept = sum(1 << capability for capability in KEPT_CAPABILITIES)
     head = struct.pack("Ii", _CAPABILITY_VERSION_3, 0)
     data = struct.pack("6I", kept & 0xFFFFFFFF, kept & 0xFFFFFFFF, 0, kept >> 32, kept >> 32, 0)
     libc.checked(_capset(head, data))

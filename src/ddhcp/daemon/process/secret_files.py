@@ -10,27 +10,27 @@ from pathlib import Path
 from ...errors import StartError
 
 
-def read_secret(path: Path, what: str, make: str, most: int) -> tuple[bytes, os.stat_result]:
-    """Return up to ``most`` + 1 bytes of a secret file, and its status. Raises :class:`StartError`.
+def read_secret(path: Path, description: str, generate_command: str, max_bytes: int) -> tuple[bytes, os.stat_result]:
+    """Return up to ``max_bytes`` + 1 bytes of a secret file, and its status. Raises :class:`StartError`.
 
-    Error messages call the file ``what``, and suggest the command ``make`` to generate it.
+    Error messages call the file ``description``, and suggest the command ``generate_command`` to generate it.
     """
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except FileNotFoundError:
-        raise StartError(f"{what} {path} does not exist; {creation_hint(make, str(path))}") from None
+        raise StartError(f"{description} {path} does not exist; {creation_hint(generate_command, str(path))}") from None
     except PermissionError as error:
-        raise StartError(f"{what} {path}: {error.strerror}; {_permission_hint(str(path))}") from None
+        raise StartError(f"{description} {path}: {error.strerror}; {_permission_hint(str(path))}") from None
     except OSError as error:
-        raise StartError(f"{what} {path}: {error.strerror}") from None
+        raise StartError(f"{description} {path}: {error.strerror}") from None
     with os.fdopen(descriptor, "rb") as file:
         status = os.fstat(descriptor)
         if not stat.S_ISREG(status.st_mode):
-            raise StartError(f"{what} {path} is not a regular file")
+            raise StartError(f"{description} {path} is not a regular file")
         if status.st_mode & stat.S_IRWXO:
             mode = stat.filemode(status.st_mode)
-            raise StartError(f"{what} {path} is open to others (mode {mode}); chmod {_safe_mode(status)} {path}")
-        return file.read(most + 1), status
+            raise StartError(f"{description} {path} is open to others (mode {mode}); chmod {_safe_mode(status)} {path}")
+        return file.read(max_bytes + 1), status
 
 
 def creation_hint(command: str, path: str = "FILE") -> str:

@@ -44,7 +44,9 @@ class BlockClaims:
         self._home = Pool(pool.prefix, pool.prefix_len, pool.block_size)
         self._value = f"{address_text(address)} {mac_for(address).hex()}"
 
-    def claim(self, first: int, giver: bytes, lease: int, own_leases: Container[int]) -> tuple[bytes, bytes] | None:
+    def claim(
+        self, first: int, previous_owner: bytes, lease: int, own_leases: Container[int]
+    ) -> tuple[bytes, bytes] | None:
         """Claim an address block under the etcd ``lease`` if it is free, this node's or ``previous_owner``'s.
 
         Otherwise return its owner's id and address.
@@ -57,7 +59,7 @@ class BlockClaims:
                 return _owner(block.overlapping[0])
             # A version 0.2 node that takes a block over rewrites only the legacy key: the newest entry counts.
             newest = max(block.entries, key=lambda entry: entry.revision, default=None)
-            if newest is not None and newest.lease not in own_leases and _owner(newest)[1] != giver:
+            if newest is not None and newest.lease not in own_leases and _owner(newest)[1] != previous_owner:
                 return _owner(newest)
             if newest is None and block.mismatched:
                 node = block.mismatched[0]

@@ -51,7 +51,7 @@ class Cluster:
                 self._endpoints.rotate(-1)
         if self._foreign:
             self._id = ""  # the cluster may have been rebuilt
-        raise _most_telling(errors)
+        raise _best_error(errors)
 
     def check_foreign(self) -> None:
         """Raise :class:`EtcdError` if a configured endpoint still belongs to a different etcd cluster."""
@@ -79,7 +79,7 @@ class Cluster:
             except EtcdError as error:
                 errors.append(error)
         if not ids:
-            raise _most_telling(errors)
+            raise _best_error(errors)
         unreachable = {endpoint.url for endpoint in self._endpoints if endpoint not in ids}
         for endpoint, cluster_id in ids.items():
             members = {other.url for other in ids if ids[other] == cluster_id}
@@ -113,6 +113,6 @@ def _cluster_id(endpoint: Endpoint) -> str:
     return str(entries[0]["value"])
 
 
-def _most_telling(errors: list[EtcdError]) -> EtcdError:
+def _best_error(errors: list[EtcdError]) -> EtcdError:
     """Pick the error to report after all endpoints failed, preferring etcd's own message to a connection error."""
     return next((error for error in reversed(errors) if isinstance(error, EtcdRefusal)), errors[-1])

@@ -61,12 +61,12 @@ class Session:
         ttl_s = min(self._ttls.values())
         return RegistryAnswered(request.number, "", ttl_s, held, tuple(refused), self._directory.addresses(), warning)
 
-    def _in_time(self, items: Iterable[_T]) -> Iterator[_T]:
+    def _until_deadline(self, items: Iterable[_T]) -> Iterator[_T]:
         return takewhile(lambda _: time.monotonic() < self._deadline, items)
 
     def _release(self, indices: Iterable[int]) -> None:
         self._releasing |= set(map(self._pool.first_address, indices))
-        for first in self._in_time(sorted(self._releasing)):
+        for first in self._until_deadline(sorted(self._releasing)):
             self._claims.release(first, self._ttls)
             self._releasing.remove(first)
 
@@ -79,12 +79,12 @@ class Session:
             self._directory.register(self._lease)
             self._registered = self._lease
         for old in self._ttls.keys() - {self._lease}:
-            for first in self._in_time(self._claims.held(old)[0]):
+            for first in self._until_deadline(self._claims.held(old)[0]):
                 self._claims.claim(first, UNKNOWN_ADDRESS, self._lease, self._ttls)
 
     def _claim(self, wanted: Iterable[tuple[int, bytes]], refused: list[tuple[int, bytes, bytes]]) -> None:
-        for index, giver in self._in_time(wanted):
-            if owner := self._claims.claim(self._pool.first_address(index), giver, self._lease, self._ttls):
+        for index, previous_owner in self._until_deadline(wanted):
+            if owner := self._claims.claim(self._pool.first_address(index), previous_owner, self._lease, self._ttls):
                 refused.append((index, *owner))
 
     def _confirm(self) -> tuple[int, ...]:

@@ -19,7 +19,7 @@ class BackgroundTask(Generic[T]):
 
     def __init__(self, work: Callable[[], T]) -> None:
         self._work = work
-        self._found: T | None = None
+        self._result: T | None = None
         self._error: BaseException | None = None
         self._done = os.eventfd(0, os.EFD_CLOEXEC)
         shorten_switch_interval()
@@ -31,7 +31,7 @@ class BackgroundTask(Generic[T]):
 
     def _run(self) -> None:
         try:
-            self._found = self._work()
+            self._result = self._work()
         except BaseException as error:
             self._error = error
         os.eventfd_write(self._done, 1)
@@ -41,7 +41,7 @@ class BackgroundTask(Generic[T]):
         os.close(self._done)
         if self._error is not None:
             raise self._error
-        return self._found  # type: ignore[return-value]
+        return self._result  # type: ignore[return-value]
 
 
 class BackgroundTasks:
@@ -56,17 +56,17 @@ class BackgroundTasks:
 
     def run(self, work: Callable[[], T]) -> Deferred[T]:
         """Start ``work`` in a thread, and return its deferred result."""
-        later: Deferred[T] = Deferred()
-        errand = BackgroundTask(work)
+        deferred: Deferred[T] = Deferred()
+        task = BackgroundTask(work)
 
         def done(now: float) -> None:
-            self._unwatch(errand.fileno())
+            self._unwatch(task.fileno())
             try:
-                result = errand.result()
+                result = task.result()
             except Exception as error:
-                later.settle(error)
+                deferred.settle(error)
             else:
-                later.settle(result)
+                deferred.settle(result)
 
-        self._watch(errand.fileno(), done)
-        return later
+        self._watch(task.fileno(), done)
+        return deferred

@@ -37,9 +37,9 @@ class Deferred(Generic[T]):
             raise self._outcome[0]
         return self._outcome[0]
 
-    def made(self, make: Callable[[T], U]) -> Deferred[U]:
+    def map(self, convert: Callable[[T], U]) -> Deferred[U]:
         """Return a deferred result of ``convert(value)``; exceptions pass through unchanged."""
-        return self.chain(lambda value: settled(make(value)))
+        return self.chain(lambda value: settled(convert(value)))
 
     def chain(self, step: Callable[[T], Deferred[U]]) -> Deferred[U]:
         """Pass the value to ``step`` and return the step's deferred result, or the ValueError that it raises."""
@@ -71,4 +71,4 @@ def settled(outcome: T | Exception) -> Deferred[T]:
 
 def both(first: Deferred[T], second: Deferred[U]) -> Deferred[tuple[T, U]]:
     """Return a deferred pair of both values, or the first exception."""
-    return first.chain(lambda one: second.made(lambda other: (one, other)))
+    return first.chain(lambda one: second.map(lambda other: (one, other)))

@@ -82,7 +82,7 @@ class ConfigManager:
     @property
     def is_enabled(self) -> bool:
         """Whether this node takes part in the configuration shared by all nodes."""
-        return _takes_part(self.effective.local)
+        return _is_sharing_enabled(self.effective.local)
 
     @property
     def has_key(self) -> bool:
@@ -172,7 +172,7 @@ class ConfigManager:
         return _Outcome(Edit(shared, {}), self._overlay(local, shared), self._save(shared))
 
     def _overlay(self, local: Settings, shared: RecordMap) -> Effective:
-        return replace(overlay(local, shared if _takes_part(local) else EMPTY, self._build), shared=shared)
+        return replace(overlay(local, shared if _is_sharing_enabled(local) else EMPTY, self._build), shared=shared)
 
     def _save(self, shared: RecordMap) -> str:
         try:
@@ -248,5 +248,5 @@ def _require_valid(before: Effective, after: Effective, changes: Changes) -> Non
             raise ValueError(f"{rival}: {address} is taken by {key}" if rival else f"this would break {key}: {reason}")
 
 
-def _takes_part(local: Settings) -> bool:
+def _is_sharing_enabled(local: Settings) -> bool:
     return local[schema.SHARED_CONFIG] and local[schema.SHARED_RESERVATIONS]

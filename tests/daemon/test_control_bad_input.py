@@ -201,9 +201,9 @@ def test_a_client_that_takes_too_long_is_ended(server: Server, sent: bytes) -> N
         server.turn()
         due = server.control.deadline()
         assert due == server.now + MAX_CONNECTION_S
-        server.control.end_overdue(due - 0.001)
+        server.control.close_overdue(due - 0.001)
         assert server.control.deadline() == due
-        server.control.end_overdue(due)
+        server.control.close_overdue(due)
         assert server.control.deadline() is None
         assert len(server.selector.get_map()) == 1
         while client.recv(1 << 20):  # raises BlockingIOError if it is still open
@@ -222,7 +222,7 @@ def test_without_a_file_descriptor_to_spare_the_listener_rests_instead_of_spinni
             assert server.control.deadline() == server.now + ACCEPT_PAUSE_S
         finally:
             resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
-        server.control.end_overdue(server.now + ACCEPT_PAUSE_S)
+        server.control.close_overdue(server.now + ACCEPT_PAUSE_S)
         client.send(_GOOD)
         assert server.read(client) == b"blocks\n"
         assert server.control.deadline() is None

@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 
-from ddhcp.daemon.assemble import misfits, network_warnings, node_config
+from ddhcp.daemon.core_config import network_mismatches, network_warnings, node_config
 from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.daemon.links.ipv6 import diagnose_link_local
 from ddhcp.daemon.main import main
@@ -195,6 +195,6 @@ def test_why_an_interface_has_no_ipv6(tmp_path):
 def test_client_interfaces_that_do_not_fit_the_pool(pool, addresses, told):
     clients = [interface(f"client{number}", *text.split()) for number, text in enumerate(addresses)]
     config = node_config(parse(f'network = "{pool}"'.encode(), "f.toml"), IPv4Network(pool))
-    found = misfits(config, clients, len(clients))
+    found = network_mismatches(config, clients, len(clients))
     assert len(found) == len(told)
     assert all(found[at].text.endswith(text) for at, text in enumerate(told))

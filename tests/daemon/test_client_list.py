@@ -27,7 +27,7 @@ class Together:
     def __init__(self, config: NodeConfig = CONFIG) -> None:
         self.swarm = VirtualSwarm(3, config)
         self.hosts = [Host(self.swarm, number) for number in range(3)]
-        self.swarm.on_memo = lambda node, effect: self.hosts[node].api.exchange.receive(effect, self.swarm.now)
+        self.swarm.on_memo = lambda node, effect: self.hosts[node].api.cluster.receive(effect, self.swarm.now)
         for number, name in enumerate(NAMES):
             self.swarm.feed(number, e.Reconfigure(replace(config, name=name)))
         self.swarm.run_for(10)
@@ -41,7 +41,7 @@ class Together:
         answer.then(found.append)
         while not found:
             self.swarm.run_for(0.01)
-            self.hosts[node].api.exchange.run(self.swarm.now)
+            self.hosts[node].api.cluster.run(self.swarm.now)
         assert isinstance(found[0], dict)
         return found[0]
 
@@ -112,7 +112,7 @@ def test_the_clients_of_a_dead_node_are_known_to_those_that_keep_copies(together
 
 def test_a_node_that_keeps_its_leases_to_itself_says_so(together: Together) -> None:
     lease(together.swarm, 1, 1, b"phone")
-    together.hosts[1].api.exchange.shares_leases = False
+    together.hosts[1].api.cluster.shares_leases = False
     answer = together.ask(0)
     assert "phone" not in rows(answer)
     assert [node["why"] for node in answer["nodes"]["missing"]] == ["private"]  # type: ignore[index]
@@ -141,7 +141,7 @@ def test_clients_can_be_counted_without_being_told(together: Together) -> None:
 
 
 def test_whoever_asks_without_end_is_not_answered_without_end(together: Together) -> None:
-    exchange, asker = together.hosts[1].api.exchange, together.swarm.addresses[0]
+    exchange, asker = together.hosts[1].api.cluster, together.swarm.addresses[0]
     before = together.hosts[1].node.statistics().get("direct.send_memo", 0)
     for _ in range(3 * BURST):
         exchange.receive(HeardMemo(write(ClientsRequest(1, 0)), asker, is_trusted=True), together.swarm.now)

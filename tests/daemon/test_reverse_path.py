@@ -9,7 +9,7 @@ from ipaddress import IPv4Address
 import pytest
 from pyroute2 import IPRoute
 
-from ddhcp.daemon.links.routes import MAX_REMEMBERED, REMEMBERED_S, Route, RouteLookup, route_to
+from ddhcp.daemon.links.routes import CACHE_TTL_S, MAX_CACHED, ReversePathCheck, Route, route_to
 
 
 def number(text: str) -> int:
@@ -33,23 +33,23 @@ def links(isolated: None) -> Iterator[tuple[IPRoute, int, int]]:
 def test_a_relay_counts_on_the_interface_that_leads_to_it(links: tuple[IPRoute, int, int]) -> None:
     route, first, second = links
     assert route_to(number("10.79.1.1")) == Route(second, number("10.78.0.9"), 16)
-    ways = RouteLookup()
+    ways = ReversePathCheck()
     for relay, its_own in (("10.77.0.5", first), ("10.78.0.5", second), ("10.79.1.1", second)):
         found = [index for index in (first, second) if not ways.leads_elsewhere(number(relay), index, 1.0)]
         assert found == [its_own], relay
     unknown = number("10.80.0.1")
     assert not ways.leads_elsewhere(unknown, first, 1.0), "no route"
     route.route("add", dst="default", gateway="10.78.0.254")
-    assert not ways.leads_elsewhere(unknown, first, 2.0 + REMEMBERED_S), "it leads anywhere"
+    assert not ways.leads_elsewhere(unknown, first, 2.0 + CACHE_TTL_S), "it leads anywhere"
     route.route("add", dst="10.80.0.0/24", gateway="10.78.0.9")
-    assert ways.leads_elsewhere(unknown, first, 3.0 + 2 * REMEMBERED_S)
+    assert ways.leads_elsewhere(unknown, first, 3.0 + 2 * CACHE_TTL_S)
 
 
 def test_what_is_remembered_is_bounded(links: tuple[IPRoute, int, int]) -> None:
-    ways = RouteLookup()
-    for relay in range(MAX_REMEMBERED + 10):
+    ways = ReversePathCheck()
+    for relay in range(MAX_CACHED + 10):
         ways.leads_elsewhere(number("10.77.0.0") + relay, links[1], 1.0)
-    assert len(ways._known) == MAX_REMEMBERED
+    assert len(ways._cache) == MAX_CACHED
 
 
 def test_multipath_and_backup_routes_count(links: tuple[IPRoute, int, int]) -> None:
@@ -59,4 +59,4 @@ def test_multipath_and_backup_routes_count(links: tuple[IPRoute, int, int]) -> N
     route.route("add", dst="10.79.0.0/16", gateway="10.77.0.9", priority=50)
     route.route("add", dst="default", gateway="10.78.0.254")
     for relay, accepted in (("10.81.0.1", [first]), ("10.82.0.1", [first, second]), ("10.79.0.1", [first, second])):
-        assert [x for x in (first, second) if not RouteLookup().leads_elsewhere(number(relay), x, 1.0)] == accepted
+        assert [x for x in (first, second) if not ReversePathCheck().leads_elsewhere(number(relay), x, 1.0)] == accepted

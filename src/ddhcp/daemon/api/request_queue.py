@@ -19,7 +19,7 @@ from .arguments import Answer, Arguments
 from .commands import Api
 
 MAX_WAITING = 64  # further requests are rejected immediately
-SHARE = 0.2  # fraction of a busy loop's time spent on requests
+MAX_TIME_SHARE = 0.2  # fraction of a busy loop's time spent on requests
 
 Done = Callable[[Answer | Exception], None]
 
@@ -28,22 +28,22 @@ class Busy(Exception):
     """The API request queue is full, or the daemon is stopping."""
 
 
-class Bridge:
+class RequestQueue:
     """A thread-safe queue of work for the event loop.
 
-    Call :meth:`run` when ``fileno()`` is readable or ``deadline()`` is due. ``is_alone``: the loop is otherwise idle in
-    this iteration.
+    Call :meth:`run` when ``fileno()`` is readable or ``deadline()`` is due. ``is_loop_idle``: the loop has no other
+    work in this iteration.
     """
 
     def __init__(self, api: Api) -> None:
         self._api = api
         self._lock = threading.Lock()
         self._waiting: deque[tuple[Callable[[], Any], Callable[[Any], None]]] = deque()
-        self._told: deque[Callable[[], None]] = deque(maxlen=MAX_WAITING)
+        self._actions: deque[Callable[[], None]] = deque(maxlen=MAX_WAITING)
         self._closed = False
         self._event = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
-        self._rests_until = 0.0
-        self.is_alone = True
+        self._throttled_until = 0.0
+        self.is_loop_idle = True
 
     def fileno(self) -> int:
         """The descriptor to poll for queued API requests."""
@@ -51,9 +51,9 @@ class Bridge:
 
     def deadline(self) -> float | None:
         """Return the boot time at which throttled API requests resume, or None."""
-        return self._rests_until if self._waiting else None
+        return self._throttled_until if self._waiting else None
 
-    def ask(self, arguments: Arguments, done: Done) -> None:
+    def submit(self, arguments: Arguments, done: Done) -> None:
         """Queue an API request from any thread. Raises :class:`Busy`.
 
         ``done`` runs in the loop's thread with the response or exception, and must not block.
@@ -68,20 +68,20 @@ class Bridge:
             self._waiting.append((work, done))
             os.eventfd_write(self._event, 1)
 
-    def tell(self, action: Callable[[], None]) -> None:
+    def call_soon(self, action: Callable[[], None]) -> None:
         """Schedule an internal action, such as logging, on the loop from any thread."""
         with self._lock:
             if not self._closed:
-                self._told.append(action)
+                self._actions.append(action)
                 os.eventfd_write(self._event, 1)
 
     def run(self, now: float) -> None:
         """Run scheduled actions and, unless throttled, one API request. Loop thread only."""
         with contextlib.suppress(BlockingIOError):
             os.eventfd_read(self._event)
-        while self._told:
-            self._told.popleft()()
-        if not self.is_alone and now < self._rests_until:
+        while self._actions:
+            self._actions.popleft()()
+        if not self.is_loop_idle and now < self._throttled_until:
             return
         with self._lock:
             if not self._waiting:
@@ -96,7 +96,7 @@ class Bridge:
             done(error)
             raise  # the loop reports it
         ended = boot_time()
-        self._rests_until = ended + (ended - began) * (1 / SHARE - 1)
+        self._throttled_until = ended + (ended - began) * (1 / MAX_TIME_SHARE - 1)
         if isinstance(answer, Deferred):
             answer.then(done)
         else:

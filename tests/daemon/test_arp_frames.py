@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from scapy.layers.l2 import ARP, Ether
 
-from ddhcp.daemon.links.prober import probe_frame, user_of
+from ddhcp.daemon.links.arp_probe import parse_sender, probe_frame
 
 OURS, THEIRS = bytes.fromhex("02000000aa01"), bytes.fromhex("020000000001")
 ADDRESS = 0x0A000005
@@ -39,12 +39,12 @@ def arp(**fields: object) -> bytes:
     ids=["reply", "request", "announcement", "probe of another", "reply from nobody", "RARP", "token ring", "cut", ""],
 )
 def test_who_uses_an_address(frame: bytes, user: tuple[int, bytes] | None) -> None:
-    assert user_of(frame, OURS) == user
+    assert parse_sender(frame, OURS) == user
 
 
 def test_two_servers_that_probe_one_address_do_not_take_each_other_for_its_user() -> None:
-    assert user_of(probe_frame(THEIRS, ADDRESS), OURS) is None
+    assert parse_sender(probe_frame(THEIRS, ADDRESS), OURS) is None
 
 
 def test_our_own_frames_are_no_answer() -> None:
-    assert user_of(probe_frame(OURS, ADDRESS), OURS) is None
+    assert parse_sender(probe_frame(OURS, ADDRESS), OURS) is None

@@ -8,8 +8,8 @@ from ipaddress import IPv4Address
 import pytest
 from pyroute2 import IPRoute
 
-from ddhcp.daemon.links.host_network import default_gateway, is_name_server, look_around, name_servers
-from ddhcp.daemon.links.interfaces import look
+from ddhcp.daemon.links.host_network import default_gateway, detect_network_defaults, is_name_server, name_servers
+from ddhcp.daemon.links.interfaces import get_interface
 
 
 def number(text):
@@ -60,7 +60,7 @@ def test_a_name_server_at_one_address_or_at_all(uplink):
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.bind(("10.77.0.1", 53))
         assert [is_name_server(number(text)) for text in ("10.77.0.1", "10.78.0.1")] == [True, False]
-        around = look_around(look("around0"))
+        around = detect_network_defaults(get_interface("around0"))
         assert around.answers_at == (number("10.77.0.1"),)
     assert not is_name_server(number("10.77.0.1"))
     for family, everywhere in ((socket.AF_INET, "0.0.0.0"), (socket.AF_INET6, "::")):
@@ -73,4 +73,4 @@ def test_whether_packets_are_forwarded(uplink):
     for value in ("1", "0"):
         with open("/proc/sys/net/ipv4/conf/around0/forwarding", "w") as file:
             file.write(value)
-        assert look_around(look("around0")).forwards is (value == "1")
+        assert detect_network_defaults(get_interface("around0")).forwards is (value == "1")

@@ -189,7 +189,7 @@ class NetworkMismatch:
     text: str
 
 
-def misfits(config: NodeConfig, clients: Sequence[Interface], interface_count: int) -> list[NetworkMismatch]:
+def network_mismatches(config: NodeConfig, clients: Sequence[Interface], interface_count: int) -> list[NetworkMismatch]:
     """Return the client interfaces whose clients would get no address from the interface's own network."""
     policy, found = config.policy, []
     pool = ipaddress.IPv4Network((config.pool.prefix, config.pool.prefix_len))

@@ -10,10 +10,10 @@ MAX_PER_MAC = 8  # a client that keeps changing its name evicts only its own ent
 # Version 0.2 stored only the first holder of each name, without a time.
 _LINE = re.compile(r"(\S+) ([0-9a-f]+)(?: ([0-9a-f]*)(?: ([0-9]{1,19}))?)?")
 
-Holder = tuple[str, str]  # MAC address and DUID or client identifier ("" if none), in hexadecimal
+ClientKey = tuple[str, str]  # MAC address and DUID or client identifier ("" if none), in hexadecimal
 
 
-class Holders:
+class FirstUseTimes:
     """When each client first used each host name.
 
     ``text`` is the output of :meth:`dump`; malformed lines are skipped.
@@ -31,7 +31,7 @@ class Holders:
     def __len__(self) -> int:
         return len(self._entries)
 
-    def record(self, label: str, holder: Holder, seen_ms: int) -> int:
+    def record(self, label: str, holder: ClientKey, seen_ms: int) -> int:
         """Record that the client ``holder`` used a host name at a Unix time, and return the earliest such time.
 
         A client is recognised by either its MAC address or its identifier.

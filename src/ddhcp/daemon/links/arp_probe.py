@@ -34,7 +34,7 @@ _HAS_SENDER = (
 _FILTER = ctypes.create_string_buffer(b"".join([struct.pack("HBBI", *step) for step in _HAS_SENDER]))
 
 
-class Prober:
+class ArpProber:
     """The ARP socket of one client interface. Raises OSError if it cannot be opened.
 
     Close it once :meth:`is_done`, so that the link's ARP traffic does not wake the daemon.
@@ -75,7 +75,7 @@ class Prober:
                 frame = self._socket.recv(_FRAME_SIZE)
             except BlockingIOError:
                 return None
-            user = user_of(frame, self._interface.mac or b"")
+            user = parse_sender(frame, self._interface.mac or b"")
             if user is not None and self._pending.get(user[0], 0.0) >= now:
                 del self._pending[user[0]]
                 return AddressProbed(self._interface.name, user[0], True, user[1])
@@ -100,7 +100,7 @@ def probe_frame(mac: bytes, address: int) -> bytes:
     return _ETHERNET.pack(_BROADCAST, mac, _ETH_P_ARP) + arp
 
 
-def user_of(frame: bytes, own_mac: bytes) -> tuple[int, bytes] | None:
+def parse_sender(frame: bytes, own_mac: bytes) -> tuple[int, bytes] | None:
     """Return the IPv4 and hardware address of an ARP frame's sender; None for own or malformed frames and probes.
 
     A probe does not show that its target is in use: other DHCP servers on the link probe the same reserved addresses. A

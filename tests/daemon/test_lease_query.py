@@ -8,7 +8,7 @@ import random
 import pytest
 
 from ddhcp.daemon.cluster import lease_query
-from ddhcp.daemon.cluster.lease_query import BURST, MIN_REST_S, REQUESTS_PER_S, LeaseQuery, QueryResult, Target
+from ddhcp.daemon.cluster.lease_query import BURST, MIN_PAUSE_S, REQUESTS_PER_S, LeaseQuery, QueryResult, Target
 from ddhcp.daemon.cluster.messages import UNKNOWN_S, Client, ClientsReply, ClientsRequest
 
 PAGE = 20
@@ -20,7 +20,7 @@ def client(address: int, state: str = "leased") -> Client:
 
 
 class Nodes:
-    """Nodes by address, each with its clients, that answer a survey after a moment. ``mute``: those that do not."""
+    """A lease query and the simulated peers that reply to it."""
 
     def __init__(self, clients: dict[bytes, list[Client]]) -> None:
         self.clients = clients
@@ -28,7 +28,7 @@ class Nodes:
         self.now = 0.0
         self.asked: list[float] = []
         self._answers: list[tuple[float, bytes, ClientsReply]] = []
-        self.survey = LeaseQuery(lambda now: map(Target, clients), self._ask)
+        self.lease_query = LeaseQuery(lambda now: map(Target, clients), self._ask)
 
     def _ask(self, address: bytes, memo: ClientsRequest) -> None:
         self.asked.append(self.now)
@@ -40,17 +40,17 @@ class Nodes:
 
     def round(self) -> QueryResult:
         """Want to know, and let time pass until all is said."""
-        self.survey.want(self.now)
-        while self.survey._open:
+        self.lease_query.refresh(self.now)
+        while self.lease_query._open:
             heard_at = min((at for at, _, _ in self._answers), default=math.inf)
-            self.now = max(self.now, min(heard_at, self.survey.deadline()))
+            self.now = max(self.now, min(heard_at, self.lease_query.deadline()))
             due = [each for each in self._answers if each[0] <= self.now]
             self._answers = [each for each in self._answers if each[0] > self.now]
             for _, address, told in due:
-                self.survey.handle_reply(address, told, self.now)
-            self.survey.run(self.now)
-        assert self.survey.found is not None
-        return self.survey.found
+                self.lease_query.handle_reply(address, told, self.now)
+            self.lease_query.run(self.now)
+        assert self.lease_query.result is not None
+        return self.lease_query.result
 
 
 def nodes(count: int, each: int) -> Nodes:
@@ -98,9 +98,9 @@ def test_nobody_is_asked_again_at_once() -> None:
     few = nodes(3, 5)
     few.round()
     count = len(few.asked)
-    few.survey.want(few.now)
+    few.lease_query.refresh(few.now)
     assert len(few.asked) == count
-    few.now += MIN_REST_S
+    few.now += MIN_PAUSE_S
     few.round()
     assert len(few.asked) == 2 * count
 
@@ -143,13 +143,13 @@ def test_a_node_that_never_comes_to_an_end_is_left() -> None:
 def test_what_nobody_asks_for_any_more_is_forgotten() -> None:
     few = nodes(3, 5)
     few.round()
-    few.survey.run(few.survey.deadline())
-    assert few.survey.found is None
-    assert few.survey.deadline() == math.inf
+    few.lease_query.run(few.lease_query.deadline())
+    assert few.lease_query.result is None
+    assert few.lease_query.deadline() == math.inf
 
 
 def test_there_are_never_more_clients_than_there_is_room_for(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lease_query, "MAX_CLIENTS", 50)
     found = nodes(2, 40).round()
     assert len(found.clients) == 50
-    assert found.is_cut
+    assert found.is_truncated

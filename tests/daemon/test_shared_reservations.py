@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from test_api import CONFIG, Host, client, lease
-from test_clients_of_all import Together
+from test_client_list import Together
 
 from ddhcp.core import dotted
 from ddhcp.core import events as e
@@ -29,7 +29,7 @@ def pass_time(together: Together, seconds: float) -> None:
     while together.swarm.now < until:
         together.swarm.run_for(0.25)
         for host in together.hosts:
-            host.api.exchange.run(together.swarm.now)
+            host.api.cluster.run(together.swarm.now)
 
 
 def command(together: Together, host: Host, command_name: str, **arguments: object) -> Any:
