@@ -7,7 +7,7 @@ BIN := $(VENV)/bin
 JOBS ?= $(shell nproc)
 NETNS_JOBS ?= 4
 # The flood test runs alone: it needs one core for the flood and one for the server.
-FLOOD_TEST := tests/netns/test_flood_of_strangers.py
+FLOOD_TEST := tests/netns/test_client_flood.py
 PYTEST_ARGS ?=
 PYTEST := $(BIN)/python -m pytest --dist worksteal
 # A process with threads, as pytest's workers are, cannot enter a user namespace by itself.

@@ -17,7 +17,7 @@ PROGRAMS = Path(__file__).resolve().parents[1] / "build" / "programs" / "bin"  #
 os.environ["PATH"] = f"{PROGRAMS}:{os.environ['PATH']}:/usr/sbin:/sbin"
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # or every daemon that a test starts compiles all its modules
 
-hypothesis.settings.register_profile("busy-machine", deadline=None)  # how long an example takes is not what is tested
+hypothesis.settings.register_profile("busy-machine", deadline=None)  # timing is not under test
 hypothesis.settings.load_profile("busy-machine")
 
 
@@ -34,8 +34,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 @pytest.fixture(scope="session")
 def isolated(tmp_path_factory: pytest.TempPathFactory) -> None:
-    """The test process has a network and a /run of its own, so nothing that a test does is seen outside, and nothing
-    outside disturbs it. It stays so to the end of the session."""
+    """Give the test process a private network namespace and /run for the rest of the session."""
     tmp_path_factory.getbasetemp()  # named after the real user, not after the root of a user namespace
     kernel.isolate()
     kernel.make_mount_points("/var/lib", ("dhcp", "dhcpcd"))
@@ -46,7 +45,7 @@ def isolated(tmp_path_factory: pytest.TempPathFactory) -> None:
 
 @pytest.fixture
 def make_mesh(isolated: None) -> Iterator[Callable[[int], Mesh]]:
-    """Makes a mesh of so many realms, at most one in a test; it ends with the test."""
+    """Yield a factory for one mesh with the given number of realms; close the mesh on teardown."""
     made: list[Mesh] = []
 
     def make(realms: int) -> Mesh:

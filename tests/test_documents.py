@@ -1,4 +1,4 @@
-"""Documents that are made from definitions in the code are up to date."""
+"""Generated documentation is up to date, and its configuration examples are valid."""
 
 from __future__ import annotations
 
@@ -29,6 +29,6 @@ def test_generated_documents_are_up_to_date() -> None:
 
 
 @pytest.mark.parametrize("text", EXAMPLES)
-def test_configurations_in_the_documents_can_be_used(text: str) -> None:
+def test_configuration_examples_are_valid(text: str) -> None:
     settings = parse(text.encode(), "page.md")
     node_config(settings, settings[schema.NETWORK_SETTING] or IPv4Network("10.0.0.0/24"))

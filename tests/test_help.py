@@ -1,4 +1,4 @@
-"""What every program says of itself: on a terminal of 80 columns, by the name under which it is called."""
+"""Every program's --help fits an 80-column terminal."""
 
 from __future__ import annotations
 

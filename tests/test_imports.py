@@ -12,7 +12,7 @@ import pytest
 
 SOURCE = Path(__file__).resolve().parent.parent / "src"
 
-# The pure packages, with what each may import of the project.
+# The pure packages, and the project packages that each may import.
 PURE = {
     "ddhcp.digests": (),
     "ddhcp.pickling": (),
@@ -38,9 +38,8 @@ SUBPACKAGE_LAYERS = {
     "ddhcp.core": "compat state membership ownership replication bindings failover roaming clients",
 }
 
-# What pure code may use of the standard library: nothing that reads a clock, draws randomness on its own, does I/O,
-# starts threads or keeps global state. `random` is allowed for the type random.Random, whose instance is handed in;
-# `logging` only for its level numbers.
+# Standard modules allowed in pure code: no clock, global randomness, I/O, threads or global state.
+# `random` is allowed only for the type random.Random, and `logging` only for its levels.
 PURE_STDLIB = {
     "__future__",
     "_blake2",
@@ -100,7 +99,7 @@ def within(module: str, package: str) -> bool:
 
 
 def impurities(path: Path, package: str) -> list[str]:
-    """What the file may not do as part of the pure package."""
+    """Return the file's violations of the purity rules."""
     found = []
     for module, name in imports(path):
         full = f"{module}.{name}" if name else module
@@ -155,15 +154,15 @@ def test_upward_imports_are_found() -> None:
     assert upward_imports("ddhcp.daemon", ["api"], {"logs"})
 
 
-def circles(package: str) -> list[str]:
-    """The modules that import themselves, by way of others."""
+def import_cycles(package: str) -> list[str]:
+    """Return the modules that are part of an import cycle."""
     files = {module_name(path): path for path in modules(package)}
     reached = {
         name: {f"{module}.{what}" if f"{module}.{what}" in files else module for module, what in imports(path)} - {name}
         for name, path in files.items()
     }
 
-    def leads_to(start: str) -> set[str]:
+    def reachable_from(start: str) -> set[str]:
         found: set[str] = set()
         left = [start]
         while left:
@@ -172,35 +171,34 @@ def circles(package: str) -> list[str]:
             left += new
         return found
 
-    return [name for name in files if name in leads_to(name)]
+    return [name for name in files if name in reachable_from(name)]
 
 
 @pytest.mark.parametrize("package", ["ddhcp.sim", "ddhcp.testbed", "ddhcp.plan"])
-def test_no_modules_import_each_other(package: str) -> None:
-    assert circles(package) == []
+def test_there_are_no_import_cycles(package: str) -> None:
+    assert import_cycles(package) == []
 
 
-def test_a_circle_of_imports_is_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_import_cycle_is_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     package = tmp_path / "ddhcp" / "sim"
     package.mkdir(parents=True)
     for name, text in {"a": "from .b import x", "b": "def f():\n    from . import c", "c": "from .a import y"}.items():
         (package / f"{name}.py").write_text(text)
     (package / "d.py").write_text("from .a import y")
     monkeypatch.setattr("test_imports.SOURCE", tmp_path)
-    assert circles("ddhcp.sim") == ["ddhcp.sim.a", "ddhcp.sim.b", "ddhcp.sim.c"]
+    assert import_cycles("ddhcp.sim") == ["ddhcp.sim.a", "ddhcp.sim.b", "ddhcp.sim.c"]
 
 
 @pytest.mark.parametrize(("package", "other"), [("ddhcp.sim", "ddhcp.daemon"), ("ddhcp.daemon", "ddhcp.sim")])
-def test_simulator_and_daemon_do_not_know_each_other(package: str, other: str) -> None:
+def test_simulator_and_daemon_do_not_import_each_other(package: str, other: str) -> None:
     for path in modules(package):
         reached = {f"{module}.{name}" if name else module for module, name in imports(path)}
         assert not {r for r in reached if within(r, other)}, module_name(path)
 
 
-def test_the_daemon_loads_nothing_that_few_daemons_need() -> None:
-    """Each of these takes memory and time that a small router does not have; ``_hashlib`` loads OpenSSL (see
-    ``ddhcp.digests``). They are imported where they are used, or before the user changes."""
-    few = {
+def test_the_daemon_defers_heavy_imports() -> None:
+    """These modules cost too much memory and startup time on a small router; ``_hashlib`` loads OpenSSL."""
+    deferred = {
         "_hashlib",
         "asyncio",
         "difflib",
@@ -217,7 +215,7 @@ def test_the_daemon_loads_nothing_that_few_daemons_need() -> None:
     command = "import sys, ddhcp.daemon.main; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", command], capture_output=True, text=True, check=True).stdout.split()
     assert "ddhcp.core.node" in loaded
-    assert few & set(loaded) == set()
+    assert deferred & set(loaded) == set()
 
 
 @pytest.mark.parametrize(
@@ -234,7 +232,7 @@ def test_the_daemon_loads_nothing_that_few_daemons_need() -> None:
         "open('/etc/passwd')",
     ],
 )
-def test_the_rule_finds_what_it_forbids(text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_purity_violations_are_found(text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = tmp_path / "ddhcp" / "core" / "example.py"
     path.parent.mkdir(parents=True)
     path.write_text(text)
@@ -242,8 +240,8 @@ def test_the_rule_finds_what_it_forbids(text: str, tmp_path: Path, monkeypatch: 
     assert impurities(path, "ddhcp.core")
 
 
-def test_what_is_compiled_has_no_slices_by_name() -> None:
-    """mypyc lets ``data[PLACE]`` of bytes pass, where PLACE is a slice, and it raises."""
+def test_compiled_packages_use_no_slice_objects() -> None:
+    """mypyc compiles indexing bytes with a slice object, but the code raises at runtime."""
     packages = [SOURCE / "ddhcp" / name for name in ("core", "dhcp", "swarm", "store", "daemon")]
     paths = [path for package in packages for path in package.rglob("*.py")]
     calls = [(path, node) for path in paths for node in ast.walk(ast.parse(path.read_text()))]

@@ -19,7 +19,7 @@ PACKAGES = ("core", "daemon", "settings", "store")
 
 @dataclass(frozen=True)
 class Call:
-    """A call that logs: where, at which level (None: not known before it runs), a pattern of names, its fields."""
+    """A log call in the source. ``level`` is None if computed at runtime; ``pattern`` matches the event name."""
 
     where: str
     level: int | None

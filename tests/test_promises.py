@@ -39,7 +39,7 @@ RELEASES = ("9f28d78", "7812f38")
 
 
 def promised(kind: str) -> Iterator[tuple[str, list[str]]]:
-    """Names of one kind, each with what belongs to it."""
+    """Yield each released name of one kind with its arguments, fields or labels."""
     for release in RELEASES:
         for line in (PROMISES / release / "names.txt").read_text().splitlines():
             first, name, *rest = line.split()
@@ -49,7 +49,7 @@ def promised(kind: str) -> Iterator[tuple[str, list[str]]]:
 
 @pytest.mark.parametrize(("name", "expected"), list(promised("python")))
 def test_python_names_take_the_same_arguments(name: str, expected: list[str]) -> None:
-    """``expected``: the arguments in their order, = marks those with a default, * what follows by name only."""
+    """``expected`` lists the parameters in order; ``=`` marks a default and ``*`` starts the keyword-only ones."""
     depth = 3 if name.startswith("ddhcp.core.") else 2  # of the module's name
     parts = name.split(".")
     owner, names = importlib.import_module(".".join(parts[:depth])), parts[depth:]
@@ -75,10 +75,10 @@ def flags(program: str, parser: argparse.ArgumentParser) -> Iterator[tuple[str, 
 
 def test_commands_take_the_same_flags() -> None:
     parsers = {"ddhcp": daemon, "ddhcpctl": ctl, "ddhcp-import": importer, "ddhcp-install": install, "ddhcp-plan": plan}
-    there = {flag for program, build in parsers.items() for flag in flags(program, build())}
+    current = {flag for program, build in parsers.items() for flag in flags(program, build())}
     for program, rest in promised("command"):
         command = " ".join([program, *(word for word in rest if word[0] != "-")])
-        assert {(command, word) for word in rest if word[0] == "-"} <= there
+        assert {(command, word) for word in rest if word[0] == "-"} <= current
 
 
 @pytest.mark.parametrize("name", ["9f28d78/settings.toml", "7812f38/settings.toml", "7812f38/settings-etcd.toml"])
@@ -95,8 +95,8 @@ def test_settings_keep_their_keys() -> None:
 def test_http_routes_and_their_answers_have_the_same_fields() -> None:
     api = description()
     for method, (path, *parameters) in promised("route"):
-        there = api["paths"][path][method].get("parameters", ())
-        assert set(parameters) <= {each["name"] for each in there}, path
+        current = api["paths"][path][method].get("parameters", ())
+        assert set(parameters) <= {each["name"] for each in current}, path
     for name, fields in promised("schema"):
         assert set(fields) <= set(api["components"]["schemas"][name]["properties"]), name
 
@@ -112,11 +112,11 @@ def test_logged_events_have_the_same_fields() -> None:
 
 
 def test_metrics_have_the_same_labels() -> None:
-    """Another test holds the page against the metrics."""
+    """Another test checks docs/metrics.md against the exported metrics."""
     rows = [line.split("|") for line in (TESTS.parent / "docs/metrics.md").read_text().splitlines() if "|" in line]
-    there = {row[1].strip(" `"): set(row[2].replace("`", "").replace(",", " ").split()) for row in rows}
+    current = {row[1].strip(" `"): set(row[2].replace("`", "").replace(",", " ").split()) for row in rows}
     for name, labels in promised("metric"):
-        assert set(labels) <= there[name], name
+        assert set(labels) <= current[name], name
 
 
 def restore(dump: str, directory: Path) -> Path:
@@ -128,7 +128,7 @@ def restore(dump: str, directory: Path) -> Path:
     return path
 
 
-def test_a_database_of_the_first_release_is_read_whole(tmp_path: Path) -> None:
+def test_a_database_of_the_first_release_loads_completely(tmp_path: Path) -> None:
     store = SqliteStore(restore("9f28d78/store.sql", tmp_path))
     found = store.load()
     store.close()
@@ -140,7 +140,7 @@ def test_a_database_of_the_first_release_is_read_whole(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("dump", ["7812f38/store-format-5.sql", "7812f38/store.sql"])
-def test_a_database_of_the_second_release_is_read_whole(dump: str, tmp_path: Path) -> None:
+def test_a_database_of_the_second_release_loads_completely(dump: str, tmp_path: Path) -> None:
     path = restore(dump, tmp_path)
     for _ in ("migrate", "reopen"):
         store = SqliteStore(path, Pool(0x0A000000, 16, 32))
@@ -168,7 +168,7 @@ def test_a_database_of_the_second_release_is_read_whole(dump: str, tmp_path: Pat
         assert found.skipped == 0
 
 
-def test_the_file_of_name_holders_is_read_whole() -> None:
+def test_the_name_holders_file_loads_completely() -> None:
     holders = FirstUseTimes((PROMISES / "7812f38/name-holders.txt").read_text())
     assert holders.record("laptop", ("020000000001", ""), 1) == 0
     assert holders.record("laptop", ("0200000000ff", "01020000000001"), 1) == 0

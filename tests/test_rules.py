@@ -1,4 +1,4 @@
-"""Every rule in tests/rules.md is shown by a test, and the source does not cite their numbers."""
+"""Every requirement in tests/rules.md is covered by a test, and the source cites no rule numbers."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ import pytest
 HERE = Path(__file__).parent
 RULES, _, KEA = (HERE / "rules.md").read_text().partition("## Cases of Kea's unit tests")
 ROWS = re.findall(r"^\| ([A-Z]\d+) \| ([^|]+) \|(?: (RFC [^|]+) \|)?", RULES, re.MULTILINE)
-DEMANDED = {rule: sections.split(", ") for rule, _, sections in ROWS if sections}
+RFC_SECTIONS = {rule: sections.split(", ") for rule, _, sections in ROWS if sections}
 UNTESTED = {"F7"}  # not supported
 
 
 def _tests() -> dict[str, str]:
-    """Every test's source, by its name. The simulator's have invariants that are called I1 to I11 as well."""
+    """Return each test's source by name, except the simulator's, whose invariants are also numbered I1 to I11."""
     found: dict[str, str] = {}
     for path in HERE.rglob("test_*.py"):
         if path.parent.name == "sim":
@@ -33,26 +33,26 @@ def _tests() -> dict[str, str]:
 TESTS = _tests()
 
 
-def showing(rule: str) -> list[str]:
-    """The tests that say that they show a rule: in their name (test_a1_...) or in their text."""
+def covering_tests(rule: str) -> list[str]:
+    """Return the tests that cite a rule in their name (test_a1_...) or body."""
     by_name = re.compile(rf"_{rule.lower()}(_|$)")
     by_text = re.compile(rf"\b{rule}\b")
     return [name for name, source in TESTS.items() if by_name.search(name) or by_text.search(source)]
 
 
-def test_every_rule_is_there_once() -> None:
+def test_rule_numbers_are_unique() -> None:
     rules = [rule for rule, *_ in ROWS]
     assert len(rules) == len(set(rules)) > 100
 
 
-def test_every_rule_is_shown_by_a_test() -> None:
-    assert {rule for rule, *_ in ROWS if not showing(rule)} == UNTESTED
+def test_every_rule_is_covered_by_a_test() -> None:
+    assert {rule for rule, *_ in ROWS if not covering_tests(rule)} == UNTESTED
 
 
-@pytest.mark.parametrize("rule", DEMANDED)
-def test_each_section_that_demands_it_is_cited_by_a_test(rule: str) -> None:
-    text = "\n".join(TESTS[name] for name in showing(rule))
-    assert [each for each in DEMANDED[rule] if not re.search(rf"{re.escape(each)}(?!\d|\.\d)", text)] == []
+@pytest.mark.parametrize("rule", RFC_SECTIONS)
+def test_a_rules_tests_cite_its_rfc_sections(rule: str) -> None:
+    text = "\n".join(TESTS[name] for name in covering_tests(rule))
+    assert [each for each in RFC_SECTIONS[rule] if not re.search(rf"{re.escape(each)}(?!\d|\.\d)", text)] == []
 
 
 def test_the_source_cites_no_rule_numbers() -> None:
@@ -63,7 +63,7 @@ def test_the_source_cites_no_rule_numbers() -> None:
     assert named == set(), "cite the RFC section instead"
 
 
-def test_each_case_of_keas_has_a_counterpart_or_a_reason() -> None:
+def test_each_kea_test_has_a_counterpart_or_a_reason() -> None:
     rows = re.findall(r"^\| (\w+) \| (.+) \|$", KEA, re.MULTILINE)
     assert len(rows) > 30
     for name, here in rows:

@@ -1,4 +1,4 @@
-"""What a node says of itself before it has an address to lease, and of nodes that it has nothing to do with."""
+"""Status reported by a node: startup progress, and peers with mismatched pool parameters."""
 
 from __future__ import annotations
 
@@ -15,8 +15,7 @@ CONFIG = NodeConfig(POOL, tentative_timeout_s=12, block_timeout_s=60)
 OWN, OTHER = b"\xfe\x80" + bytes(13) + b"\1", b"\xfe\x80" + bytes(13) + b"\2"
 
 
-def test_what_a_new_node_waits_for_and_how_long() -> None:
-    """Alone, as it seems: some seconds of listening, then its first block."""
+def test_a_starting_node_reports_its_phase_and_remaining_time() -> None:
     swarm = VirtualSwarm(1, CONFIG)
     node = swarm.nodes[0]
     told, began_at = [], swarm.now
@@ -25,11 +24,11 @@ def test_what_a_new_node_waits_for_and_how_long() -> None:
         swarm.run_for(0.5)
     ends = dict(told)
     assert list(ends) == ["learning", "claiming"]
-    assert len(set(told)) == len(ends), "what was said at first was right"
+    assert len(set(told)) == len(ends), "the estimates did not change"
     assert node.own_blocks(swarm.now)
 
 
-def test_with_a_classic_node_about_listening_takes_longer() -> None:
+def test_a_classic_peer_lengthens_the_learning_phase() -> None:
     swarm = VirtualSwarm(1, CONFIG)
     codec = SwarmCodec(bytes(8), POOL.prefix, POOL.prefix_len, POOL.block_size)
     swarm.feed(0, e.SwarmReceived(codec.update_claim([(0, 60)]), OTHER, True))
@@ -39,8 +38,8 @@ def test_with_a_classic_node_about_listening_takes_longer() -> None:
     assert (wait.reason, wait.seconds > 50) == ("learning", True)
 
 
-def test_nodes_with_other_parameters_are_told_of_with_theirs() -> None:
-    """Without -N the classic daemon takes 10.0.0.0/24."""
+def test_a_peer_with_other_pool_parameters_is_reported() -> None:
+    """ddhcpd defaults to 10.0.0.0/24."""
     node = Node(CONFIG, random.Random(1))
     for event in (e.Start(), e.ServerLinkUp(b"\2\0\0\0\0\1", OWN)):
         node.handle(event, 0.0)

@@ -1,4 +1,4 @@
-"""The order of effects, whatever the disk and the link do: a model driver, drawn by hypothesis."""
+"""Ordering of effects under disk and link failures, tested with a model driver."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ ADDRESSES = st.integers(1, 4)
 
 
 class Driver(Outbox):
-    """A disk and a link that fail when told to. ``happened``: what left and what was told, in order."""
+    """An outbox with a disk and link that fail on demand. ``executed`` lists sends, logs and hooks in order."""
 
     def __init__(self) -> None:
         super().__init__(True)
-        self.happened: list[Effect] = []
-        self.flying: tuple[list[StoreEffect], list[Effect]] | None = None
+        self.executed: list[Effect] = []
+        self.in_flight: tuple[list[StoreEffect], list[Effect]] | None = None
         self.unwritten: list[StoreEffect] = []
         self.on_disk: dict[int, StoredLease] = {}
         self.link_works = True
@@ -39,36 +39,36 @@ class Driver(Outbox):
         if isinstance(effect, SendMulticast) and not self.link_works:
             self.claims_unsent()
             return
-        self.happened.append(effect)
+        self.executed.append(effect)
         if isinstance(effect, SendDhcp) and effect.binding is not None:
             lease = self.on_disk.get(effect.binding)
             assert lease is not None, "acknowledged, but not on disk"
-            assert lease.expires_at >= float(effect.payload), "on disk is an older row than the answer promises"
+            assert lease.expires_at >= float(effect.payload), "the stored lease is shorter than the ACK's"
 
     def tell(self, effect: Log) -> None:
-        self.happened.append(effect)
+        self.executed.append(effect)
 
     def call(self, effect: RunHook) -> None:
-        self.happened.append(effect)
+        self.executed.append(effect)
 
     def withheld(self) -> None:
         self.withheld_count += 1
 
     def is_all_written(self) -> bool:
-        return self.flying is None and not self.unwritten
+        return self.in_flight is None and not self.unwritten
 
     def stopped(self) -> None:
         raise AssertionError
 
     def begin(self) -> None:
-        if self.flying is None and (batch := self.take_batch()) is not None:
-            self.flying = (self.unwritten + batch[0], batch[1])
+        if self.in_flight is None and (batch := self.take_batch()) is not None:
+            self.in_flight = (self.unwritten + batch[0], batch[1])
             self.unwritten = []
 
     def end(self, *, is_ok: bool) -> None:
-        if self.flying is None:
+        if self.in_flight is None:
             return
-        (rows, waiting), self.flying = self.flying, None
+        (rows, waiting), self.in_flight = self.in_flight, None
         if is_ok:
             for row in rows:
                 assert isinstance(row, SaveLease)
@@ -89,8 +89,8 @@ def ack(address: int, number: int) -> SendDhcp:
     return SendDhcp("client0", b"%d" % number, 1, address, 68, None, durable=True, binding=address)
 
 
-class Turns:
-    """What a node wants, numbered: leases with their answers and news, renewals that need no row, announcements."""
+class EffectFactory:
+    """Builds the numbered effects of grants, renewals and announcements."""
 
     def __init__(self) -> None:
         self.number = 0
@@ -121,15 +121,15 @@ def _steps(draw: st.DrawFn) -> list[tuple[str, int]]:
     return draw(st.lists(st.tuples(kinds, ADDRESSES), max_size=40))
 
 
-def played(steps: list[tuple[str, int]]) -> Driver:
-    driver, turns = Driver(), Turns()
+def run_steps(steps: list[tuple[str, int]]) -> Driver:
+    driver, factory = Driver(), EffectFactory()
     for kind, address in steps:
         if kind == "grant":
-            driver.perform(turns.granted(address), 0.0)
+            driver.perform(factory.granted(address), 0.0)
         elif kind == "renew":
-            driver.perform(turns.renewed(address), 0.0)
+            driver.perform(factory.renewed(address), 0.0)
         elif kind in ("claim", "refresh"):
-            driver.perform(turns.claimed(durable=kind == "claim"), 0.0)
+            driver.perform(factory.claimed(durable=kind == "claim"), 0.0)
         elif kind == "begin":
             driver.begin()
         elif kind in ("ok", "fail"):
@@ -140,103 +140,103 @@ def played(steps: list[tuple[str, int]]) -> Driver:
 
 
 @given(_steps())
-def test_what_an_answer_promises_is_on_disk_before_it_leaves(steps: list[tuple[str, int]]) -> None:
-    """Asserted where it leaves. What was told of an answer is told at most once, and never of one that stayed."""
-    driver = played(steps)
-    told = [effect.fields["number"] for effect in driver.happened if isinstance(effect, Log)]
-    sent = {int(effect.payload) for effect in driver.happened if isinstance(effect, SendDhcp)}
+def test_a_lease_is_persisted_before_its_ack_is_sent(steps: list[tuple[str, int]]) -> None:
+    """``Driver.send`` asserts the order. A grant is logged at most once, and only if its ACK was sent."""
+    driver = run_steps(steps)
+    told = [effect.fields["number"] for effect in driver.executed if isinstance(effect, Log)]
+    sent = {int(effect.payload) for effect in driver.executed if isinstance(effect, SendDhcp)}
     assert len(told) == len(set(told))
     assert set(told) <= sent
 
 
 @given(_steps())
-def test_in_the_end_everything_leaves_in_order_if_the_disk_and_the_link_work(steps: list[tuple[str, int]]) -> None:
+def test_without_failures_all_effects_run_in_order(steps: list[tuple[str, int]]) -> None:
     calm = [step for step in steps if step[0] not in ("fail", "link-down")]
-    driver = played(calm)
+    driver = run_steps(calm)
     for _ in range(2):
         driver.begin()
         driver.end(is_ok=True)
     assert driver.withheld_count == 0
     granted = sum(kind == "grant" for kind, _ in calm)
-    assert sum(isinstance(effect, RunHook) for effect in driver.happened) == granted
-    durable = [int(effect.data) for effect in driver.happened if isinstance(effect, SendMulticast) and effect.durable]
+    assert sum(isinstance(effect, RunHook) for effect in driver.executed) == granted
+    durable = [int(effect.data) for effect in driver.executed if isinstance(effect, SendMulticast) and effect.durable]
     assert durable == sorted(durable)
     assert len(durable) == sum(kind == "claim" for kind, _ in calm)
 
 
-def test_an_answer_that_counts_on_an_announcement_which_did_not_leave_stays() -> None:
-    driver, turns = Driver(), Turns()
+def test_an_ack_is_withheld_if_its_claim_announcement_failed() -> None:
+    driver, factory = Driver(), EffectFactory()
     driver.link_works = False
-    driver.perform([*turns.claimed(durable=True), *turns.granted(1)], 0.0)
+    driver.perform([*factory.claimed(durable=True), *factory.granted(1)], 0.0)
     driver.begin()
     driver.end(is_ok=True)
-    assert driver.happened == []
+    assert driver.executed == []
     assert driver.withheld_count == 1
 
 
 @pytest.mark.parametrize("is_durable", [False, True])
-def test_so_does_the_word_by_which_another_node_would_answer_its_client(is_durable: bool) -> None:
-    driver, turns = Driver(), Turns()
+def test_a_leaseack_is_withheld_if_its_claim_announcement_failed(is_durable: bool) -> None:
+    driver, factory = Driver(), EffectFactory()
     driver.link_works = False
-    word = SendUnicast(b"leaseack", bytes(16), durable=True, binding=1)
-    driver.perform([*turns.claimed(durable=is_durable), lease(1, 1), word], 0.0)
+    leaseack = SendUnicast(b"leaseack", bytes(16), durable=True, binding=1)
+    driver.perform([*factory.claimed(durable=is_durable), lease(1, 1), leaseack], 0.0)
     driver.begin()
     driver.end(is_ok=True)
-    assert driver.happened == []
+    assert driver.executed == []
     assert driver.withheld_count == 1
 
 
-def test_no_announcement_overtakes_one_that_was_to_wait_for_the_disk() -> None:
-    """The disk is through with what came before, and has not been given what waits: the last word must be the last."""
-    driver, turns = Driver(), Turns()
-    driver.perform(turns.granted(1), 0.0)
+def test_durable_announcements_keep_their_order_between_commits() -> None:
+    """Peers apply the last announcement received."""
+    driver, factory = Driver(), EffectFactory()
+    driver.perform(factory.granted(1), 0.0)
     driver.begin()
-    driver.perform(turns.claimed(durable=True), 0.0)
+    driver.perform(factory.claimed(durable=True), 0.0)
     driver.end(is_ok=True)
-    driver.perform(turns.claimed(durable=True), 0.0)
+    driver.perform(factory.claimed(durable=True), 0.0)
     driver.begin()
     driver.end(is_ok=True)
-    assert [effect.data for effect in driver.happened if isinstance(effect, SendMulticast)] == [b"2", b"3"]
+    assert [effect.data for effect in driver.executed if isinstance(effect, SendMulticast)] == [b"2", b"3"]
 
 
-def test_no_answer_overtakes_an_announcement_that_it_counts_on() -> None:
-    """A renewal needs no row if that of an earlier one covers it. Others need not wait for a disk that is slow."""
-    driver, turns = Driver(), Turns()
-    driver.perform([*turns.claimed(durable=True), *turns.granted(1)], 0.0)
+def test_a_renewal_does_not_overtake_the_announcement_it_depends_on() -> None:
+    """Renewals that depend on nothing pending do not wait for the disk."""
+    driver, factory = Driver(), EffectFactory()
+    driver.perform([*factory.claimed(durable=True), *factory.granted(1)], 0.0)
     driver.begin()
     driver.end(is_ok=True)
-    driver.perform([lease(2, 2), *turns.claimed(durable=True)], 0.0)
-    driver.perform(turns.renewed(1, after_claim=1), 0.0)
-    driver.perform(turns.renewed(1, after_claim=2), 0.0)
+    driver.perform([lease(2, 2), *factory.claimed(durable=True)], 0.0)
+    driver.perform(factory.renewed(1, after_claim=1), 0.0)
+    driver.perform(factory.renewed(1, after_claim=2), 0.0)
     driver.begin()
-    driver.perform(turns.renewed(1, after_claim=2), 0.0)
+    driver.perform(factory.renewed(1, after_claim=2), 0.0)
     driver.end(is_ok=True)
     driver.begin()
     driver.end(is_ok=True)
-    driver.perform(turns.renewed(1, after_claim=2), 0.0)
-    kinds = [type(effect) for effect in driver.happened if isinstance(effect, SendMulticast | SendDhcp)]
+    driver.perform(factory.renewed(1, after_claim=2), 0.0)
+    kinds = [type(effect) for effect in driver.executed if isinstance(effect, SendMulticast | SendDhcp)]
     assert kinds == [SendMulticast, SendDhcp, SendDhcp, SendMulticast, SendDhcp, SendDhcp, SendDhcp]
 
 
-def test_nothing_is_told_of_an_answer_that_stays_beside_one_that_waits() -> None:
-    driver, turns = Driver(), Turns()
+def test_withheld_acks_cause_no_log_entry_or_hook() -> None:
+    driver, factory = Driver(), EffectFactory()
     driver.link_works = False
-    driver.perform([*turns.granted(1), *turns.claimed(durable=False), *turns.granted(2)], 0.0)
+    driver.perform([*factory.granted(1), *factory.claimed(durable=False), *factory.granted(2)], 0.0)
     driver.begin()
     driver.end(is_ok=True)
-    assert driver.withheld_count == 2, "the first one, which waited, may count on it as well"
-    assert driver.happened == []
+    assert driver.withheld_count == 2, "the queued ACK may depend on the announcement too"
+    assert driver.executed == []
 
 
-def test_an_announcement_that_waited_for_a_disk_which_failed_was_not_made() -> None:
-    driver, turns = Driver(), Turns()
-    driver.perform([lease(1, 1), *turns.claimed(durable=True), *turns.granted(2)], 0.0)
+def test_a_failed_commit_cancels_the_announcement_waiting_for_it() -> None:
+    driver, factory = Driver(), EffectFactory()
+    driver.perform([lease(1, 1), *factory.claimed(durable=True), *factory.granted(2)], 0.0)
     driver.begin()
-    driver.perform(turns.granted(3), 0.0)
+    driver.perform(factory.granted(3), 0.0)
     driver.end(is_ok=False)
     driver.begin()
     driver.end(is_ok=True)
-    assert driver.happened == []
-    assert driver.withheld_count == 1, "the answer that came before the failure was known; its client asks again"
-    driver.perform(turns.renewed(3), 0.0)
-    assert len(driver.happened) == 1, "nothing waits any more"
+    assert driver.executed == []
+    assert driver.withheld_count == 1, "the ACK queued during the failed commit"
+    driver.perform(factory.renewed(3), 0.0)
+    assert len(driver.executed) == 1, "nothing waits any more"

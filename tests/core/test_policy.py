@@ -1,4 +1,4 @@
-"""What a policy refuses, and in which words."""
+"""Validation of DHCP policies, and its error messages."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ HOST = p.Reservation((MAC,), address=0x0A000005)
         (lambda: p.Policy(reservations=(HOST, p.Reservation(hostnames=(b"x",), address=HOST.address))), "10.0.0.5"),
     ],
 )  # fmt: skip
-def test_what_cannot_work_is_refused_in_one_line(make: Callable[[], object], words: str) -> None:
+def test_an_invalid_policy_raises_a_one_line_error(make: Callable[[], object], words: str) -> None:
     with pytest.raises(ConfigError) as error:
         make()
     assert words in str(error.value)
@@ -71,7 +71,7 @@ def test_a_policy_must_fit_the_pool(policy: p.Policy, words: str) -> None:
     assert words in reason
 
 
-def test_networks_and_ranges_know_what_they_hold() -> None:
+def test_network_and_range_membership() -> None:
     network = p.Network(0x0A000000, 25)
     assert network.last == 0x0A00007F
     assert 0x0A00007F in network

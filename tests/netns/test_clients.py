@@ -1,7 +1,6 @@
-"""Unmodified DHCP clients against real nodes: dhclient, udhcpc and dhcpcd, each in a namespace of its own.
+"""Unmodified dhclient, udhcpc and dhcpcd against real nodes, each in its own namespace.
 
-What counts is what the client believes: the address on its interface, what its program told its hook, its lease file.
-What went over the cable is judged by scapy.
+The tests check the client's interface address, hook events and lease file, and decode its packets with scapy.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ SHORT_LEASE_S = 20  # the shortest that dhcpcd accepts
 NODE = ("-L", "-t", str(TENTATIVE_S), "-b", "3")
 SHORT_LEASES = (*NODE, "-o", f"51:4:0.0.0.{SHORT_LEASE_S}")
 MANUAL_LEASES = (*NODE, "-o", "51:4:0.0.14.16")
-BLOCK_PATIENCE_S = TENTATIVE_S + 20  # most of it for interpreters that start side by side on a busy machine
+BLOCK_PATIENCE_S = TENTATIVE_S + 20  # mostly for interpreter startup on a busy machine
 LEASE_PATIENCE_S = 10
 DISCOVER, OFFER, REQUEST, DECLINE, ACK, NAK, RELEASE = range(1, 8)
 
@@ -51,7 +50,7 @@ def running_mesh(make_mesh: Callable[[int], Mesh], realms: int, *arguments: str)
 
 
 def dhcp_packets(capture: Capture, client: int) -> Iterator[tuple[Ether, int]]:
-    """The DHCP packets from and to the client in a capture with their message types, as scapy reads them."""
+    """Yield the client's captured DHCP packets with their message types."""
     chaddr = bytes.fromhex(layout.client_mac(client).replace(":", ""))
     for frame in capture.frames():
         packet = Ether(frame)
@@ -66,7 +65,7 @@ def lease_file_address(mesh: Mesh, client: int, program: Program) -> str | None:
         found = re.findall(r"fixed-address ([0-9.]+);", (directory / "dhclient.leases").read_text())
         return found[-1] if found else None
     if program is DHCPCD:
-        # dhcpcd keeps the server's last ACK as it came
+        # dhcpcd stores the raw ACK
         return BOOTP((directory / "dhcpcd" / "eth0.lease").read_bytes()).yiaddr
     return mesh.clients.address(client)
 
@@ -74,14 +73,14 @@ def lease_file_address(mesh: Mesh, client: int, program: Program) -> str | None:
 def assert_holds(mesh: Mesh, client: int, program: Program, address: str) -> None:
     assert mesh.clients.address(client) == address
 
-    def has_noted_it() -> bool:
-        """dhclient writes its file when its script, which tells us of the lease, has ended."""
+    def is_in_lease_file() -> bool:
+        """dhclient writes its lease file only after its script has exited."""
         try:
             return lease_file_address(mesh, client, program) == address
         except FileNotFoundError:
             return False
 
-    wait_until(has_noted_it, LEASE_PATIENCE_S, f"{program.name} to note {address} in its lease file")
+    wait_until(is_in_lease_file, LEASE_PATIENCE_S, f"{program.name} to note {address} in its lease file")
 
 
 def assert_never_refused(mesh: Mesh, client: int, since: int = 0) -> None:
@@ -89,7 +88,7 @@ def assert_never_refused(mesh: Mesh, client: int, since: int = 0) -> None:
     assert refused == []
 
 
-# -- the mesh comes up --------------------------------------------------------------------------------------
+# -- startup ------------------------------------------------------------------------------------------------
 
 
 def test_three_nodes_have_a_block_each_soon_after_their_start(make_mesh: Callable[[int], Mesh]) -> None:
@@ -106,7 +105,7 @@ def test_three_nodes_have_a_block_each_soon_after_their_start(make_mesh: Callabl
 
 
 @every_program
-def test_lease(make_mesh: Callable[[int], Mesh], program: Program) -> None:
+def test_a_client_gets_a_lease_in_four_packets(make_mesh: Callable[[int], Mesh], program: Program) -> None:
     mesh = running_mesh(make_mesh, 1, *NODE)
     client = mesh.clients.add(0)
     capture = mesh.capture_at_client(client)
@@ -119,7 +118,7 @@ def test_lease(make_mesh: Callable[[int], Mesh], program: Program) -> None:
     assert event is not None
     assert (event.reason, event.server) == ("BOUND", layout.GATEWAY)
     packets = list(dhcp_packets(capture, client))
-    assert [kind for _, kind in packets] == [DISCOVER, OFFER, REQUEST, ACK], "no client had to ask twice"
+    assert [kind for _, kind in packets] == [DISCOVER, OFFER, REQUEST, ACK], "no retransmissions"
     for packet, kind in packets:
         if kind in (OFFER, ACK):
             flags = packet[BOOTP].flags
@@ -136,8 +135,8 @@ def assert_checksums_are_right(packet: Ether) -> None:
     assert (packet[IP].chksum, packet[UDP].chksum) == (again[IP].chksum, again[UDP].chksum)
 
 
-def test_renew(make_mesh: Callable[[int], Mesh]) -> None:
-    """At T1 (udhcpc, whose shortest lease is two minutes: when told to) clients renew by unicast."""
+def test_clients_renew_by_unicast(make_mesh: Callable[[int], Mesh]) -> None:
+    """udhcpc is signalled to renew, because its shortest lease is two minutes."""
     mesh = running_mesh(make_mesh, 1, *SHORT_LEASES)
     clients = {mesh.join(0, program): program for program in REAL_PROGRAMS}
     addresses = {client: mesh.wait_for_lease(client, LEASE_PATIENCE_S) for client in clients}
@@ -155,7 +154,7 @@ def test_renew(make_mesh: Callable[[int], Mesh]) -> None:
 
 
 def block_unicast_renewals(mesh: Mesh, client: int) -> None:
-    """From now on the server does not hear the client's unicast requests."""
+    """Drop the client's unicast requests to the server."""
     rules = (
         "add table ip filter; add chain ip filter out { type filter hook output priority 0; };"
         f"add rule ip filter out ip daddr {layout.GATEWAY} udp dport 67 drop"
@@ -166,8 +165,7 @@ def block_unicast_renewals(mesh: Mesh, client: int) -> None:
         subprocess.run(["nft", rules.replace("hook output", "hook input")], check=True)
 
 
-def test_rebind(make_mesh: Callable[[int], Mesh]) -> None:
-    """Clients whose unicast renewals are lost ask everybody at T2, and keep their address."""
+def test_clients_rebind_when_unicast_renewals_are_lost(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = running_mesh(make_mesh, 1, *SHORT_LEASES)
     clients = {mesh.join(0, program): program for program in REAL_PROGRAMS}
     addresses = {client: mesh.wait_for_lease(client, LEASE_PATIENCE_S) for client in clients}
@@ -192,8 +190,7 @@ def test_rebind(make_mesh: Callable[[int], Mesh]) -> None:
 
 @every_program
 def test_restart_after_a_move_asks_for_the_old_address(make_mesh: Callable[[int], Mesh], program: Program) -> None:
-    """The INIT-REBOOT of dhclient and dhcpcd. udhcpc has no such state: it is told its old address by -r and asks for
-    it in a DISCOVER."""
+    """dhclient and dhcpcd use INIT-REBOOT. udhcpc sends the address given by -r in a DISCOVER."""
     mesh = running_mesh(make_mesh, 2, *MANUAL_LEASES)
     client = mesh.join(0, program)
     address = mesh.wait_for_lease(client, LEASE_PATIENCE_S)
@@ -252,7 +249,7 @@ def test_clients_keep_their_address_through_a_move_and_back(
     assert len(set(addresses.values())) == len(clients)
 
 
-def test_a_client_that_follows_its_carrier_has_noticed_each_move(make_mesh: Callable[[int], Mesh]) -> None:
+def test_dhcpcd_sees_carrier_loss_on_each_move_and_keeps_its_address(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = running_mesh(make_mesh, 2, *NODE)
     client = mesh.join(0, DHCPCD)
     address = mesh.wait_for_lease(client, LEASE_PATIENCE_S)
@@ -279,7 +276,7 @@ def test_a_hundred_clients_hold_exactly_one_address_each(make_mesh: Callable[[in
         assert len(held) == len(clients)
         assert all(IPv4Address(address) in POOL for address in held)
         assert mesh.nodes[0].leased() == len(clients)
-        # Asking again, as after a restart, gives everybody the same address.
+        # Restarted clients get the same addresses.
         before = {client.mac: client.address for client in clients}
         for client in clients:
             client.start(time.monotonic())
@@ -290,11 +287,11 @@ def test_a_hundred_clients_hold_exactly_one_address_each(make_mesh: Callable[[in
         crowd.close()
 
 
-# -- the command --------------------------------------------------------------------------------------------
+# -- network-test roam --------------------------------------------------------------------------------------
 
 
 @every_program
-def test_the_roam_command_tells_that_the_address_was_kept(
+def test_the_roam_command_reports_the_kept_address(
     make_mesh: Callable[[int], Mesh], program: Program, capsys: pytest.CaptureFixture[str]
 ) -> None:
     mesh = running_mesh(make_mesh, 2, *MANUAL_LEASES)
@@ -303,5 +300,5 @@ def test_the_roam_command_tells_that_the_address_was_kept(
     acknowledged = mesh.nodes[1].statistics()["dhcp.send_ack"]
     assert network_test(["roam", "0", "1"]) == 0
     assert capsys.readouterr().out.splitlines()[-1] == f"it keeps {address}"
-    # More than once if the client did not hear the first answer soon enough, on a busy machine.
+    # The client may retransmit on a busy machine.
     assert mesh.nodes[1].statistics()["dhcp.send_ack"] > acknowledged

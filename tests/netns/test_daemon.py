@@ -1,4 +1,4 @@
-"""The real daemon in a realm: what it refuses, what it survives, how it answers and how it stops."""
+"""The real daemon: startup errors, link changes, the control socket and shutdown."""
 
 from __future__ import annotations
 
@@ -32,8 +32,8 @@ PATIENCE_S = 10
 # -- bad input ----------------------------------------------------------------------------------------------
 
 
-def refusal(mesh: Mesh, *arguments: str, prefix: tuple[str, ...] = (), realm: int = 0) -> str:
-    """Run a node that must refuse to start; the one line that it says."""
+def startup_error(mesh: Mesh, *arguments: str, prefix: tuple[str, ...] = (), realm: int = 0) -> str:
+    """Run a daemon that must fail to start, and return its one-line error."""
     with kernel.entered(mesh.network.require_realm(realm)):
         result = subprocess.run(
             [*prefix, sys.executable, *DDHCP, *arguments],
@@ -77,27 +77,27 @@ def refusal(mesh: Mesh, *arguments: str, prefix: tuple[str, ...] = (), realm: in
 def test_bad_input_gets_one_line_and_status_2(
     make_mesh: Callable[[int], Mesh], arguments: tuple[str, ...], part: str
 ) -> None:
-    assert part in refusal(make_mesh(1), "-L", *arguments)
+    assert part in startup_error(make_mesh(1), "-L", *arguments)
 
 
 def test_a_hook_that_cannot_be_run_is_refused(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
-    """Without a mode bit only shell scripts can."""
+    """Only shell scripts may lack the execute bit."""
     hook = tmp_path / "hook"
     hook.write_text("#!/usr/bin/env python3\n")
-    assert str(hook) in refusal(make_mesh(1), "-L", "-H", str(hook))
+    assert str(hook) in startup_error(make_mesh(1), "-L", "-H", str(hook))
 
 
 def test_a_taken_port_is_refused(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     with kernel.entered(mesh.network.require_realm(0)), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as taken:
         taken.bind(("", 67))
-        assert "67" in refusal(mesh, "-L")
+        assert "67" in startup_error(mesh, "-L")
 
 
 @pytest.mark.parametrize("capability", ["net_raw", "net_bind_service"])
 def test_a_missing_capability_is_named(make_mesh: Callable[[int], Mesh], capability: str) -> None:
     prefix = ("setpriv", f"--bounding-set=-{capability}", f"--inh-caps=-{capability}")
-    assert f"CAP_{capability.upper()}" in refusal(make_mesh(1), "-L", prefix=prefix)
+    assert f"CAP_{capability.upper()}" in startup_error(make_mesh(1), "-L", prefix=prefix)
 
 
 def test_a_second_daemon_on_the_same_socket_is_refused(make_mesh: Callable[[int], Mesh]) -> None:
@@ -105,21 +105,21 @@ def test_a_second_daemon_on_the_same_socket_is_refused(make_mesh: Callable[[int]
     mesh.start(0, *NODE)
     mesh.wait_for_blocks(BLOCK_PATIENCE_S)
     socket_path = str(mesh.nodes[0].socket)
-    assert socket_path in refusal(mesh, *NODE, "-C", socket_path, realm=1)
-    assert mesh.nodes[0].blocks(), "the first goes on"
+    assert socket_path in startup_error(mesh, *NODE, "-C", socket_path, realm=1)
+    assert mesh.nodes[0].blocks(), "the first daemon keeps running"
 
 
-# -- links come and go --------------------------------------------------------------------------------------
+# -- link changes -------------------------------------------------------------------------------------------
 
 
-def hears_a_claim(node: Node) -> Callable[[], bool]:
-    """Whether the node has received a claim since now."""
+def receives_a_claim(node: Node) -> Callable[[], bool]:
+    """Return a predicate that becomes true when the node receives another claim."""
     before = node.statistics()["mcast.recv_updateclaim"]
     return lambda: node.statistics()["mcast.recv_updateclaim"] > before
 
 
 @pytest.mark.parametrize("how", ["down and up", "deleted and made again"])
-def test_the_server_link_may_go_and_come_back(make_mesh: Callable[[int], Mesh], how: str) -> None:
+def test_the_daemon_recovers_from_server_link_loss(make_mesh: Callable[[int], Mesh], how: str) -> None:
     mesh = make_mesh(2)
     for realm in range(2):
         mesh.start(realm, *NODE)
@@ -135,9 +135,9 @@ def test_the_server_link_may_go_and_come_back(make_mesh: Callable[[int], Mesh], 
     seen = len(mesh.clients.events(client))
     mesh.clients.stop(client)
     mesh.clients.start(client, DHCLIENT, tied=True)
-    # Its own clients are served meanwhile, for as long as was promised for their block.
+    # Local clients are served until the block's claim expires.
     assert mesh.wait_for_lease(client, PATIENCE_S, since=seen) == address
-    heard = hears_a_claim(mesh.nodes[1])
+    heard = receives_a_claim(mesh.nodes[1])
     if how == "down and up":
         with Netlink() as main:
             main.set_up(port)
@@ -149,11 +149,11 @@ def test_the_server_link_may_go_and_come_back(make_mesh: Callable[[int], Mesh], 
     mesh.clients.stop(client)
     mesh.clients.roam(client, 1)
     mesh.clients.start(client, DHCLIENT, tied=True)
-    assert mesh.wait_for_lease(client, PATIENCE_S, since=seen) == address, "the owner can be asked again"
+    assert mesh.wait_for_lease(client, PATIENCE_S, since=seen) == address, "the owner is reachable again"
 
 
 @pytest.mark.parametrize("how", ["down and up", "deleted and made again"])
-def test_the_client_link_may_go_and_come_back(make_mesh: Callable[[int], Mesh], how: str) -> None:
+def test_the_daemon_recovers_from_client_link_loss(make_mesh: Callable[[int], Mesh], how: str) -> None:
     mesh = make_mesh(1)
     mesh.start(0, *NODE)
     mesh.wait_for_blocks(BLOCK_PATIENCE_S)
@@ -172,7 +172,7 @@ def test_the_client_link_may_go_and_come_back(make_mesh: Callable[[int], Mesh], 
 
 
 @pytest.mark.parametrize("how", ["down", "missing"])
-def test_the_server_link_may_come_late(make_mesh: Callable[[int], Mesh], how: str) -> None:
+def test_the_daemon_waits_for_a_missing_server_link(make_mesh: Callable[[int], Mesh], how: str) -> None:
     mesh = make_mesh(1)
     with Netlink(mesh.network.require_realm(0)) as inside:
         server = inside.links()["server0"].index
@@ -191,7 +191,7 @@ def test_the_server_link_may_come_late(make_mesh: Callable[[int], Mesh], how: st
 
 
 def control(node: Node, request: bytes) -> str:
-    """What a classic tool gets for these bytes; it does not close its side first."""
+    """Send a raw control request without half-closing, as the C ddhcpctl does, and return the response."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(PATIENCE_S)
         connection.connect(str(node.socket))
@@ -246,7 +246,7 @@ def test_the_control_socket_is_for_its_owner_only(make_mesh: Callable[[int], Mes
         ('network = "10.9.0.0/24"\n[dhcp]\nrelays = ["10.9.0.1"]', False),
     ],
 )
-def test_a_pool_beside_the_clients_network_is_warned_of(
+def test_a_pool_outside_the_client_network_logs_a_warning(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, settings: str, warns: bool
 ) -> None:
     path = tmp_path / "ddhcp.toml"
@@ -257,7 +257,7 @@ def test_a_pool_beside_the_clients_network_is_warned_of(
     assert (" pool-elsewhere " in node.read_log()) is warns
 
 
-def test_an_interface_that_leaves_the_pool_is_warned_of(make_mesh: Callable[[int], Mesh]) -> None:
+def test_renumbering_an_interface_out_of_the_pool_logs_a_warning(make_mesh: Callable[[int], Mesh]) -> None:
     """Without -N its new network would be served instead."""
     mesh = make_mesh(1)
     node = mesh.start(0, *NODE, "-N", "10.0.0.0/20")
@@ -272,7 +272,9 @@ def test_an_interface_that_leaves_the_pool_is_warned_of(make_mesh: Callable[[int
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_it_stops_cleanly(make_mesh: Callable[[int], Mesh], number: signal.Signals) -> None:
+def test_a_termination_signal_stops_the_daemon_cleanly(
+    make_mesh: Callable[[int], Mesh], number: signal.Signals
+) -> None:
     mesh = make_mesh(1)
     node = mesh.start(0, *NODE)
     mesh.wait_for_blocks(BLOCK_PATIENCE_S)
@@ -281,7 +283,7 @@ def test_it_stops_cleanly(make_mesh: Callable[[int], Mesh], number: signal.Signa
     assert not node.socket.exists()
 
 
-def test_a_killed_daemon_leaves_a_socket_that_does_not_matter(make_mesh: Callable[[int], Mesh]) -> None:
+def test_a_stale_control_socket_does_not_prevent_a_restart(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     mesh.start(0, *NODE)
     mesh.wait_for_blocks(BLOCK_PATIENCE_S)

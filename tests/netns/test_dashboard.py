@@ -1,4 +1,4 @@
-"""The dashboard in Debian's Chromium, over a real mesh: what a person sees, and what stays text."""
+"""The dashboard in Chromium against real nodes: content, actions, layout and HTML escaping."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ PATIENCE_MS = 20_000
 LEASE_PATIENCE_S = 10
 TOKEN = "a-token-that-nobody-guesses"
 T = TypeVar("T")
-EVIL = "<img src=x onerror=document.title=1>"
+HTML_INJECTION = "<img src=x onerror=document.title=1>"
 
 
 class Site:
@@ -42,7 +42,7 @@ class Site:
 
     def __init__(self, mesh: Mesh, directory: Path) -> None:
         self.mesh = mesh
-        self._elsewhere = ThreadPoolExecutor(1)
+        self._executor = ThreadPoolExecutor(1)
         token = directory / "token"
         token.write_text(TOKEN)
         token.chmod(0o600)
@@ -58,16 +58,18 @@ class Site:
         self.url = f"http://127.0.0.1:{self.forwarder.port}/"
 
     def do(self, action: Callable[[], T]) -> T:
-        """Do something with the mesh while the browser runs: both have an event loop, so not in one thread. It is the
-        same thread for all of it, since what a thread starts ends with it."""
-        return self._elsewhere.submit(action).result()
+        """Run a mesh action outside the browser's event loop.
+
+        All actions share one thread, because child processes die with the thread that started them.
+        """
+        return self._executor.submit(action).result()
 
     def close(self) -> None:
         self.forwarder.close()
-        self._elsewhere.shutdown()
+        self._executor.shutdown()
 
     def lease(self) -> tuple[int, str]:
-        """A new client in realm 0 and its address."""
+        """Start a client in realm 0 and return its number and address."""
 
         def join() -> tuple[int, str]:
             client = self.mesh.join(0, UDHCPC)
@@ -103,12 +105,12 @@ def page(browser: Browser, site: Site) -> Iterator[Page]:
         context.set_default_timeout(PATIENCE_MS)
         expect.set_options(timeout=PATIENCE_MS)
         page = context.new_page()
-        complaints: list[str] = []
-        page.on("pageerror", lambda error: complaints.append(str(error)))
-        page.on("console", lambda line: complaints.append(line.text) if "Content Security" in line.text else None)
+        errors: list[str] = []
+        page.on("pageerror", lambda error: errors.append(str(error)))
+        page.on("console", lambda line: errors.append(line.text) if "Content Security" in line.text else None)
         page.goto(site.url)
         yield page
-        assert complaints == []
+        assert errors == []
 
 
 def lease_row(page: Page, text: str) -> Locator:
@@ -123,7 +125,7 @@ def test_the_page_shows_the_mesh(site: Site, page: Page) -> None:
     expect(page.locator("#peers tr")).to_contain_text("ddhcp")
     expect(page.locator("#legend li")).to_have_count(2)
     _, address = site.lease()
-    expect(lease_row(page, address)).to_contain_text("leased")  # by itself: the event told the page to look
+    expect(lease_row(page, address)).to_contain_text("leased")  # updated by the event stream
     expect(page.locator("#events li").filter(has_text=address)).to_have_count(1)
     expect(page.locator("#card-leases")).to_have_text("1")
     expect(page.locator("#redundancy-state")).to_have_text("Replicated")
@@ -131,7 +133,7 @@ def test_the_page_shows_the_mesh(site: Site, page: Page) -> None:
     expect(page.locator("#redundancy-state")).to_have_text("Not redundant")
 
 
-def test_a_client_that_roams_is_followed(site: Site, page: Page) -> None:
+def test_a_roaming_client_is_shown_at_its_new_node(site: Site, page: Page) -> None:
     client, address = site.lease()
     expect(lease_row(page, address)).to_contain_text("roof")
     site.do(lambda: site.mesh.clients.roam(client, 1))
@@ -148,7 +150,7 @@ def test_the_page_survives_the_daemons_restart(site: Site, page: Page) -> None:
     expect(page.locator("#problems")).to_contain_text("not responding")
     expect(page.locator("#link")).to_have_text("reconnecting")
     expect(page.locator("#redundancy-state")).to_have_text("Unknown")
-    expect(lease_row(page, address)).to_be_visible()  # what was known last
+    expect(lease_row(page, address)).to_be_visible()  # the last known state
     site.do(site.start)
     expect(page.locator("#link")).to_have_text("live")
     expect(page.locator("#problems")).to_be_empty()
@@ -156,27 +158,27 @@ def test_the_page_survives_the_daemons_restart(site: Site, page: Page) -> None:
     expect(lease_row(page, address)).to_contain_text("leased")
 
 
-def test_what_a_client_calls_itself_stays_text(site: Site, page: Page) -> None:
-    expect(page).to_have_title("ddhcp roof")  # the page names its node when it first hears of it
+def test_a_client_hostname_is_escaped(site: Site, page: Page) -> None:
+    expect(page).to_have_title("ddhcp roof")  # set by the first status response
     title = page.title()
-    client = DhcpClient(b"\x02\0\0\0\0\x77", random.Random(1), hostname=EVIL.encode())
+    client = DhcpClient(b"\x02\0\0\0\0\x77", random.Random(1), hostname=HTML_INJECTION.encode())
     with closing(Crowd("clt0", [client])) as crowd:
         client.start(time.monotonic())
         assert crowd.run(lambda: client.address != 0, LEASE_PATIENCE_S)
     row = lease_row(page, dotted(client.address))
-    expect(row).to_contain_text(EVIL)
+    expect(row).to_contain_text(HTML_INJECTION)
     assert page.locator("main img").count() == 0
     expect(page).to_have_title(title)
     page.locator("#search").fill("onerror")
     expect(page.locator("#leases tr")).to_have_count(1)
-    explain(page, EVIL)
+    explain(page, HTML_INJECTION)
     expect(page.get_by_role("dialog")).to_contain_text(f"is leased to {client.mac.hex(':').upper()}")
     page.keyboard.press("Escape")
     page.locator("#search").fill("nobody")
     expect(page.locator("#leases-empty")).to_contain_text("No client matches")
 
 
-def test_a_lease_is_explained_and_ended(site: Site, page: Page) -> None:
+def test_a_lease_is_explained_and_released(site: Site, page: Page) -> None:
     _, address = site.lease()
     lease_row(page, address).get_by_role("button", name=address, exact=True).click()
     dialog = page.get_by_role("dialog")
@@ -197,7 +199,7 @@ def explain(page: Page, subject: str) -> None:
     page.locator("#subject").press("Enter")
 
 
-def test_no_lease_but_the_one_that_is_explained_can_be_ended(site: Site, page: Page) -> None:
+def test_the_dialog_offers_release_only_for_the_lease_it_shows(site: Site, page: Page) -> None:
     _, address = site.lease()
     dialog = page.get_by_role("dialog")
     end = dialog.get_by_role("button", name="Release")
@@ -208,7 +210,7 @@ def test_no_lease_but_the_one_that_is_explained_can_be_ended(site: Site, page: P
     expect(dialog).to_contain_text("neither an IPv4 address")
     expect(end).to_be_hidden()
     page.keyboard.press("Escape")
-    # The answer about the first is late: it does not speak up in the dialog about the second.
+    # A late response for the first address must not appear in the second dialog.
     held: list[Route] = []
     page.route(f"**/explain/{address}", lambda route: held.append(route))
     explain(page, address)
@@ -224,7 +226,7 @@ def test_no_lease_but_the_one_that_is_explained_can_be_ended(site: Site, page: P
     expect(end).to_be_hidden()
 
 
-def test_the_map_is_walked_and_zoomed_with_the_keyboard(site: Site, page: Page) -> None:
+def test_the_block_map_supports_keyboard_navigation_and_zoom(site: Site, page: Page) -> None:
     expect(page.locator("#map-window")).to_contain_text("10.0.0.0 – 10.0.15.255")
     page.locator("#map").focus()
     page.keyboard.press("ArrowRight")
@@ -240,8 +242,7 @@ def test_the_map_is_walked_and_zoomed_with_the_keyboard(site: Site, page: Page) 
     expect(mine).to_have_attribute("aria-pressed", "true")
 
 
-def test_a_browser_has_the_token_for_reading_as_a_password(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
-    """Where reading needs a token, whoever has it sees all of the page, and what happens too."""
+def test_the_read_token_works_as_a_basic_auth_password(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     token = tmp_path / "token"
     token.write_text(TOKEN)
     token.chmod(0o600)
@@ -256,7 +257,7 @@ def test_a_browser_has_the_token_for_reading_as_a_password(make_mesh: Callable[[
         browser.close()
 
 
-def test_it_fits_every_screen_in_dark_and_light(page: Page) -> None:
+def test_the_page_fits_all_widths_and_remembers_its_theme(page: Page) -> None:
     expect(page.locator("#health")).to_have_text("healthy")
     for width in (360, 768, 1440):
         page.set_viewport_size({"width": width, "height": 800})

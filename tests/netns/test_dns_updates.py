@@ -111,7 +111,7 @@ def test_the_next_server_is_tried(server: NameServer) -> None:
     assert server.dig("spare.home.example") == ["10.0.0.12"]
 
 
-def test_errors_name_their_cure(server: NameServer, updates: DnsUpdates) -> None:
+def test_update_errors_name_the_setting_to_fix(server: NameServer, updates: DnsUpdates) -> None:
     pc = client("unlucky", 13)
     with pytest.raises(UpdateError, match="key-file") as error:
         updates.add(pc._replace(fqdn="pc.fixed.example"))

@@ -85,7 +85,7 @@ def restart(members: list[DebianEtcd], *without: str) -> None:
         wait_for(Etcd((url,)))
 
 
-def test_the_manual_yields_one_cluster_that_survives_a_member(members: list[DebianEtcd]) -> None:
+def test_the_documented_cluster_survives_the_loss_of_a_member(members: list[DebianEtcd]) -> None:
     restart(members, "", "", "")
     running = Etcd(URLS)
     assert running.commit([], 0, {"key": "value"}, 0)
@@ -104,7 +104,7 @@ def test_separate_clusters_are_refused_however_many_are_reachable(members: list[
         member.stop()
 
 
-def test_a_stray_member_is_reported_and_never_used(members: list[DebianEtcd]) -> None:
+def test_a_member_of_another_cluster_is_reported_and_never_used(members: list[DebianEtcd]) -> None:
     restart(members, "ETCD_DATA_DIR", "", "")
     etcd = Etcd(URLS)
     assert etcd.commit([], 0, {"key": "value"}, 0)

@@ -1,5 +1,7 @@
-"""The real daemon on disks that fill up, become read-only, are locked or damaged: nobody is acknowledged what is not on
-disk, what can be served is, and when the disk is back so is everything, without a restart."""
+"""The real daemon with a full, read-only, locked or corrupt store.
+
+No lease is acknowledged before it is persisted, renewals continue, and the daemon recovers without a restart.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +51,7 @@ class Site:
         return f" {event} " in self.log.read_text()
 
     def serve_known(self) -> int:
-        """How many acknowledgements the clients with leases get in a while."""
+        """Run the bound clients briefly and count their ACKs."""
         before = self.tally.acks
         self.known.run(boot_time() + FAILING_S)
         return self.tally.acks - before
@@ -58,14 +60,14 @@ class Site:
         """How many of the new clients have a lease."""
         return sum(client.address != 0 for client in self.new.clients.values())
 
-    def nothing_is_missing(self) -> bool:
+    def has_all_leases(self) -> bool:
         """Whether the database has every lease that a client holds."""
         check(self.disk / "leases.sqlite", self.known.clients | self.new.clients, boot_time(), self.tally)
         return self.tally.failures == 0
 
 
 def addresses(path: Path) -> int:
-    """How many leases run, as another program reads it from the file."""
+    """Count the active leases in a database file."""
     with contextlib.closing(sqlite3.connect(path)) as db:
         return int(db.execute("select count(*) from lease where state = 'leased'").fetchone()[0])
 
@@ -85,14 +87,14 @@ def site(disk: Path, tmp_path: Path) -> Iterator[Site]:
     with realms():
         known = Load(CLIENTS_END, random.Random(1), tally, count=KNOWN, release_share=0)
         new = Load(CLIENTS_END, random.Random(2), tally, first=1000, count=NEW)
-        (disk / "log").symlink_to(tmp_path / "log")  # whose loss is another matter
+        (disk / "log").symlink_to(tmp_path / "log")  # keep the log off the failing disk
         with daemon(disk, "-L", "-s", str(KNOWN + NEW + 20)):
             assert known.serve_all(PATIENCE_S)
             yield Site(disk, tmp_path / "log", known, new, tally)
 
 
 def fill(disk: Path) -> Path:
-    """Leave no room on the disk."""
+    """Fill the disk and return the filler file."""
     filler = disk / "filler"
     with open(filler, "wb", buffering=0) as file, contextlib.suppress(OSError):
         while True:
@@ -100,65 +102,64 @@ def fill(disk: Path) -> Path:
     return filler
 
 
-def while_it_fails(site: Site) -> None:
-    """New clients are not acknowledged, those with leases are, and the operator is told."""
+def assert_degraded(site: Site) -> None:
+    """Assert that only existing leases are acknowledged, and that the failure is reported."""
     site.new.run(boot_time() + FAILING_S)
     assert site.holders() == 0
     assert site.logged("store-failed")
     statistics = site.statistics()
     assert statistics["daemon.commit_errors"] > 0
     assert statistics["daemon.answers_withheld"] > 0
-    assert site.serve_known() > 0, "renewals that the file covers go on"
-    assert site.nothing_is_missing()
+    assert site.serve_known() > 0, "renewals that need no write continue"
+    assert site.has_all_leases()
 
 
-def when_it_is_back(site: Site) -> None:
-    """Everybody is served, by the same process."""
+def assert_recovered(site: Site) -> None:
+    """Assert that the same process serves all clients again."""
     assert site.new.serve_all(PATIENCE_S * 2)
     assert site.logged("store-recovered")
     assert not site.logged("internal-error")
-    assert site.nothing_is_missing()
+    assert site.has_all_leases()
 
 
 @pytest.fixture
 def reader(site: Site) -> Iterator[None]:
-    """The lock of another program that has the database open, so that its write-ahead log, which takes most of the
-    disk, is not deleted when the daemon opens it anew: there would be room again."""
+    """Hold a reader's lock, so that reopening the database does not free space by deleting the write-ahead log."""
     with open(site.disk / "leases.sqlite", "rb") as database:
         fcntl.lockf(database, fcntl.LOCK_SH | fcntl.LOCK_NB, _SHARED_SIZE, _SHARED_AT)
         yield
 
 
 @pytest.mark.usefixtures("reader")
-def test_a_full_disk(site: Site) -> None:
+def test_the_daemon_recovers_from_a_full_disk(site: Site) -> None:
     filler = fill(site.disk)
-    while_it_fails(site)
+    assert_degraded(site)
     filler.unlink()
-    when_it_is_back(site)
+    assert_recovered(site)
 
 
 @pytest.mark.usefixtures("reader")
 @pytest.mark.slow  # remounting needs real root
-def test_a_disk_that_becomes_read_only(site: Site) -> None:
+def test_the_daemon_recovers_from_a_read_only_disk(site: Site) -> None:
     filler = fill(site.disk)
-    while_it_fails(site)
+    assert_degraded(site)
     remount = ["mount", "-o", "remount,ro", str(site.disk)]
     wait_until(lambda: subprocess.run(remount, capture_output=True).returncode == 0, PATIENCE_S, "a read-only disk")
-    while_it_fails(site)
+    assert_degraded(site)
     subprocess.run(["mount", "-o", "remount,rw", str(site.disk)], check=True)
     filler.unlink()
-    when_it_is_back(site)
+    assert_recovered(site)
 
 
-def test_a_locked_database(site: Site) -> None:
+def test_the_daemon_recovers_from_a_locked_database(site: Site) -> None:
     with contextlib.closing(sqlite3.connect(site.disk / "leases.sqlite", isolation_level=None)) as intruder:
         intruder.execute("begin immediate")
         give_up_at = boot_time() + PATIENCE_S
         while not site.logged("store-failed") and boot_time() < give_up_at:
             site.new.run(boot_time() + 0.2)
-        while_it_fails(site)
+        assert_degraded(site)
         intruder.execute("rollback")
-    when_it_is_back(site)
+    assert_recovered(site)
 
 
 def delete(path: Path) -> None:
@@ -167,22 +168,20 @@ def delete(path: Path) -> None:
 
 
 def replace(path: Path) -> None:
-    """Put something else in the database's place, as a bad restore from a backup does."""
+    """Replace the database with random bytes."""
     delete(path)
     path.write_bytes(os.urandom(50_000))
 
 
-@pytest.mark.parametrize("harm", [delete, replace])
-def test_a_database_that_is_lost_while_the_daemon_runs_is_written_anew(
-    site: Site, harm: Callable[[Path], None]
-) -> None:
+@pytest.mark.parametrize("damage", [delete, replace])
+def test_a_database_lost_at_runtime_is_recreated(site: Site, damage: Callable[[Path], None]) -> None:
     path = site.disk / "leases.sqlite"
-    harm(path)
+    damage(path)
     assert site.new.serve_all(PATIENCE_S * 2)
     assert site.logged("store-begun-anew")
     wait_until(lambda: addresses(path) >= KNOWN // 2 + NEW // 2, PATIENCE_S, "all leases in the new file")
     site.tally.set_aside = 0
-    assert site.nothing_is_missing()
+    assert site.has_all_leases()
 
 
 def test_a_database_found_damaged_at_the_start_is_set_aside(disk: Path, tmp_path: Path) -> None:
@@ -197,7 +196,7 @@ def test_a_database_found_damaged_at_the_start_is_set_aside(disk: Path, tmp_path
             wait_until(lambda: is_up(disk / "ctl"), PATIENCE_S, "the daemon")
             assert "store-corrupt" in (disk / "log").read_text()
             (aside,) = disk.glob("leases.sqlite.corrupt-*")
-            assert aside.read_bytes() == damaged, "kept as it was"
+            assert aside.read_bytes() == damaged, "preserved unchanged"
             served_before = load.answered_at
             load.run(boot_time() + PATIENCE_S, until_answered=True)
             assert load.answered_at > served_before, "clients are served from a fresh database"

@@ -30,7 +30,7 @@ def ip(command: str) -> None:
 
 
 def status(path: str = "/api/v1/leases") -> int | None:
-    """What the HTTP interface answers to somebody without a token; None if nobody is there."""
+    """Return the HTTP status of a request without a token, or None if the connection fails."""
     connection = http.client.HTTPConnection(MANAGEMENT, 8067, timeout=PATIENCE_S)
     try:
         connection.request("GET", path)
@@ -41,7 +41,7 @@ def status(path: str = "/api/v1/leases") -> int | None:
         connection.close()
 
 
-def lay_management_link(namespace: str, *, with_address: bool = True) -> None:
+def add_management_link(namespace: str, *, with_address: bool = True) -> None:
     ip(f"link add mgmt0 type veth peer name mgmt1 netns {namespace}")
     ip("addr add 10.99.0.2/24 dev mgmt0")
     ip("link set mgmt0 up")
@@ -50,9 +50,9 @@ def lay_management_link(namespace: str, *, with_address: bool = True) -> None:
     ip(f"-n {namespace} link set mgmt1 up")
 
 
-def test_one_host_keeps_no_other_out(make_mesh: Callable[[int], Mesh]) -> None:
+def test_one_host_cannot_exhaust_the_connection_slots(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
-    lay_management_link(layout.node_namespace(0))
+    add_management_link(layout.node_namespace(0))
     ip("addr add 10.99.0.3/24 dev mgmt0")
     node = mesh.start(0, "-L", "--http", f"{MANAGEMENT}:8067", setup=WAIT_LONG)
     wait_until(lambda: " http-serving" in node.read_log(), PATIENCE_S, "HTTP")
@@ -70,31 +70,31 @@ def test_one_host_keeps_no_other_out(make_mesh: Callable[[int], Mesh]) -> None:
             assert connection.recv(4096).startswith(b"HTTP/1.1 200")
 
 
-def test_an_address_is_served_to_its_own_network_alone(make_mesh: Callable[[int], Mesh]) -> None:
+def test_a_listen_address_is_reachable_only_through_its_own_interface(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     namespace, client_side = layout.node_namespace(0), layout.realm_bridge(0)
-    lay_management_link(namespace)
+    add_management_link(namespace)
     node = mesh.start(0, "-L", "-t", "2", "--http", f"{MANAGEMENT}:8067", setup=REBIND_OFTEN)
     wait_until(lambda: " http-serving" in node.read_log(), PATIENCE_S, "HTTP")
-    assert status() == 403, "without a token file nobody reads"
+    assert status() == 403, "reading needs a token"
     assert status("/healthz") == 200
     with kernel.entered(NETNS_DIRECTORY / namespace):
         assert status() == 403, "the machine reaches itself"
 
     ip(f"addr add 10.0.0.200/20 dev {client_side}")
     ip(f"route add {MANAGEMENT}/32 via 10.0.0.1 dev {client_side}")
-    assert status() is None, "a client has the router's address of the other network, and nobody listens there"
+    assert status() is None, "unreachable from the client network"
     ip(f"route del {MANAGEMENT}/32")
 
     ip("link del mgmt0")
-    lay_management_link(namespace)  # another interface of that name
+    add_management_link(namespace)  # another interface of that name
     wait_until(lambda: status() == 403, PATIENCE_S, "HTTP on the new interface")
 
 
 def test_http_returns_when_a_recreated_interface_gets_its_address_late(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     namespace = layout.node_namespace(0)
-    lay_management_link(namespace)
+    add_management_link(namespace)
     node = mesh.start(0, "-L", "--http", f"{MANAGEMENT}:8067", setup=REBIND_OFTEN)
     wait_until(lambda: " http-serving" in node.read_log(), PATIENCE_S, "HTTP")
 
@@ -103,7 +103,7 @@ def test_http_returns_when_a_recreated_interface_gets_its_address_late(make_mesh
 
     assert listeners() == 2, "on the management interface and on loopback"
     ip("link del mgmt0")
-    lay_management_link(namespace, with_address=False)
+    add_management_link(namespace, with_address=False)
     wait_until(lambda: listeners() == 1, PATIENCE_S, "a failed attempt to rebind")
     ip(f"-n {namespace} addr add {MANAGEMENT}/24 dev mgmt1")
     wait_until(lambda: status("/healthz") == 200, PATIENCE_S, "HTTP on the new interface")

@@ -71,7 +71,7 @@ def test_a_survivor_starts_without_carrier_and_takes_over_on_command(pair: Ddhcp
     assert pair.status(0)["redundancy"]["leases"] == 120
 
 
-def test_a_broken_sync_cable_is_not_taken_for_a_death(pair: DdhcpPair) -> None:
+def test_a_broken_sync_cable_is_reported_as_a_partition(pair: DdhcpPair) -> None:
     pair.has_sync_cable = True
     outages.populate(pair, 4)
     with Netlink() as main:

@@ -1,4 +1,4 @@
-"""Every kind of message that nodes send to each other, as fast as this machine can send it, at a node with clients."""
+"""A node keeps serving clients during a flood of each peer message type."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ CLIENTS = 20
 
 @contextmanager
 def flooded(send: Callable[[bytes, bool], None], message: bytes) -> Iterator[None]:
-    """Another process sends the message without a pause, to the node and to its group."""
+    """Send ``message`` continuously by unicast and multicast from another process."""
 
     def run() -> None:
         while True:
@@ -40,7 +40,7 @@ def flooded(send: Callable[[bytes, bool], None], message: bytes) -> Iterator[Non
 
 
 def are_answered(load: Load) -> bool:
-    """Whether each client gets an answer from now on."""
+    """Whether every client renews its lease before the timeout."""
     since = {mac: client.lease_ends_at for mac, client in load.clients.items()}
     give_up_at = boot_time() + flood.PATIENCE_S
     while any(client.lease_ends_at <= since[mac] for mac, client in load.clients.items()):

@@ -1,4 +1,4 @@
-"""perfdhcp, Kea's load generator, as the relay of a subnet beyond a router: every client gets an address of its own."""
+"""Relayed load from perfdhcp, Kea's load generator."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ SERVER, RELAY = "192.0.2.1", "192.0.2.2"
 SUBNET = "10.77.128.0/17"
 CLIENTS = 150
 RATE_PER_S = 50
-LOST_AFTER_S = 20  # then a request counts as dropped; a busy machine is not what is tested
+LOST_AFTER_S = 20  # perfdhcp's drop time; allows for a busy machine
 LINGER_S = 4  # for the answers to the last requests
 PATIENCE_S = 40.0
 _FIGURE = re.compile(
@@ -35,7 +35,7 @@ _FIGURE = re.compile(
 
 @pytest.fixture
 def behind_a_router(isolated: None) -> Iterator[None]:
-    """This process is the relay, with a network of its own between it and the server."""
+    """Connect this process to the server over a transfer network, as a relay."""
     with realms():
         _ip("-n", node_namespace(0), "address", "flush", "dev", INTERFACE, "scope", "global")
         _ip("-n", node_namespace(0), "address", "add", f"{SERVER}/30", "dev", INTERFACE)
@@ -48,7 +48,7 @@ def _ip(*arguments: str) -> None:
 
 
 def statistics(directory: Path) -> dict[str, int]:
-    """The daemon's counters, none while it does not answer yet."""
+    """Return the daemon's counters, or nothing while it is starting."""
     try:
         found = parse_statistics(b"".join(ask(directory / "ctl", Request(Command.STATISTICS))).decode())
     except CtlError:
@@ -57,7 +57,7 @@ def statistics(directory: Path) -> dict[str, int]:
 
 
 def perfdhcp(clients: int) -> tuple[int, list[dict[str, int]]]:
-    """Have ``clients`` clients take an address each: exit status, and the figures of DISCOVER-OFFER and REQUEST-ACK."""
+    """Run perfdhcp; return its exit status and the DISCOVER-OFFER and REQUEST-ACK statistics."""
     program = shutil.which("perfdhcp") or "/usr/sbin/perfdhcp"
     command = [program, "-4", "-l", RELAY, "-r", str(RATE_PER_S), "-R", str(clients), "-n", str(clients), "-u"]
     command += ["-d", str(LOST_AFTER_S), "-W", str(LINGER_S * 1_000_000), "-g", "single", SERVER]
@@ -66,8 +66,8 @@ def perfdhcp(clients: int) -> tuple[int, list[dict[str, int]]]:
     return finished.returncode, [{name: int(value) for name, value in _FIGURE.findall(part)} for part in parts]
 
 
-def test_perfdhcp_through_giaddr(behind_a_router: None, tmp_path: Path) -> None:
-    """E1, M11: a relay's load, every client with an address of its own."""
+def test_every_relayed_client_gets_a_unique_address(behind_a_router: None, tmp_path: Path) -> None:
+    """E1, M11."""
     file = tmp_path / "ddhcp.toml"
     file.write_text(f'[[subnet]]\nnetwork = "{SUBNET}"\nrelays = ["{RELAY}"]\n')
     with daemon(tmp_path, "-L", "-s", str(CLIENTS * 2), "-F", str(file)):
@@ -79,7 +79,7 @@ def test_perfdhcp_through_giaddr(behind_a_router: None, tmp_path: Path) -> None:
     for exchange in figures:
         assert exchange["sent packets"] == exchange["received packets"] == CLIENTS
         assert exchange["drops"] == exchange["non unique addresses"] == 0
-        assert exchange["orphans"] <= 1, "the ACK of the first client, which did not wait for it"
+        assert exchange["orphans"] <= 1, "the warm-up client's late ACK"
     assert status == 0
     assert found["dhcp.send_ack"] == CLIENTS + 1
     assert not [name for name in found if name.startswith("dhcp.drop.") and found[name]]

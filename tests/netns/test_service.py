@@ -32,7 +32,7 @@ NOBODY = 65534
 def background(
     make_mesh: Callable[[int], Mesh], tmp_path: Path
 ) -> Iterator[Callable[..., subprocess.CompletedProcess[str]]]:
-    """Runs ``ddhcp -d`` in realm 0 with its files in ``tmp_path``; what goes to the background ends with the test."""
+    """Yield a function that runs ``ddhcp -d`` in realm 0; kill the daemon on teardown."""
     mesh = make_mesh(1)
     pid_file = tmp_path / "ddhcp.pid"
 
@@ -57,13 +57,13 @@ def events(log: Path) -> list[str]:
     return [line.split()[2] for line in log.read_text().splitlines()] if log.exists() else []
 
 
-def test_in_the_background_from_start_to_stop(
+def test_the_daemon_detaches_reopens_its_log_and_cleans_up(
     background: Callable[..., subprocess.CompletedProcess[str]], tmp_path: Path
 ) -> None:
     started = background()
     assert (started.returncode, started.stdout, started.stderr) == (0, "", "")
     pid, log = int((tmp_path / "ddhcp.pid").read_text()), tmp_path / "log"
-    assert (tmp_path / "ctl" / "ddhcp.sock").is_socket(), "it serves when the command returns"
+    assert (tmp_path / "ctl" / "ddhcp.sock").is_socket(), "ready when the command returns"
     assert os.getsid(pid) != os.getsid(0)
     assert {os.readlink(f"/proc/{pid}/fd/{number}") for number in range(3)} == {"/dev/null"}
     assert os.readlink(f"/proc/{pid}/cwd") == "/"
@@ -81,7 +81,7 @@ def test_in_the_background_from_start_to_stop(
     assert "stopped" in events(log)
 
 
-def test_what_keeps_it_from_the_background_is_told_at_once(
+def test_startup_errors_are_reported_before_detaching(
     background: Callable[..., subprocess.CompletedProcess[str]], tmp_path: Path
 ) -> None:
     refused = background("-c", "nosuch0")
@@ -95,7 +95,7 @@ def test_what_keeps_it_from_the_background_is_told_at_once(
 
 
 @pytest.mark.slow
-def test_another_user_has_its_files_where_root_has_them(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
+def test_an_unprivileged_daemon_uses_the_default_paths(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh, state, pid_file = make_mesh(1), Path("/var/lib"), Path("/run/ddhcp/ddhcp.pid")
     environment = {**mesh.network.node_environment(0), "PYTHONPATH": str(SOURCE)}
     del environment[RUNTIME_DIR_VARIABLE]
@@ -124,9 +124,8 @@ def test_another_user_has_its_files_where_root_has_them(make_mesh: Callable[[int
         kernel.unmount(str(state))
 
 
-def for_everyone(paths: Iterable[str], below: Path) -> list[Path]:
-    """The same directories at places in ``below`` that any user can reach, as long as this mount namespace lives:
-    a checkout in root's home directory is for root alone."""
+def bind_world_readable(paths: Iterable[str], below: Path) -> list[Path]:
+    """Bind-mount ``paths`` under ``below``, since other users cannot read a checkout in root's home."""
     places = []
     for number, path in enumerate(paths):
         place = below / str(number)
@@ -137,7 +136,7 @@ def for_everyone(paths: Iterable[str], below: Path) -> list[Path]:
 
 
 @pytest.mark.slow
-def test_it_needs_no_more_than_two_capabilities(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
+def test_the_daemon_needs_only_two_capabilities(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh = make_mesh(1)
     home = tmp_path / "home"
     home.mkdir()
@@ -151,7 +150,7 @@ def test_it_needs_no_more_than_two_capabilities(make_mesh: Callable[[int], Mesh]
         f"--inh-caps=-all,{capabilities}", f"--ambient-caps=-all,{capabilities}", sys.executable, *DDHCP, *NODE,
         "-C", str(home / "ddhcp.sock"), "--store", str(home / "leases.db"),
     )  # fmt: skip
-    modules = for_everyone((str(SOURCE), sysconfig.get_path("purelib")), tmp_path / "modules")
+    modules = bind_world_readable((str(SOURCE), sysconfig.get_path("purelib")), tmp_path / "modules")
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, modules))}
     with kernel.entered(mesh.network.require_realm(0)):
         node = subprocess.Popen(command, env=environment, stderr=subprocess.PIPE)
@@ -165,12 +164,10 @@ def test_it_needs_no_more_than_two_capabilities(make_mesh: Callable[[int], Mesh]
             kernel.unmount(str(place))
 
 
-def test_the_hook_is_told_of_leases_their_end_and_the_end_of_learning(
-    make_mesh: Callable[[int], Mesh], tmp_path: Path
-) -> None:
-    told = tmp_path / "told"
+def test_the_hook_receives_endlearning_lease_and_release(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
+    calls = tmp_path / "told"
     hook = tmp_path / "hook"
-    hook.write_text(f'#!/bin/sh\necho "$@" >>{told}\n')
+    hook.write_text(f'#!/bin/sh\necho "$@" >>{calls}\n')
     hook.chmod(0o755)
     mesh = make_mesh(1)
     mesh.start(0, "-t", "2", "-B", "4", "-b", "3", "-H", str(hook))
@@ -180,7 +177,7 @@ def test_the_hook_is_told_of_leases_their_end_and_the_end_of_learning(
     mesh.clients.release(client)
 
     def lines() -> list[str]:
-        return told.read_text().splitlines() if told.exists() else []
+        return calls.read_text().splitlines() if calls.exists() else []
 
     wait_until(lambda: f"release {address} {mac}" in lines(), PATIENCE_S, "the hook's third call")
     assert lines() == ["endlearning", f"lease {address} {mac}", f"release {address} {mac}"]

@@ -1,4 +1,4 @@
-"""The real daemon with a configuration file: three lines, reloading, and as an ordinary user."""
+"""The real daemon with a configuration file: minimal setup, reloading and dropping privileges."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def logged(node: Node, event: str, count: int = 1) -> Callable[[], bool]:
     return lambda: node.read_log().count(f" {event}") >= count
 
 
-def test_three_lines_lease_an_address(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
+def test_a_three_line_configuration_serves_a_client(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh = make_mesh(1)
     path = tmp_path / "ddhcp.toml"
     path.write_text('server-interface = "server0"\nclient-interfaces = ["client0"]\nnetwork = "10.0.0.0/16"\n')
@@ -49,7 +49,9 @@ def test_three_lines_lease_an_address(make_mesh: Callable[[int], Mesh], tmp_path
     assert mesh.wait_for_lease(client, PATIENCE_S).startswith("10.0.")
 
 
-def test_a_reload_takes_what_can_be_taken(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
+def test_a_reload_applies_reloadable_settings_and_reports_the_rest(
+    make_mesh: Callable[[int], Mesh], tmp_path: Path
+) -> None:
     mesh = make_mesh(1)
     path = tmp_path / "ddhcp.toml"
     path.write_text("[dhcp]\nlease-time = 300\n")
@@ -61,7 +63,7 @@ def test_a_reload_takes_what_can_be_taken(make_mesh: Callable[[int], Mesh], tmp_
     path.write_text('block-bits = 4\n[dhcp]\nlease-time = 900\n[options]\ndns-servers = ["10.0.0.53"]\n')
     answer = api(node, "reload")
     assert answer["applied"] == ["dhcp.lease-time", "options"]
-    assert answer["needs_restart"] == [], "-b on the command line goes before the file"
+    assert answer["needs_restart"] == [], "-b overrides the file"
     options = node.ask(Command.SHOW_OPTIONS)
     assert "900" in options
     assert "6\t4\t10\t0\t0\t53" in options
@@ -80,7 +82,7 @@ def test_a_reload_takes_what_can_be_taken(make_mesh: Callable[[int], Mesh], tmp_
     os.kill(node.process.pid, signal.SIGHUP)
     wait_until(logged(node, "reload-failed"), PATIENCE_S, "the refusal")
     assert f"{path}:2: dhcp.lease-time" in node.read_log()
-    assert "600" in node.ask(Command.SHOW_OPTIONS), "the former one stays in force"
+    assert "600" in node.ask(Command.SHOW_OPTIONS), "the previous configuration stays in force"
     assert node.leased() == 1
     assert node.running
 
@@ -100,7 +102,7 @@ def test_client_interfaces_can_be_changed_by_a_reload(make_mesh: Callable[[int],
     assert api(node, "status")["client_interfaces"] == []
 
 
-def test_ipv6_that_is_switched_off_is_named_and_waited_for(make_mesh: Callable[[int], Mesh]) -> None:
+def test_disabled_ipv6_is_reported_and_the_daemon_recovers(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     switch = Path("/proc/sys/net/ipv6/conf/server0/disable_ipv6")
     with kernel.entered(mesh.network.require_realm(0)):
@@ -115,7 +117,7 @@ def test_ipv6_that_is_switched_off_is_named_and_waited_for(make_mesh: Callable[[
     wait_until(logged(node, "server-link-up"), PATIENCE_S, "the link")
 
 
-# -- an ordinary user -----------------------------------------------------------------------------------------
+# -- dropping privileges --------------------------------------------------------------------------------------
 
 
 def status_of(pid: int) -> dict[str, str]:
@@ -124,7 +126,7 @@ def status_of(pid: int) -> dict[str, str]:
 
 
 @pytest.mark.slow
-def test_an_ordinary_user_with_two_capabilities_serves(make_mesh: Callable[[int], Mesh]) -> None:
+def test_an_unprivileged_daemon_serves_with_two_capabilities(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     place = Path("/run/ddhcp-user")
     arguments = ("--user", NOBODY, "--store", f"{place}/state/leases.sqlite", "-C", f"{place}/run/ddhcp.sock")
@@ -147,7 +149,7 @@ def test_an_ordinary_user_with_two_capabilities_serves(make_mesh: Callable[[int]
 
     client = mesh.join(0, UDHCPC)
     mesh.wait_for_lease(client, PATIENCE_S)
-    # Sockets are opened anew when an interface comes back, which needs both capabilities again.
+    # Reopening sockets after an interface flap needs both capabilities.
     for state in ("down", "up"):
         with kernel.entered(mesh.network.require_realm(0)):
             subprocess.run(["ip", "link", "set", "client0", state], check=True)
@@ -158,7 +160,7 @@ def test_an_ordinary_user_with_two_capabilities_serves(make_mesh: Callable[[int]
 
 
 @pytest.mark.slow
-def test_a_hook_of_an_ordinary_user_has_no_capabilities(make_mesh: Callable[[int], Mesh]) -> None:
+def test_a_hook_of_an_unprivileged_daemon_has_no_capabilities(make_mesh: Callable[[int], Mesh]) -> None:
     mesh = make_mesh(1)
     place = Path("/run/ddhcp-hook")
     place.mkdir()
@@ -178,8 +180,8 @@ def test_a_hook_of_an_ordinary_user_has_no_capabilities(make_mesh: Callable[[int
 
 
 @pytest.mark.slow
-def test_an_ordinary_user_has_all_that_is_configured(make_mesh: Callable[[int], Mesh]) -> None:
-    """Also where Python lies in root's home, which that user cannot read."""
+def test_http_and_the_hosts_file_work_after_dropping_privileges(make_mesh: Callable[[int], Mesh]) -> None:
+    """Python may be installed in root's home, which the user cannot read."""
     mesh = make_mesh(1)
     place = Path("/run/ddhcp-all")
     state = place / "state"
@@ -218,7 +220,7 @@ def _text(path: Path) -> str:
         (("--group", "root"), "--user"),
     ],
 )
-def test_a_user_that_cannot_be_is_refused(
+def test_an_invalid_user_or_group_is_rejected(
     make_mesh: Callable[[int], Mesh], arguments: tuple[str, ...], says: str
 ) -> None:
     mesh = make_mesh(1)

@@ -1,4 +1,4 @@
-"""What only our nodes say to each other, between real daemons: leases outlive their owner, a key keeps others out."""
+"""Protocol extensions between real daemons: replication, persisted peers and authentication."""
 
 from __future__ import annotations
 
@@ -34,12 +34,12 @@ def counter(mesh: Mesh, realm: int, name: str) -> int:
     return mesh.nodes[realm].statistics().get(name, 0)
 
 
-@pytest.mark.parametrize("is_sealed_swarm", [False, True], ids=["plain", "sealed"])
+@pytest.mark.parametrize("has_key", [False, True], ids=["plain", "sealed"])
 def test_a_client_keeps_its_address_when_its_owner_is_killed(
-    make_mesh: Callable[[int], Mesh], tmp_path: Path, is_sealed_swarm: bool
+    make_mesh: Callable[[int], Mesh], tmp_path: Path, has_key: bool
 ) -> None:
     mesh = make_mesh(3)
-    keys = ("--key-file", str(key(tmp_path / "key"))) if is_sealed_swarm else ()
+    keys = ("--key-file", str(key(tmp_path / "key"))) if has_key else ()
     for realm in range(3):
         mesh.start(realm, *NODE, *keys)
     mesh.wait_for_blocks(BLOCK_PATIENCE_S)
@@ -57,10 +57,10 @@ def test_a_client_keeps_its_address_when_its_owner_is_killed(
     assert counter(mesh, 1, "swarm.renewals_from_replica") >= 1
 
 
-def test_a_node_that_starts_anew_beyond_a_cut_leaves_alone_what_one_that_owned_nothing_may_claim(
+def test_a_restarted_node_does_not_claim_the_share_of_an_unreachable_peer(
     make_mesh: Callable[[int], Mesh], tmp_path: Path
 ) -> None:
-    """A pool of four blocks, and a node that wants them all, while the other is not heard: it died, or the link did."""
+    """The node wants all four blocks, and cannot tell a dead peer from a partition."""
     mesh = make_mesh(2)
     pool = ("-L", "-t", "2", "-b", "2", "-N", "10.0.0.0/28", "-o", "51:4:0.0.0.120")
     store = tmp_path / "leases.sqlite"
@@ -102,7 +102,7 @@ def test_a_client_that_forgot_its_address_gets_it_in_another_realm(make_mesh: Ca
     assert mesh.wait_for_lease(client, LEASE_PATIENCE_S, seen) == address
 
 
-def test_with_a_key_everything_on_the_link_is_sealed_and_outsiders_are_not_heard(
+def test_with_a_key_all_peer_traffic_is_authenticated_and_keyless_nodes_are_ignored(
     make_mesh: Callable[[int], Mesh], tmp_path: Path
 ) -> None:
     mesh = make_mesh(3)
@@ -130,7 +130,7 @@ def test_with_a_key_everything_on_the_link_is_sealed_and_outsiders_are_not_heard
     assert counter(mesh, 0, "ddhcp.peers") == 1
 
 
-def test_the_key_is_changed_while_the_swarm_runs(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
+def test_the_key_is_rotated_without_dropping_messages(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     mesh = make_mesh(2)
     directories = []
     for realm in range(2):

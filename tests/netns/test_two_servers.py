@@ -1,4 +1,4 @@
-"""Two servers on an ordinary LAN, with nothing configured but the interface: either may go, and no client notices."""
+"""A failover pair on one LAN with default settings: clients are unaffected by the loss of either server."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from ddhcp.testbed.waiting import wait_until
 pytestmark = pytest.mark.netns
 
 QUICK = ("-L", "-t", "2")
-PATIENCE_S = 60  # most of it for interpreters that start on a busy machine
+PATIENCE_S = 60  # mostly for interpreter startup on a busy machine
 SHORT_LEASE_S = 20  # the shortest that dhcpcd accepts
 
 
@@ -48,7 +48,7 @@ def addresses(clients: list[DhcpClient]) -> dict[bytes, str]:
     return found
 
 
-def counted(lan: Lan, name: str) -> list[int]:
+def counters(lan: Lan, name: str) -> list[int]:
     return [node.statistics().get(name, 0) for node in lan.mesh.nodes.values()]
 
 
@@ -61,7 +61,7 @@ def test_real_clients_keep_their_addresses_when_a_server_is_killed(lan: Lan) -> 
     mesh = lan.mesh
     clients = {mesh.join(0, program): program for program in REAL_PROGRAMS}
     before = {client: mesh.wait_for_lease(client, PATIENCE_S) for client in clients}
-    wait_until(lambda: sum(counted(lan, "swarm.replica_leases")) == len(clients), PATIENCE_S, "copies of the leases")
+    wait_until(lambda: sum(counters(lan, "swarm.replica_leases")) == len(clients), PATIENCE_S, "copies of the leases")
     busier = max((0, 1), key=lambda realm: mesh.nodes[realm].leased())
     seen = {client: len(mesh.clients.events(client)) for client in clients}
     mesh.nodes[busier].stop(signal.SIGKILL)
@@ -72,15 +72,15 @@ def test_real_clients_keep_their_addresses_when_a_server_is_killed(lan: Lan) -> 
         assert mesh.wait_for_event(client, GRANTED, SHORT_LEASE_S + 5, since=seen[client]).address == before[client]
         assert mesh.clients.address(client) == before[client]
         reasons = {event.reason for event in mesh.clients.events(client)[seen[client] :]}
-        assert reasons <= {"RENEW", "REBIND"}, "it did not start over"
+        assert reasons <= {"RENEW", "REBIND"}, "the client did not return to INIT"
 
 
-def test_a_cable_is_pulled_and_plugged_in_again(lan: Lan) -> None:
+def test_clients_keep_their_addresses_while_a_server_is_unplugged(lan: Lan) -> None:
     start_both(lan)
     clients = new_clients(20)
     lan.lease(clients)
     before = addresses(clients)
-    wait_until(lambda: sum(counted(lan, "swarm.replica_leases")) == 20, PATIENCE_S, "copies of the leases")
+    wait_until(lambda: sum(counters(lan, "swarm.replica_leases")) == 20, PATIENCE_S, "copies of the leases")
     lan.unplug(1)
     lan.ask_everybody(clients)
     lan.wait(clients)
@@ -89,13 +89,13 @@ def test_a_cable_is_pulled_and_plugged_in_again(lan: Lan) -> None:
     lan.unplug(1, is_out=False)
     lan.ask_everybody(clients)
     lan.lease(new_clients(10, first=200))
-    everybody = list(lan.crowd.clients.values())
-    lan.wait(everybody)
-    assert addresses(everybody).items() >= before.items()
-    assert not lost(everybody)
+    all_clients = list(lan.crowd.clients.values())
+    lan.wait(all_clients)
+    assert addresses(all_clients).items() >= before.items()
+    assert not lost(all_clients)
 
 
-def test_both_are_killed_and_started_again(lan: Lan, tmp_path: Path) -> None:
+def test_leases_survive_a_crash_of_both_servers(lan: Lan, tmp_path: Path) -> None:
     stores = [("--store", str(tmp_path / f"{realm}.sqlite")) for realm in (0, 1)]
     for realm in (0, 1):
         lan.start(realm, *QUICK, *stores[realm])
@@ -114,7 +114,7 @@ def test_both_are_killed_and_started_again(lan: Lan, tmp_path: Path) -> None:
     assert not lost(clients)
 
 
-def test_the_pool_is_changed_on_one_after_the_other(lan: Lan, tmp_path: Path) -> None:
+def test_leases_survive_a_rolling_pool_change(lan: Lan, tmp_path: Path) -> None:
     stores = [("--store", str(tmp_path / f"{realm}.sqlite")) for realm in (0, 1)]
     for realm in (0, 1):
         lan.start(realm, *QUICK, "-N", "10.0.0.128/25", *stores[realm])
@@ -134,16 +134,16 @@ def test_the_pool_is_changed_on_one_after_the_other(lan: Lan, tmp_path: Path) ->
     assert not lost(clients)
 
 
-class Picky(DhcpClient):
-    """A client that takes the offers of one server only, by what its hardware address ends with."""
+class SingleServerClient(DhcpClient):
+    """Accepts offers from only one server, chosen by the parity of its MAC address."""
 
     def handle(self, message: Message, source_mac: bytes, now: float) -> None:
         if message.message_type != c.OFFER or dotted(message.server_identifier or 0) == f"10.0.0.{1 + self.mac[5] % 2}":
             super().handle(message, source_mac, now)
 
 
-class Hasty(DhcpClient):
-    """A client that takes a lease at once (RFC 4039), or an offer if that is what it gets."""
+class RapidCommitClient(DhcpClient):
+    """Requests rapid commit (RFC 4039), but also accepts an OFFER."""
 
     def extra_options(self) -> dict[int, bytes]:
         return super().extra_options() | {c.OPT_RAPID_COMMIT: b""}
@@ -154,11 +154,11 @@ class Hasty(DhcpClient):
         super().handle(message, source_mac, now)
 
 
-def test_one_offer_for_each_client_whichever_it_takes(lan: Lan, tmp_path: Path) -> None:
-    """Also for those that take the slower server's, want a lease at once, or have a reservation."""
+def test_each_client_gets_exactly_one_lease_from_the_pair(lan: Lan, tmp_path: Path) -> None:
+    """Includes clients that select the deferring server, use rapid commit or have a reservation."""
     path = tmp_path / "ddhcp.toml"
-    plain, picky = new_clients(20), new_clients(10, first=100, kind=Picky)
-    hasty, known = new_clients(10, first=200, kind=Hasty), new_clients(4, first=300)
+    plain, single_server = new_clients(20), new_clients(10, first=100, kind=SingleServerClient)
+    rapid, known = new_clients(10, first=200, kind=RapidCommitClient), new_clients(4, first=300)
     path.write_text(
         "[dhcp]\nrapid-commit = true\n"
         + "".join(
@@ -168,22 +168,21 @@ def test_one_offer_for_each_client_whichever_it_takes(lan: Lan, tmp_path: Path) 
     )
     start_both(lan, "-F", str(path))
     lan.lease(plain)
-    assert sum(counted(lan, "dhcp.send_offer")) == len(plain)
-    assert all(counted(lan, "dhcp.send_offer")), "they share the work"
-    lan.lease(picky)
-    lan.lease(hasty)
+    assert sum(counters(lan, "dhcp.send_offer")) == len(plain)
+    assert all(counters(lan, "dhcp.send_offer")), "the load is shared"
+    lan.lease(single_server)
+    lan.lease(rapid)
     lan.lease(known)
-    assert {client.server_id & 1 for client in picky} == {0, 1}
+    assert {client.server_id & 1 for client in single_server} == {0, 1}
     assert [dotted(client.address) for client in known] == [f"10.0.7.{number}" for number in range(1, 5)]
-    everybody = list(lan.crowd.clients.values())
-    addresses(everybody)
+    all_clients = list(lan.crowd.clients.values())
+    addresses(all_clients)
     nodes = lan.mesh.nodes.values()  # reserved hosts are served before their block is claimed
-    wait_until(lambda: sum(node.leased() for node in nodes) == len(everybody), PATIENCE_S, "one address for each")
-    assert not lost(everybody)
+    wait_until(lambda: sum(node.leased() for node in nodes) == len(all_clients), PATIENCE_S, "one address for each")
+    assert not lost(all_clients)
 
 
-def test_leases_of_a_former_server_are_known_to_both(lan: Lan, tmp_path: Path) -> None:
-    """They are imported on one machine; the other one has a copy of the configuration alone."""
+def test_leases_imported_on_one_server_are_honoured_by_both(lan: Lan, tmp_path: Path) -> None:
     clients = new_clients(60)
     old = {client.mac: f"10.0.1.{number}" for number, client in enumerate(clients, 10)}
     leases, store, settings = tmp_path / "dnsmasq.leases", tmp_path / "leases.sqlite", tmp_path / "lan.toml"
@@ -194,11 +193,11 @@ def test_leases_of_a_former_server_are_known_to_both(lan: Lan, tmp_path: Path) -
     assert lan.run(0, command, os.environ).wait(PATIENCE_S) == 0
     lan.start(0, "-F", str(settings), "--store", str(store))
     lan.start(1, "-F", str(settings))
-    lan.lease([*new_clients(20, first=100), *clients], PATIENCE_S)  # who all have forgotten what they had
+    lan.lease([*new_clients(20, first=100), *clients], PATIENCE_S)  # all clients start in INIT
     assert addresses(list(lan.crowd.clients.values())).items() >= old.items()
 
 
-def test_servers_that_tell_different_things_say_so(lan: Lan) -> None:
+def test_both_servers_log_an_option_mismatch(lan: Lan) -> None:
     lan.start(0, *QUICK, "-o", "router=10.0.0.1")
     lan.start(1, *QUICK, "-o", "router=10.0.0.2")
     for node in lan.mesh.nodes.values():

@@ -1,5 +1,4 @@
-"""Two sites behind routers, which no multicast crosses, and an etcd of three members, two of which are killed and come
-back."""
+"""Two routed sites without multicast, coordinated by an etcd cluster that loses and regains quorum."""
 
 from __future__ import annotations
 
@@ -27,7 +26,7 @@ SITES, MEMBERS = (0, 1), (0, 1, 2)
 
 @pytest.fixture
 def sites(make_mesh: Callable[[int], Mesh], tmp_path: Path, request: pytest.FixtureRequest) -> Sites:
-    """All is started, and each node owns a block."""
+    """Start etcd and both nodes, and wait until each node owns a block."""
     made = Sites(make_mesh(len(MEMBERS)), tmp_path, request.param, MEMBERS)
     for realm in MEMBERS:
         made.start_member(realm)
@@ -38,7 +37,7 @@ def sites(make_mesh: Callable[[int], Mesh], tmp_path: Path, request: pytest.Fixt
 
 
 def status(realm: int, sites: Sites) -> dict[str, Any]:
-    """What ddhcpctl says."""
+    """Return the registry section of a node's status."""
     found = json.loads(
         b"".join(ask(sites.mesh.nodes[realm].socket, Request(Command.JSON, arguments={"command": "status"})))
     )
@@ -46,14 +45,14 @@ def status(realm: int, sites: Sites) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("sites", ["10.9"], indirect=True)
-def test_clients_of_two_sites_keep_their_addresses_while_etcd_is_away(sites: Sites) -> None:
+def test_clients_of_two_sites_keep_their_addresses_during_an_etcd_outage(sites: Sites) -> None:
     mesh = sites.mesh
     clients = [mesh.join(realm, UDHCPC) for realm in SITES]
     before = [mesh.wait_for_lease(client, PATIENCE_S) for client in clients]
     assert len(set(before)) == len(SITES)
 
-    def go_on(move_to: int) -> None:
-        """One client moves to the other site, the other renews: both keep their addresses. A new one gets its own."""
+    def assert_clients_are_served(move_to: int) -> None:
+        """Assert that a roaming and a renewing client keep their addresses, and a new client gets one."""
         seen = [len(mesh.clients.events(client)) for client in clients]
         mesh.clients.roam(clients[0], move_to)
         for client in clients:
@@ -62,16 +61,16 @@ def test_clients_of_two_sites_keep_their_addresses_while_etcd_is_away(sites: Sit
             assert mesh.wait_for_event(client, GRANTED, PATIENCE_S, since=since).address == had
         assert mesh.wait_for_lease(mesh.join(0, UDHCPC), PATIENCE_S) not in before
 
-    go_on(move_to=1)
+    assert_clients_are_served(move_to=1)
     for realm in (1, 2):
         sites.members[realm].kill()
         sites.members[realm].wait()
     wait_until(lambda: all(status(realm, sites)["is_away"] for realm in SITES), PATIENCE_S, "notice of that")
-    go_on(move_to=0)
+    assert_clients_are_served(move_to=0)
     for realm in (1, 2):
         sites.start_member(realm)
     wait_until(lambda: not any(status(realm, sites)["is_away"] for realm in SITES), PATIENCE_S, "the registry")
-    go_on(move_to=1)
+    assert_clients_are_served(move_to=1)
     lost = [e.reason for client in clients for e in mesh.clients.events(client) if e.reason in ("NAK", "EXPIRE")]
     assert lost == []
 

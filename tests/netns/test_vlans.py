@@ -78,7 +78,7 @@ def join(mesh: Mesh, vlans: list[int]) -> dict[int, str]:
 
 
 @pytest.mark.parametrize("dead", [0, 1])
-def test_either_server_carries_all_subnets(site: Mesh, tmp_path: Path, dead: int) -> None:
+def test_either_server_alone_serves_all_subnets(site: Mesh, tmp_path: Path, dead: int) -> None:
     file, timers = tmp_path / "site.toml", "dhcp.renewal-time = 10\ndhcp.rebinding-time = 12"
     file.write_text(f'client-interfaces = ["vlan0", "vlan1", "vlan2"]\n{timers}{SETTINGS}')
     for server in (0, 1):

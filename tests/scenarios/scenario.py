@@ -68,7 +68,7 @@ CLIENT_MESSAGES = {
 
 @dataclass
 class Step:
-    """Comment lines, command lines, and the lines expected of them."""
+    """One step of a script: comments, commands and expected output."""
 
     comments: list[str] = field(default_factory=list)
     commands: list[str] = field(default_factory=list)
@@ -76,7 +76,7 @@ class Step:
 
 
 def read(path: Path) -> list[Step]:
-    """The steps of a script."""
+    """Parse a script into steps."""
     steps: list[Step] = []
     for paragraph in path.read_text().split("\n\n"):
         head, separator, tail = paragraph.strip("\n").partition(f"\n{SEPARATOR}")
@@ -90,7 +90,7 @@ def read(path: Path) -> list[Step]:
 
 
 def write(path: Path, steps: list[Step], outputs: list[list[str]]) -> None:
-    """The script again, with these outputs."""
+    """Rewrite a script with ``outputs`` as its expected output."""
     paragraphs = []
     for step, output in zip(steps, outputs, strict=True):
         results = [SEPARATOR, *output] if step.commands else []
@@ -100,7 +100,7 @@ def write(path: Path, steps: list[Step], outputs: list[list[str]]) -> None:
 
 @dataclass
 class Member:
-    """A node with its surroundings: what is on its disk, and what was last seen of its state."""
+    """A node with its disk and its last recorded state."""
 
     node: Node
     mac: bytes
@@ -126,13 +126,13 @@ class Client:
 
 
 class World:
-    """Everything that a script's commands act on. :meth:`run` takes one step's commands and returns their output."""
+    """The nodes, clients and peers that a script acts on."""
 
     def __init__(self) -> None:
         self.now = 0.0
         self._members: list[Member] = []
         self._clients: dict[str, Client] = {}
-        self._asked: dict[str, tuple[int, LeaseMessage]] = {}
+        self._last_requests: dict[str, tuple[int, LeaseMessage]] = {}
         self._in_flight: list[tuple[float, int, int, e.SwarmReceived]] = []
         self._sequence = 0
         self._cuts: set[tuple[int, int]] = set()
@@ -140,7 +140,7 @@ class World:
         self._output: list[str] = []
 
     def run(self, commands: list[str]) -> list[str]:
-        """Carry out the commands, in order; what they led to."""
+        """Execute one step's commands and return their output."""
         self._output = []
         for command in commands:
             self._command(command.split())
@@ -288,9 +288,9 @@ class World:
             message = codec.lease_message(command, address.to_bytes(4, order), client.xid, 0, client.chaddr)
             self._from_peer(name, message, to=number)
         elif verb in ("acks", "naks"):
-            number, question = self._asked[name]
+            number, request = self._last_requests[name]
             command = LEASEACK if verb == "acks" else LEASENAK
-            answer = codec.lease_message(command, question.address_field, question.xid, 0, question.chaddr)
+            answer = codec.lease_message(command, request.address_field, request.xid, 0, request.chaddr)
             self._from_peer(name, answer, to=number)
         else:
             self._from_peer(name, bytes.fromhex(rest[0]), to=0 if verb == "whispers" else None)
@@ -318,35 +318,35 @@ class World:
             return self.pool.first_address(self._block(block)) + int(offset)
         return _parse_dotted(word)
 
-    # -- what nodes do ----------------------------------------------------------------------------------------
+    # -- effects ----------------------------------------------------------------------------------------------
 
     def _feed(self, number: int, event: e.Event) -> None:
         member = self._members[number]
         effects = member.node.handle(event, self.now)
-        self._tell_changes(number, member)
+        self._record_changes(number, member)
         for effect in effects:
             self._perform(number, member, effect)
 
-    def _say(self, number: int, text: str) -> None:
+    def _record(self, number: int, text: str) -> None:
         self._output.append(f"{self.now:9.3f} n{number} {text}")
 
-    def _tell_changes(self, number: int, member: Member) -> None:
+    def _record_changes(self, number: int, member: Member) -> None:
         blocks = {view.index: view.state for view in member.node.block_views(self.now)}
         for index in sorted(blocks.keys() | member.seen_blocks.keys()):
             old, new = member.seen_blocks.get(index, 0), blocks.get(index, 0)
             if old != new:
-                self._say(number, f"block {index}: {BlockState(old).name.lower()} -> {BlockState(new).name.lower()}")
+                self._record(number, f"block {index}: {BlockState(old).name.lower()} -> {BlockState(new).name.lower()}")
         member.seen_blocks = blocks
         leases = {lease.address: (lease.state, lease.chaddr) for lease in member.node.leases()}
         for address in sorted(leases.keys() | member.seen_leases.keys()):
             was, now = member.seen_leases.get(address), leases.get(address)
             if was != now:
-                self._say(number, f"{dotted(address)}: {self._binding(was)} -> {self._binding(now)}")
+                self._record(number, f"{dotted(address)}: {self._binding(was)} -> {self._binding(now)}")
         member.seen_leases = leases
         counters = {k: v for k, v in member.node.statistics().items() if any(part in k for part in COUNTED)}
         for name in sorted(counters):
             if counters[name] > member.seen_counters.get(name, 0):
-                self._say(number, f"counts {name}")
+                self._record(number, f"counts {name}")
         member.seen_counters = counters
 
     def _binding(self, binding: tuple[str, bytes] | None) -> str:
@@ -356,32 +356,32 @@ class World:
         if isinstance(effect, f.StoreEffect):
             member.disk.apply(effect)
         if isinstance(effect, f.SendMulticast):
-            self._say(number, f"> all {self._text(effect.data)}")
+            self._record(number, f"> all {self._text(effect.data)}")
             for receiver in range(len(self._members)):
                 if receiver != number:
                     self._carry(number, receiver, effect.data, is_multicast=True)
         elif isinstance(effect, f.SendUnicast):
-            self._say(number, f"> {self._name(effect.destination)} {self._text(effect.data)}")
+            self._record(number, f"> {self._name(effect.destination)} {self._text(effect.data)}")
             self._unicast(number, effect)
         elif isinstance(effect, f.SendDhcp):
             self._answer(number, effect)
         elif isinstance(effect, f.SaveBlock):
-            self._say(number, f"stores block {effect.block.index} until {effect.block.promised_until:.1f}")
+            self._record(number, f"stores block {effect.block.index} until {effect.block.promised_until:.1f}")
         elif isinstance(effect, f.ForgetBlock):
-            self._say(number, f"forgets block {effect.index}")
+            self._record(number, f"forgets block {effect.index}")
         elif isinstance(effect, f.SaveLease):
             lease = effect.lease
             binding = self._binding((lease.state, lease.chaddr))
-            self._say(number, f"stores {dotted(lease.address)} {binding} until {lease.expires_at:.1f}")
+            self._record(number, f"stores {dotted(lease.address)} {binding} until {lease.expires_at:.1f}")
         elif isinstance(effect, f.ForgetLease):
-            self._say(number, f"forgets {dotted(effect.address)}")
+            self._record(number, f"forgets {dotted(effect.address)}")
         elif isinstance(effect, f.RunHook):
-            self._say(number, f"hook {' '.join(effect.arguments)}")
+            self._record(number, f"hook {' '.join(effect.arguments)}")
         elif isinstance(effect, f.Log):
-            self._say(number, f"log {logging.getLevelName(effect.level).lower()} {effect.event}")
+            self._record(number, f"log {logging.getLevelName(effect.level).lower()} {effect.event}")
         elif isinstance(effect, f.Stopped):
             member.is_up = False
-            self._say(number, "stopped")
+            self._record(number, "stopped")
 
     def _carry(self, sender: int, receiver: int, data: bytes, *, is_multicast: bool) -> None:
         if (sender, receiver) in self._cuts or not all(self._members[x].has_link for x in (sender, receiver)):
@@ -401,7 +401,7 @@ class World:
             if address == effect.destination:
                 message = self.codec.decode(effect.data)[1]
                 if isinstance(message, LeaseMessage):
-                    self._asked[name] = number, message
+                    self._last_requests[name] = number, message
 
     def _answer(self, number: int, effect: f.SendDhcp) -> None:
         message = Message.decode(effect.payload)
@@ -415,7 +415,7 @@ class World:
         if c.OPT_MESSAGE in message.options:
             parts.append(f'"{message.options[c.OPT_MESSAGE].decode()}"')
         to = "everybody" if effect.address == c.BROADCAST_ADDRESS else dotted(effect.address)
-        self._say(number, f"> {name} {' '.join(parts)}, to {to}")
+        self._record(number, f"> {name} {' '.join(parts)}, to {to}")
         client = self._clients.get(name)
         if client is None or not message.yiaddr:
             return

@@ -1,4 +1,4 @@
-"""Scenario scripts: each tells a story and lists everything that comes of it (see ``scenario.py``)."""
+"""Run the scenario scripts and compare their output with the recorded one (see ``scenario.py``)."""
 
 from __future__ import annotations
 

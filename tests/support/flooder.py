@@ -18,7 +18,7 @@ from ddhcp.daemon.links.datagrams import Slots
 from ddhcp.dhcp import Message, udp_frame
 from ddhcp.dhcp import constants as c
 
-DIFFERENT = 8192  # messages, sent over and over
+DISTINCT_MESSAGES = 8192  # sent in a loop
 BATCH = 64
 OWN = b"\x02\xf1mine"
 OTHERS = [bytes.fromhex(mac) for mac in sys.argv[5:]] if __name__ == "__main__" else []
@@ -52,13 +52,13 @@ def main() -> None:
     interface, server, first, count = sys.argv[1], *map(int, sys.argv[2:5])
     rng = random.Random(1)
     frames = []
-    for number in range(DIFFERENT):
+    for number in range(DISTINCT_MESSAGES):
         message = KINDS[number % len(KINDS)](rng, first + rng.randrange(count), server)
         source = message.ciaddr
         payload = message.encode(min_size=300)
         frames.append(udp_frame(message.chaddr[:6], c.BROADCAST_MAC, source, c.BROADCAST_ADDRESS, 68, 67, payload))
     batches = []
-    for start in range(0, DIFFERENT, BATCH):
+    for start in range(0, DISTINCT_MESSAGES, BATCH):
         slots = Slots(BATCH, max(map(len, frames)))
         for index, frame in enumerate(frames[start : start + BATCH]):
             slots.fill(index, frame)

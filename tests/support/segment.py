@@ -68,7 +68,7 @@ class InVirtualTime:
         raise NotImplementedError
 
     def meet_classic_node(self) -> None:
-        """Let a classic daemon announce the last block until the node knows it for one."""
+        """Announce the last block as a classic node until the node identifies the sender as one."""
         pool = self.config.pool
         claim = SwarmCodec(b"c" * 8, pool.prefix, pool.prefix_len, pool.block_size).update_claim(
             [(pool.block_count - 1, 60)]
@@ -94,7 +94,7 @@ class Segment(InVirtualTime):
         self.now = 1000.0
         self.replies: list[Reply] = []
         self.effects: list[f.Effect] = []
-        self.answers_for: Callable[[int], bytes | None] = lambda asked: None  # who answers ARP for an address
+        self.answers_for: Callable[[int], bytes | None] = lambda asked: None  # address -> MAC that answers ARP
         self.link = link or e.ClientLink("client0", SERVER, pool.prefix_len, SERVER_MAC)
         for event in (e.ClientLinkUp(self.link), e.Start(), e.ServerLinkUp(NODE_MAC, NODE_ADDRESS)):
             self.feed(event)
@@ -135,7 +135,7 @@ class Segment(InVirtualTime):
         return ack.address
 
     def logged(self, event: str) -> list[dict[str, object]]:
-        """The fields of every log line of that name."""
+        """Return the fields of every logged ``event``."""
         return [x.fields for x in self.effects if isinstance(x, f.Log) and x.event == event]
 
     def count(self, name: str) -> int:

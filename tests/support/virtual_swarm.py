@@ -125,7 +125,7 @@ class VirtualSwarm:
             self.disks[number].apply(effect)
 
     def _on_beacon(self, effect: f.SendDhcp) -> None:
-        """Realms of a mesh are separate links, so nobody hears it."""
+        """Drop the beacon: the realms of a mesh are separate links."""
 
     def _carry(self, sender: int, receiver: int, data: bytes, *, is_multicast: bool) -> None:
         if self.cut(sender, receiver) or self.rng.random() < self.loss:
@@ -146,7 +146,7 @@ class VirtualSwarm:
         self._holders[message.yiaddr] = (message.chaddr, self.now + message.lease_time_s)
 
     def is_awaited(self, message: Message) -> bool:
-        """Whether a reply answers the last thing its client sent; a client ignores any other (RFC 2131 4.4.1)."""
+        """Whether a reply has the client's latest xid; clients ignore other replies (RFC 2131 4.4.1)."""
         return self._last_xid.get(message.chaddr) == message.xid
 
     def release(self, address: int) -> None:

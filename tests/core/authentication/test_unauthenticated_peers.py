@@ -1,0 +1,277 @@
+"""Mixed mode: unauthenticated messages cannot change the blocks and leases of authenticated nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import get_args
+
+import pytest
+from test_peer_authentication import (
+    KEYLESS_PEER,
+    MIXED,
+    PLAIN,
+    POOL,
+    SERVER_ID,
+    begin,
+    chaddr,
+    message,
+    own_block,
+    states,
+    swarm_of,
+)
+
+from ddhcp.core import Node, NodeConfig
+from ddhcp.core import events as e
+from ddhcp.dhcp import constants as c
+from ddhcp.swarm import (
+    LEASE_LEASED,
+    LEASEACK,
+    LEASENAK,
+    RELEASE,
+    RENEWLEASE,
+    Challenge,
+    ExtensionMessage,
+    Found,
+    HandoverAck,
+    HandoverMessage,
+    HeardClaim,
+    Hearsay,
+    Hello,
+    LeaseRecord,
+    Locate,
+    LookupMessage,
+    Memo,
+    Progress,
+    Redirect,
+    Replicate,
+    ReplicateAck,
+    Section,
+    ServedLink,
+    Subnets,
+    Surrender,
+    SurrenderAck,
+    SwarmCodec,
+    WantedClient,
+)
+from ddhcp.swarm.sync import NOT_LOST, AddressRecord, BlockSection, Sync
+from support.virtual_lan import LEASE_S, VirtualLan
+from support.virtual_swarm import VirtualSwarm
+
+KEYLESS_ID = b"\xff" * 8  # greater than any other: it would win a dispute
+CODEC = SwarmCodec(KEYLESS_ID, POOL.prefix, POOL.prefix_len, POOL.block_size)
+ALL_CAPABILITIES = 0xFFFF
+OLD_LEASE = LEASE_LEASED, 300, 4_000_000, 600  # state, remaining time, age, retention time
+NEW_CLIENTS = {chaddr(number) for number in (20, 21, 22)}
+
+
+def lease(swarm: VirtualSwarm, node: int, client: int = 1) -> int:
+    """Lease an address at a node, allowing time for peer lookups."""
+    for request in (message(c.DISCOVER, client), message(c.REQUEST, client, o54=SERVER_ID)):
+        if swarm.answers and request.message_type == c.REQUEST:
+            request.options[c.OPT_REQUESTED_ADDRESS] = swarm.answers[-1].message.yiaddr.to_bytes(4, "big")
+        before = len(swarm.answers)
+        swarm.client_sends(node, request)
+        swarm.run_for(0.5)
+        (answer,) = swarm.answers[before:]
+        assert (answer.node, answer.message.chaddr) == (node, chaddr(client))
+    assert answer.message.message_type == c.ACK
+    return answer.message.yiaddr
+
+
+class KeyedPair:
+    """Two authenticated nodes with one client each, and an unauthenticated peer that has sent a HELLO."""
+
+    def __init__(self, config: NodeConfig = MIXED) -> None:
+        self.swarm = swarm_of(config, config)
+        self.swarm.run_for(60)
+        self.address, self.others_address = lease(self.swarm, 0, 1), lease(self.swarm, 1, 2)
+        self.block, self.others_block = own_block(self.swarm, 0), own_block(self.swarm, 1)
+        self.swarm.run_for(5)
+        self.receive(Hello(True, ALL_CAPABILITIES, b"stranger"), is_multicast=True)
+
+    @property
+    def free_address(self) -> int:
+        """A free address in node 0's block."""
+        return next(
+            address
+            for address in range(POOL.first_address(self.block), POOL.first_address(self.block + 1))
+            if self.swarm.nodes[0]._leases.is_free(address)
+        )
+
+    def receive(self, message: ExtensionMessage | bytes, *, is_multicast: bool = False) -> None:
+        """Deliver a message from the unauthenticated peer to node 0."""
+        data = message if isinstance(message, bytes) else CODEC.write(message)
+        self.swarm.feed(0, e.SwarmReceived(data, KEYLESS_PEER, is_multicast))
+
+    def protected_state(self) -> object:
+        """Return node 0's leases, excluded addresses and view of both blocks."""
+        node = self.swarm.nodes[0]
+        leases = {(row.address, row.chaddr, row.state) for row in node.leases() if row.chaddr not in NEW_CLIENTS}
+        others = node._components.table.known[self.others_block]
+        kept_back = {
+            address
+            for address in range(POOL.prefix, POOL.prefix + POOL.address_count)
+            if node.inspect.is_reserved(address)
+        }
+        return (
+            leases,
+            kept_back,
+            states(self.swarm, 0)[self.block],
+            others.state,
+            others.owner_address,
+            others.expires_at,
+        )
+
+
+def foreign_lease(address: int) -> LeaseRecord:
+    return LeaseRecord(address, *OLD_LEASE, chaddr(9), b"\x01" + chaddr(9)[:6])
+
+
+def lease_message(command: int, address: int, client: int, xid: int = 7) -> bytes:
+    return CODEC.lease_message(command, address.to_bytes(4, "big"), xid, 300, chaddr(client))
+
+
+def forged_sync(pair: KeyedPair, address: int) -> Sync:
+    """Return a segment in which the unauthenticated peer joins a replica set and takes ``address`` as free."""
+    epoch = pair.swarm.disks[0].replica_sets[pair.block].epoch
+    members = [(pair.swarm.addresses[0], 0, 1, NOT_LOST), (KEYLESS_PEER, 9, 1, NOT_LOST)]
+    section = BlockSection(POOL.first_address(pair.block), epoch, pair.swarm.addresses[0], members)
+    section.records.append(AddressRecord(address, 0xFFFFFFFF, KEYLESS_PEER))
+    return Sync(b"stranger", pair.swarm.nodes[0]._context.incarnation, 1, 1, 0, 1, 0, [section])
+
+
+# Every message type, in each form that could change state. Names with "by multicast" are multicast.
+CASES: dict[str, Callable[[KeyedPair], ExtensionMessage | bytes]] = {
+    "UPDATECLAIM": lambda w: CODEC.update_claim([(w.block, 600), (w.others_block, 600)]),
+    "UPDATECLAIM gives up": lambda w: CODEC.update_claim([(w.block, 0), (w.others_block, 0)]),
+    "INQUIRE": lambda w: CODEC.inquire([w.block, w.others_block]),
+    "RELEASE": lambda w: lease_message(RELEASE, w.address, 1),
+    "RENEWLEASE of another's": lambda w: lease_message(RENEWLEASE, w.address, 9),
+    "RENEWLEASE of a free one": lambda w: lease_message(RENEWLEASE, w.free_address, 9),
+    "LEASEACK": lambda w: lease_message(LEASEACK, w.address, 9),
+    "LEASENAK": lambda w: lease_message(LEASENAK, w.address, 1),
+    "Hello": lambda w: Hello(True, ALL_CAPABILITIES, b"stranger", blocks=(w.block, w.others_block)),
+    "Hello owned": lambda w: Hello(True, ALL_CAPABILITIES, b"stranger", blocks=(w.block,), are_owned=True),
+    "Hello serving": lambda w: Hello(
+        True, ALL_CAPABILITIES, b"stranger", served=(ServedLink(w.free_address, 20, bytes(8)),)
+    ),
+    "HandoverMessage": lambda w: HandoverMessage(w.block, 600, 0, 1, (foreign_lease(w.address),), is_gift=False),
+    "HandoverMessage new": lambda w: HandoverMessage(
+        w.block, 600, 0, 1, (foreign_lease(w.free_address),), is_gift=False
+    ),
+    "HandoverMessage gift": lambda w: HandoverMessage(w.block, 600, 0, 1, (foreign_lease(w.address),)),
+    "HandoverMessage of another's": lambda w: HandoverMessage(w.others_block, 600, 0, 1, ()),
+    "HandoverAck": lambda w: HandoverAck(w.block),
+    "LookupMessage": lambda w: LookupMessage(w.address, 7, chaddr(9), b"\x01" + chaddr(9)[:6]),
+    "LookupMessage note": lambda w: LookupMessage(w.address, 7, chaddr(9), b"\x01" + chaddr(9)[:6], is_note=True),
+    "Found": lambda w: Found(True, w.free_address, 7, chaddr(9), 600),
+    "Locate wants any": lambda w: Locate((WantedClient(7, chaddr(9), b"\x01" + chaddr(9)[:6]),), wants_any=True),
+    "Locate by multicast": lambda w: Locate((WantedClient(7, chaddr(1), b"\x01" + chaddr(1)[:6]),)),
+    "Replicate": lambda w: Replicate((Section(w.block, 1, 1, (foreign_lease(w.address),), is_reset=True),)),
+    "Replicate of another's": lambda w: Replicate((Section(w.others_block, 1, 1, (), is_reset=True),)),
+    "ReplicateAck": lambda w: ReplicateAck((Progress(w.block, 1, 1, is_refused=True),)),
+    "Redirect": lambda w: Redirect(w.address, 7, chaddr(1), KEYLESS_PEER),
+    "Surrender": lambda w: Surrender(w.address, 7, chaddr(1), b"\x01" + chaddr(1)[:6]),
+    "Surrender declined": lambda w: Surrender(w.address, 7, chaddr(1), b"\x01" + chaddr(1)[:6], is_declined=True),
+    "SurrenderAck": lambda w: SurrenderAck(w.address, 7, chaddr(1)),
+    "Challenge": lambda w: Challenge(b"n" * 16, bytes(16), 0),
+    "Hearsay": lambda w: Hearsay(
+        tuple(HeardClaim(i, 600, KEYLESS_ID, KEYLESS_PEER) for i in (w.block, w.others_block))
+    ),
+    "Hearsay of a third": lambda w: Hearsay((HeardClaim(w.block, 600, b"t" * 8, KEYLESS_PEER[:-1] + b"\x98"),)),
+    "Subnets": lambda w: Subnets(b"d" * 8, usage=((w.free_address, 4000),)),
+    "Sync": lambda w: forged_sync(w, w.address),
+    "Memo": lambda w: Memo(b"\1" + bytes(8)),
+    "Hearsay promise": lambda w: Hearsay(
+        (HeardClaim(w.others_block, 60_000, b"x" * 8, w.swarm.addresses[1]),), is_promise=True
+    ),
+}
+CLASSIC_KINDS = {"UPDATECLAIM", "INQUIRE", "RELEASE", "RENEWLEASE", "LEASEACK", "LEASENAK"}
+
+
+def test_the_cases_cover_every_message_type() -> None:
+    kinds = {kind.__name__ for kind in get_args(ExtensionMessage)} | CLASSIC_KINDS
+    assert {name.split()[0] for name in CASES} == kinds
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_an_unauthenticated_message_changes_no_protected_state(name: str) -> None:
+    pair = KeyedPair()
+    before = pair.protected_state()
+    is_multicast = name.startswith(("UPDATECLAIM", "INQUIRE")) or "by multicast" in name
+    for client in (20, 21, 22):
+        pair.receive(CASES[name](pair), is_multicast=is_multicast)
+        address = lease(pair.swarm, 0, client)
+        assert client > 20 or POOL.index_of(address) == pair.block  # allocation continues in the block
+        assert pair.protected_state() == before
+
+
+# -- interoperation with keyless nodes -----------------------------------------------------------
+
+
+def renew(swarm: VirtualSwarm, node: int, address: int, client: int = 1) -> int | None:
+    """Renew at a node and return the reply's message type, or None."""
+    before = len(swarm.answers)
+    swarm.client_sends(node, message(c.REQUEST, client, xid=30, o50=address))
+    swarm.run_for(1)
+    return swarm.answers[-1].message.message_type if len(swarm.answers) > before else None
+
+
+def test_a_client_renews_its_address_at_a_node_without_the_key() -> None:
+    swarm = swarm_of(MIXED, PLAIN)
+    address = lease(swarm, 0)
+    swarm.run_for(20)
+    assert renew(swarm, 1, address) == c.ACK
+
+
+def test_a_pair_loses_no_lease_while_its_nodes_get_the_key_one_after_the_other() -> None:
+    lan = VirtualLan()
+    clients = lan.arrive(10)
+    for number in (0, 1):
+        lan.feed(number, e.Stop())
+        lan.run_for(5)
+        assert number or lan.renew(clients) == {LEASE_S}
+        lan.nodes[number] = Node(replace(lan.nodes[number].config, keys=MIXED.keys), lan.rng)
+        lan.restart(number)
+        lan.run_for(100)
+        clients += lan.arrive(5, at=0) + lan.arrive(5, at=1)
+        assert 0 not in lan.renew(clients)
+    lan.kill(0)
+    assert (len(clients), lan.renew(clients), lan.duplicates) == (30, {LEASE_S}, [])
+
+
+def test_leases_are_replicated_only_to_authenticated_peers() -> None:
+    swarm = swarm_of(MIXED, MIXED, PLAIN, PLAIN)
+    swarm.run_for(60)
+    address = lease(swarm, 0)
+    swarm.run_for(5)
+    assert swarm.storing(address) == [0, 1]
+
+
+def test_a_peer_restarted_without_the_key_is_accepted() -> None:
+    swarm = swarm_of(MIXED, MIXED)
+    swarm.run_for(60)
+    lease(swarm, 1)
+    swarm.feed(1, e.Stop())
+    swarm.run_for(5)
+    swarm.stopped.clear()
+    begin(swarm, 1, PLAIN)
+    swarm.run_for(30)
+    assert states(swarm, 0)[own_block(swarm, 1)] == 2
+    assert renew(swarm, 0, lease(swarm, 1, 5), 5) == c.ACK
+
+
+@pytest.mark.parametrize("silent_s", [1.0, 4000.0])
+def test_a_silent_authenticated_owner_cannot_be_impersonated(silent_s: float) -> None:
+    """With long leases, hours can pass between announcements."""
+    config = replace(MIXED, lease_time_s=30_000, replicas=0)
+    swarm = swarm_of(config, config)
+    lease(swarm, 1)
+    swarm.run_for(10)
+    block = own_block(swarm, 1)
+    swarm.stopped.add(1)
+    swarm.run_for(silent_s)
+    codec = SwarmCodec(b"\x02\0\0\0\x01\x01\0\0", POOL.prefix, POOL.prefix_len, POOL.block_size)
+    swarm.feed(0, e.SwarmReceived(codec.update_claim([(block, 0)]), swarm.addresses[1], True))
+    assert states(swarm, 0)[block] == 2

@@ -1,0 +1,121 @@
+"""Claiming and probing run ahead of a burst of new clients with default settings, and only then."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+from ddhcp.core import Pool
+from ddhcp.core import effects as f
+from ddhcp.core import events as e
+from ddhcp.core.clients.conflicts.probed_addresses import BATCH, CHECKED_AGAIN_S, FEW
+from ddhcp.core.policy import DEFAULT_PROBE_TIMEOUT_S, Network, Policy, Subnet
+from ddhcp.dhcp import Message
+from ddhcp.dhcp import constants as c
+from support.virtual_lan import FIRST_SERVER, VirtualLan, mac
+
+PREFIX = 0x0A000000
+STEP_S = 0.01
+
+
+class Site(VirtualLan):
+    """Servers whose probes take their full time, and clients that never retransmit."""
+
+    def __init__(self, servers=1, prefix_len=16, *, is_mesh=False, is_subnet=False):
+        self.prefix_len, self.is_mesh = prefix_len, is_mesh
+        self.probes, self.came_at, self.waited_s, self.offers = [], {}, {}, {}
+        policy = Policy(subnets=(Subnet(Network(PREFIX, prefix_len)),) if is_subnet else ())
+        super().__init__(servers, pool=Pool(PREFIX, prefix_len, 32), policy=policy)
+
+    def client_link(self, number):
+        if self.is_mesh:
+            return e.ClientLink("client0", FIRST_SERVER, self.prefix_len, mac(0))
+        return e.ClientLink("client0", FIRST_SERVER + number, self.prefix_len, super().client_link(number).mac)
+
+    def _perform(self, number, effect):
+        if isinstance(effect, f.ProbeAddress):
+            self.probes.append((effect.address, self.now))
+        else:
+            super()._perform(number, effect)
+
+    def _broadcast(self, kind, client, options):
+        message = Message(xid=client, chaddr=mac(client).ljust(16, b"\0"), options={53: bytes((kind,)), **options})
+        for number in range(1 if self.is_mesh else len(self.nodes)):
+            self.feed(number, e.DhcpReceived("client0", message.encode(), 0, 0xFFFFFFFF))
+
+    def serve(self, count, per_step, seconds):
+        for _ in range(round(seconds / STEP_S)):
+            for client in range(len(self.came_at) + 1, min(count, len(self.came_at) + per_step) + 1):
+                self.came_at[client] = self.now
+                self._broadcast(c.DISCOVER, client, {})
+            self.run_for(STEP_S)
+            while self.answers:
+                answer = self.answers.pop(0)
+                reply, client = answer.message, answer.message.xid
+                if reply.message_type == c.ACK:
+                    self.waited_s[client] = answer.at - self.came_at[client]
+                elif self.offers.setdefault(client, answer) is answer:
+                    self._broadcast(c.REQUEST, client, {50: reply.yiaddr.to_bytes(4, "big"), 54: reply.options[54]})
+        assert len({self.offers[client].message.yiaddr for client in self.waited_s}) == count
+
+    def blocks(self):
+        return len(self.nodes[0].own_blocks(self.now))
+
+
+@pytest.mark.parametrize("is_subnet", [False, True])
+@pytest.mark.parametrize("servers", [1, 2])
+def test_200_clients_at_once_are_bound_within_half_a_second_to_probed_addresses(servers, is_subnet):
+    site = Site(servers, is_subnet=is_subnet)
+    site.serve(200, 200, 0.5)
+    probed_at = dict(reversed(site.probes))
+    assert all(probed_at[offer.message.yiaddr] + DEFAULT_PROBE_TIMEOUT_S <= offer.at for offer in site.offers.values())
+
+
+@pytest.mark.parametrize("is_subnet", [False, True])
+def test_a_sustained_burst_is_soon_served_without_delay_and_probes_are_paced(is_subnet):
+    site = Site(is_subnet=is_subnet)
+    began = site.now
+    site.serve(3000, 20, 1.6)
+    assert max(site.waited_s[client] for client in range(1500, 3001)) < 2 * STEP_S
+    assert max(Counter(at for _, at in site.probes if at > began + 0.75).values()) <= 2 * BATCH
+
+
+def test_a_waiting_client_speeds_up_a_claim_that_began_for_spares():
+    site = Site(3, is_mesh=True)
+    site.serve(40, 1, 2.5)
+    assert max(site.waited_s.values()) < 2
+
+
+def test_after_a_burst_a_node_releases_spare_blocks_and_reduces_probing():
+    site = Site()
+    assert (site.blocks(), len(site.probes)) == (1, FEW)
+    site.serve(200, 200, 1)
+    assert site.blocks() > 20
+    site.probes.clear()
+    site.run_for(10 * CHECKED_AGAIN_S)
+    assert site.blocks() <= 9
+    assert len(site.probes) <= 10 * FEW
+
+
+def test_a_mesh_node_claims_few_extra_blocks_and_keeps_the_inquiry_interval():
+    site = Site(3, is_mesh=True)
+    site.serve(200, 200, 3)
+    assert site.blocks() <= 2 * 200 / 32 + 2
+    assert max(site.waited_s.values()) >= 1.5 - STEP_S
+
+
+@pytest.mark.parametrize("is_subnet", [False, True])
+def test_a_burst_leaves_most_of_a_small_range_unclaimed(is_subnet):
+    site = Site(prefix_len=24, is_subnet=is_subnet)
+    site.serve(40, 40, 2)
+    assert site.blocks() <= 3
+
+
+@pytest.mark.parametrize("survivor", [0, 1])
+def test_after_a_burst_either_partner_has_a_fair_share_of_a_small_range(survivor):
+    site = Site(2, prefix_len=24)
+    site.serve(100, 100, 3)
+    site.run_for(30)
+    site.kill(1 - survivor)
+    assert all(site.boot(client) for client in range(1000, 1055))

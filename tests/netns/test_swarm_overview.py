@@ -1,0 +1,182 @@
+"""Swarm-wide leases and reservations in the dashboard and ddhcpctl, with five nodes and sixty clients."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import Browser, Page, expect, sync_playwright
+from test_dashboard import CHROMIUM, FLAGS, PATIENCE_MS, TOKEN
+
+from ddhcp.core import dotted
+from ddhcp.ctl.connection import CtlError
+from ddhcp.ctl.daemon_client import Daemon
+from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
+from ddhcp.testbed.layout import realm_bridge
+from ddhcp.testbed.mesh import Mesh
+from ddhcp.testbed.waiting import wait_until
+from support.forwarder import Forwarder
+
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
+
+NAMES = ("roof", "cellar", "yard", "tower", "barn")
+CLIENTS = 12  # at each node
+LEASE_PATIENCE_S = 60
+SIZES = {"desktop": (1280, 900), "phone": (390, 844)}
+
+
+class Deployment:
+    """Five named nodes, all with a dashboard, and the clients of each."""
+
+    def __init__(self, mesh: Mesh, directory: Path, stack: ExitStack) -> None:
+        self.mesh = mesh
+        self.directory = directory
+        self.ports: list[int] = []
+        (directory / "token").write_text(TOKEN)
+        (directory / "token").chmod(0o600)
+        for number, name in enumerate(NAMES):
+            self.start(number)
+            forwarder = Forwarder(directory / f"{name}.sock")
+            stack.callback(forwarder.close)
+            self.ports.append(forwarder.port)
+        mesh.wait_for_blocks(30)
+        self.crowds = [
+            Crowd(realm_bridge(realm), [self._client(realm, number) for number in range(CLIENTS)])
+            for realm in range(len(NAMES))
+        ]
+        for crowd in self.crowds:
+            stack.callback(crowd.close)
+            for client in crowd.clients.values():
+                client.start(time.monotonic())
+        for crowd in self.crowds:
+            assert crowd.run(lambda: all(each.address for each in crowd.clients.values()), LEASE_PATIENCE_S)  # noqa: B023
+
+    def start(self, number: int) -> None:
+        http = (
+            "--http",
+            f"unix:{self.directory}/{NAMES[number]}.sock",
+            "--http-token-file",
+            str(self.directory / "token"),
+        )
+        self.mesh.start(number, "-L", "-t", "2", "-b", "3", "--name", NAMES[number], *http)
+
+    @staticmethod
+    def _client(realm: int, number: int) -> DhcpClient:
+        mac = bytes((0xB8, 0x27, 0xEB, 0, realm, number))  # of a Raspberry Pi
+        return DhcpClient(mac, random.Random(number), hostname=f"{NAMES[realm]}-{number}".encode())
+
+    def roam(self, client: DhcpClient, where: int) -> None:
+        """Move a client to node ``where`` and confirm its address by INIT-REBOOT."""
+        for crowd in self.crowds:
+            crowd.clients.pop(client.mac, None)
+        self.crowds[where].clients[client.mac] = client
+        before = len(client.changes)
+        client.start(time.monotonic())
+        assert self.crowds[where].run(lambda: len(client.changes) > before and client.address != 0, LEASE_PATIENCE_S)
+
+
+@pytest.fixture
+def deployment(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> Iterator[Deployment]:
+    with ExitStack() as stack:
+        yield Deployment(make_mesh(len(NAMES)), tmp_path, stack)
+
+
+@pytest.fixture
+def browser(deployment: Deployment) -> Iterator[Browser]:
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=list(FLAGS))
+        yield browser
+        browser.close()
+
+
+def dashboard(browser: Browser, deployment: Deployment, number: int, size: str) -> Page:
+    width, height = SIZES[size]
+    page = browser.new_context(viewport={"width": width, "height": height}).new_page()
+    page.set_default_timeout(PATIENCE_MS)
+    expect.set_options(timeout=PATIENCE_MS)
+    page.goto(f"http://127.0.0.1:{deployment.ports[number]}/")
+    return page
+
+
+def test_any_dashboard_shows_every_client_and_its_node(deployment: Deployment, browser: Browser) -> None:
+    client = deployment.crowds[0].clients[bytes((0xB8, 0x27, 0xEB, 0, 0, 5))]
+    address = dotted(client.address)
+    pages = [dashboard(browser, deployment, 3, "desktop"), dashboard(browser, deployment, 4, "phone")]
+    for page, size in zip(pages, SIZES, strict=True):
+        rows = page.locator("#leases tr")
+        expect(rows).to_have_count(CLIENTS * len(NAMES))
+        expect(rows.filter(has_text="roof-5")).to_contain_text(address)
+        page.locator("#search").fill("yard")
+        expect(rows).to_have_count(CLIENTS)
+        page.locator("#search").fill("roof-5")
+        expect(rows).to_have_count(1)
+        expect(rows.locator("td").nth(4)).to_have_text("roof")
+        assert page.evaluate("document.documentElement.scrollWidth") <= SIZES[size][0]
+        page.screenshot(path=deployment.directory / f"{size}.png", full_page=True)
+    deployment.roam(client, 1)
+    for page in pages:
+        expect(page.locator("#leases tr td").nth(4)).to_have_text("cellar")
+    assert dotted(client.address) == address
+    reserve_with_one_click(deployment, pages[0], address)
+    deployment.mesh.nodes[2].process.kill()
+    deployment.mesh.nodes[2].process.wait()
+    expect(pages[0].locator("#missing")).to_contain_text("yard is not responding")
+    pages[0].locator("#search").fill("yard-3")
+    expect(pages[0].locator("#leases tr")).to_have_count(1)  # cached from the dead node
+
+
+def reserve_with_one_click(deployment: Deployment, page: Page, address: str) -> None:
+    """Reserve a lease in one dashboard and wait until every node has the reservation."""
+    page.get_by_role("button", name=f"Reserve {address}", exact=True).click()
+    dialog = page.get_by_role("dialog")
+    dialog.get_by_label("Token").fill(TOKEN)
+    dialog.get_by_role("button", name="Save").click()
+    expect(page.get_by_role("button", name=f"Edit reservation of {address}")).to_be_visible()
+    page.locator("#search").fill("roof-6")
+    page.locator("#leases tr", has_text="roof-6").get_by_role("button", name="Reserve").click()  # the token is known
+    expect(page.locator("#reservations li")).to_have_count(2)
+
+    def is_known(number: int) -> bool:
+        return any(
+            host["address"] == address
+            for host in Daemon(deployment.mesh.nodes[number].socket).ask("reservations")["shared"]
+        )
+
+    for number in range(len(NAMES)):
+        wait_until(lambda: is_known(number), 10, f"the reservation at {NAMES[number]}")  # noqa: B023
+
+
+def test_a_reservation_reaches_a_node_that_was_down(deployment: Deployment) -> None:
+    blocks = {client.address // 8 for each in deployment.crowds for client in each.clients.values()}  # in use by chance
+    printer = "B8:27:EB:00:00:63"
+    address = next(dotted(free) for free in range(0x0A000909, 0x0A001000, 8) if free // 8 not in blocks)
+    deployment.mesh.nodes[4].stop()
+    Daemon(deployment.mesh.nodes[0].socket).ask("reserve-host", mac=printer, address=address, name="printer")
+    deployment.start(4)
+
+    def is_known() -> bool:
+        try:
+            return bool(Daemon(deployment.mesh.nodes[4].socket).ask("reservations")["shared"])
+        except CtlError:
+            return False
+
+    wait_until(is_known, 20, "the reservation at a node that was away")
+    client = DhcpClient(bytes.fromhex(printer.replace(":", "")), random.Random(1))
+    crowd = deployment.crowds[4]
+    crowd.clients = {client.mac: client}
+    client.start(time.monotonic())
+    assert crowd.run(lambda: client.address != 0, LEASE_PATIENCE_S)
+    assert dotted(client.address) == address
+
+
+def test_the_control_socket_lists_the_leases_of_all_nodes(deployment: Deployment) -> None:
+    daemon = Daemon(deployment.mesh.nodes[1].socket)
+
+    def lists_all_clients() -> bool:
+        return len(list(daemon.rows("leases", "leases", everywhere=True))) == CLIENTS * len(NAMES)
+
+    wait_until(lists_all_clients, 10, "the clients of all nodes")
