@@ -39,10 +39,10 @@ def microseconds(run: Callable[[], None], packet_count: int) -> float:
     return best / packet_count / 1000
 
 
-def trust_between(ring: KeyRing) -> tuple[Authenticator, Authenticator]:
+def authenticated_pair(ring: KeyRing) -> tuple[Authenticator, Authenticator]:
     """Return two peer authenticators that have completed their challenge and response."""
     ends: dict[bytes, Authenticator] = {}
-    on_the_way: list[tuple[bytes, bytes, bytes]] = []
+    in_flight: list[tuple[bytes, bytes, bytes]] = []
     codec = SwarmCodec(b"12345678", 0x0A000000, 16, 32)
 
     def make(own: bytes, epoch: bytes) -> Authenticator:
@@ -51,7 +51,7 @@ def trust_between(ring: KeyRing) -> tuple[Authenticator, Authenticator]:
 
         return Authenticator(
             ring, epoch, own_address=lambda: own, write=write,
-            send=lambda data, destination: on_the_way.append((data, own, destination)), count=lambda name: None,
+            send=lambda data, destination: in_flight.append((data, own, destination)), count=lambda name: None,
         )  # fmt: skip
 
     ends[SENDER], ends[RECEIVER] = make(SENDER, b"epoch001"), make(RECEIVER, b"epoch002")
@@ -59,8 +59,8 @@ def trust_between(ring: KeyRing) -> tuple[Authenticator, Authenticator]:
         end.catch_up(10.0)
     first = ends[SENDER].wrap_multicast(codec.inquire([]))[0]
     ends[RECEIVER].incoming(first, SENDER, True, 10.0)
-    while on_the_way:
-        data, source, destination = on_the_way.pop(0)
+    while in_flight:
+        data, source, destination = in_flight.pop(0)
         ends[destination].incoming(data, source, False, 10.0)
     return ends[SENDER], ends[RECEIVER]
 
@@ -74,9 +74,11 @@ def measure() -> list[dict[str, float | int | str]]:
         sealer = Sealer(ring, b"epoch001")
         opener = Sealer(ring, b"epoch002")
         sealed = sealer.seal(packet, SENDER, RECEIVER)
-        sender, receiver = trust_between(ring)
+        sender, receiver = authenticated_pair(ring)
 
-        def through(sender: Authenticator = sender, receiver: Authenticator = receiver, packet: bytes = packet) -> None:
+        def round_trip(
+            sender: Authenticator = sender, receiver: Authenticator = receiver, packet: bytes = packet
+        ) -> None:
             for _ in range(PACKETS):
                 assert receiver.incoming(sender.wrap_unicast(packet, RECEIVER), SENDER, False, 11.0)
 
@@ -84,7 +86,7 @@ def measure() -> list[dict[str, float | int | str]]:
             for _ in range(PACKETS):
                 sealer.seal(packet, SENDER, RECEIVER)
 
-        def open_it(opener: Sealer = opener, sealed: bytes = sealed) -> None:
+        def verify(opener: Sealer = opener, sealed: bytes = sealed) -> None:
             for _ in range(PACKETS):
                 opener.open(sealed, SENDER, RECEIVER)
 
@@ -93,8 +95,8 @@ def measure() -> list[dict[str, float | int | str]]:
                 "message": name,
                 "bytes": len(packet),
                 "seal_us": round(microseconds(seal, PACKETS), 2),
-                "open_us": round(microseconds(open_it, PACKETS), 2),
-                "both_with_replay_check_us": round(microseconds(through, PACKETS), 2),
+                "open_us": round(microseconds(verify, PACKETS), 2),
+                "both_with_replay_check_us": round(microseconds(round_trip, PACKETS), 2),
             }
         )
     return rows
@@ -104,11 +106,12 @@ def main() -> None:
     """Run the benchmark and print a table or JSON."""
     parser = argparse.ArgumentParser(prog="python -m bench.authentication", description=__doc__)
     parser.add_argument("--json", action="store_true", help="print JSON")
+    options = parser.parse_args()
     rows = measure()
-    if parser.parse_args().json:
+    if options.json:
         print(json.dumps(rows))
         return
-    print(f"{'message':<26}{'bytes':>6}{'seal':>10}{'open':>10}{'both ends':>12}   (microseconds of processor time)")
+    print(f"{'message':<26}{'bytes':>6}{'sign':>10}{'verify':>10}{'both ends':>12}   (microseconds of CPU time)")
     for row in rows:
         print(
             f"{row['message']:<26}{row['bytes']:>6}{row['seal_us']:>10}{row['open_us']:>10}"

@@ -54,7 +54,7 @@ class OpenLoop:
         self._queue: list[tuple[int, int]] = []
         self._began_ns: dict[int, int] = {}
 
-    def run(self, arriving: Sequence[int], within_s: float, patience_s: float) -> Avalanche:
+    def run(self, arriving: Sequence[int], within_s: float, timeout_s: float) -> Avalanche:
         """Start the ``arriving`` clients within ``within_s``, and run until all are bound or ``timeout_s`` passes."""
         clients, outcome = self._clients, Avalanche(len(arriving))
         for client in arriving:
@@ -62,7 +62,7 @@ class OpenLoop:
         start_ns = now = clients.clock()
         for client in arriving:
             self._wake(client, now + int(self._rng.uniform(0, within_s) * NS_PER_S))
-        give_up_ns = start_ns + int(patience_s * NS_PER_S)
+        give_up_ns = start_ns + int(timeout_s * NS_PER_S)
         while self._due_ns and now < give_up_ns:
             if out := self._due(now, outcome):
                 clients.link.send(out)
@@ -105,7 +105,7 @@ class OpenLoop:
         if client not in self._due_ns:
             clients.foreign += 1
             return False
-        if not clients.asking[client]:
+        if not clients.requesting[client]:
             if kind != OFFER:
                 return False
             clients.choose(client, address)

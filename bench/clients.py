@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
 from bench.frames import (
-    LEAST_REPLY,
     MAX_CLIENTS,
     MESSAGE_TYPE,
+    MIN_REPLY_BYTES,
     OFFER,
     PLAIN_IPV4,
     TAG_COUNT,
@@ -54,7 +54,7 @@ class Clients:
         self.clock = clock
         self.count = frames.count
         self.addresses = [0] * frames.count
-        self.asking = bytearray(frames.count)
+        self.requesting = bytearray(frames.count)
         self.foreign = 0
         self._frames = frames
         self._xids = [-1] * frames.count
@@ -64,13 +64,13 @@ class Clients:
 
     def discover(self, client: int) -> None:
         """Prepare a DISCOVER with a new transaction ID as the client's next message."""
-        self.asking[client] = 0
+        self.requesting[client] = 0
         self._frames.discover(client)
         self.begin_exchange(client)
 
     def choose(self, client: int, address: int) -> None:
         """Prepare a REQUEST for the offered ``address`` as the client's next message."""
-        self.asking[client] = 1
+        self.requesting[client] = 1
         self._frames.request(client, address, self._offerers[address][0])
 
     def renew(self, client: int) -> None:
@@ -80,7 +80,7 @@ class Clients:
     def begin_exchange(self, client: int) -> None:
         """Give the client's next message a new transaction ID."""
         self._tag = tag = (self._tag + 1) % TAG_COUNT
-        self._xids[client] = self._frames.stamp(client, tag)
+        self._xids[client] = self._frames.set_xid(client, tag)
 
     def replies(self, count: int) -> list[tuple[int, int, int]]:
         """Parse ``count`` received frames; return (client, message type, yiaddr) for those that match a transaction."""
@@ -90,7 +90,7 @@ class Clients:
             start = starts[index]
             version, length, xid, address, owner, option, kind = reply_fields(incoming, start)
             # Fast path: most servers send no IP options and put the message type first.
-            if option != MESSAGE_TYPE or version != PLAIN_IPV4 or length < LEAST_REPLY:
+            if option != MESSAGE_TYPE or version != PLAIN_IPV4 or length < MIN_REPLY_BYTES:
                 reply = parse_reply(incoming, start, self.link.length(index))
                 if reply is None:
                     continue
@@ -109,13 +109,13 @@ class Clients:
         held = [address for address in self.addresses if address]
         return len(held) - len(set(held))
 
-    def holders(self, clients: Iterable[int]) -> list[int]:
+    def bound_clients(self, clients: Iterable[int]) -> list[int]:
         """Return the clients that have a lease."""
         return [client for client in clients if self.addresses[client]]
 
-    def probe(self, client: int, patience_s: float) -> bool:
+    def probe(self, client: int, timeout_s: float) -> bool:
         """Send DISCOVERs, and return whether any server makes an offer within ``timeout_s``."""
-        give_up_ns = self.clock() + int(patience_s * NS_PER_S)
+        give_up_ns = self.clock() + int(timeout_s * NS_PER_S)
         while (left_ns := give_up_ns - self.clock()) > 0:
             self.discover(client)
             self.link.send([client])

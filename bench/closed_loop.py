@@ -74,10 +74,10 @@ class ClosedLoop:
 
     def renew(self, order: Sequence[int]) -> Outcome:
         """Renew the lease of each bound client in ``order``. Repeated entries of one client run in sequence."""
-        holders = self._clients.holders(order)
-        for client in set(holders):
+        bound_clients = self._clients.bound_clients(order)
+        for client in set(bound_clients):
             self._clients.renew(client)
-        return self._run(holders, self._clients.begin_exchange, lambda client: None, self._on_renew)
+        return self._run(bound_clients, self._clients.begin_exchange, lambda client: None, self._on_renew)
 
     def _run(
         self,
@@ -88,7 +88,7 @@ class ClosedLoop:
     ) -> Outcome:
         outcome, clients, window = Outcome(), self._clients, self._window
         clock, link, began_ns, sent_ns = clients.clock, clients.link, self._began_ns, self._sent_ns
-        flying: set[int] = set()
+        in_flight: set[int] = set()
         tries: dict[int, int] = {}
         out: list[int] = []
         position, end = 0, len(order)
@@ -96,11 +96,11 @@ class ClosedLoop:
         start_ns = now = clock()
         check_at = now + _CHECK_NS
         answered_at = now
-        while (flying or position < end) and now - answered_at < SILENCE_S * NS_PER_S:
-            while position < end and len(flying) < window and (client := order[position]) not in flying:
+        while (in_flight or position < end) and now - answered_at < SILENCE_S * NS_PER_S:
+            while position < end and len(in_flight) < window and (client := order[position]) not in in_flight:
                 position += 1
                 begin(client)
-                flying.add(client)
+                in_flight.add(client)
                 began_ns[client] = sent_ns[client] = now
                 out.append(client)
             if out:
@@ -111,7 +111,7 @@ class ClosedLoop:
             if count:
                 answered_at = now
             for client, kind, address in clients.replies(count):
-                if client not in flying:
+                if client not in in_flight:
                     clients.foreign += 1
                     continue
                 follows = on_reply(client, kind, address, now, outcome)
@@ -119,12 +119,12 @@ class ClosedLoop:
                     sent_ns[client] = now
                     out.append(client)
                 elif follows == _DONE:
-                    flying.discard(client)
+                    in_flight.discard(client)
                     outcome.whole_ns.append(now - began_ns[client])
             if now >= check_at:
                 check_at = now + _CHECK_NS
-                out += self._late(flying, tries, now, again, outcome)
-        outcome.failed += len(flying) + end - position
+                out += self._retransmissions(in_flight, tries, now, again, outcome)
+        outcome.failed += len(in_flight) + end - position
         outcome.seconds = (clock() - start_ns) / NS_PER_S
         outcome.generator_cpu_s = time.process_time() - cpu_s
         used_s = self._server_cpu_s()
@@ -132,17 +132,17 @@ class ClosedLoop:
             outcome.server_cpu_s = used_s - server_cpu_s
         return outcome
 
-    def _late(
-        self, flying: set[int], tries: dict[int, int], now: int, again: Callable[[int], None], outcome: Outcome
+    def _retransmissions(
+        self, in_flight: set[int], tries: dict[int, int], now: int, again: Callable[[int], None], outcome: Outcome
     ) -> list[int]:
         """Return the clients that must retransmit. Count those that exceed ``MAX_TRIES`` as failed."""
-        late = [client for client in flying if now - self._sent_ns[client] > RETRY_S * NS_PER_S]
+        late = [client for client in in_flight if now - self._sent_ns[client] > RETRY_S * NS_PER_S]
         sending = []
         for client in late:
             tries[client] = tries.get(client, 1) + 1
             if tries[client] > MAX_TRIES:
                 outcome.failed += 1
-                flying.discard(client)
+                in_flight.discard(client)
                 del tries[client]
                 continue
             outcome.retries += 1
@@ -153,7 +153,7 @@ class ClosedLoop:
 
     def _on_acquire(self, client: int, kind: int, address: int, now: int, outcome: Outcome) -> int:
         clients = self._clients
-        if not clients.asking[client]:
+        if not clients.requesting[client]:
             if kind != OFFER:
                 return _NOTHING
             outcome.offer_ns.append(now - self._sent_ns[client])

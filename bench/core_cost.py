@@ -24,10 +24,10 @@ from ddhcp.swarm import SwarmCodec
 
 LEASE_TIME_S = 3600
 ARRIVAL_S = 0.001  # from one new client to the next
-NOTED_S = 10.0  # time for the node to persist its peers' claims
+PERSIST_CLAIMS_S = 10.0  # time for the node to persist its peers' claims
 CLIENTS = 40  # per round; with spare leases and predicted demand they fit into half of a /24
 RENEWALS = 5  # per client
-UNDISTURBED = 0.25
+LOWER_QUARTILE = 0.25
 _MAC = b"\x02\0\0\0\0\x01"
 _ADDRESS = b"\xfe\x80" + bytes(13)
 _PAYLOAD_AT = 42  # offset in an Ethernet frame
@@ -37,16 +37,16 @@ _BROADCAST = 0xFFFFFFFF
 
 
 Found = dict[str, str | int | float]
-Remembered = tuple[tuple[StoredBlock, ...], tuple[StoredLease, ...]]
+StoredState = tuple[tuple[StoredBlock, ...], tuple[StoredLease, ...]]
 
 
-class Subject:
+class TimedNode:
     """A node core in virtual time whose event handling is timed.
 
     Its ``peers`` own blocks in the upper half of the pool. :meth:`settle` makes it claim ``spares`` addresses.
     """
 
-    def __init__(self, pool: Pool, peers: int, spares: int, remembered: Remembered = ((), ())) -> None:
+    def __init__(self, pool: Pool, peers: int, spares: int, remembered: StoredState = ((), ())) -> None:
         self.pool = pool
         self.server_id = pool.prefix + 1
         self.now = _START
@@ -64,7 +64,7 @@ class Subject:
             codec = SwarmCodec(node_id, pool.prefix, pool.prefix_len, pool.block_size)
             data = codec.update_claim([(half + peer % half, 60000)])
             self.node.handle(e.SwarmReceived(data, b"\xfe\x80" + bytes(6) + node_id, True), self.now)
-        self.elapse(NOTED_S)
+        self.elapse(PERSIST_CLAIMS_S)
 
     def settle(self, free: int) -> int:
         """Run timers until the node has ``free`` free addresses; return the CPU nanoseconds. Raises RuntimeError."""
@@ -116,24 +116,24 @@ class Costs:
     def measure(self) -> None:
         """Run one benchmark round: start a new node, bind all clients and renew their leases."""
         clients = self.clients
-        subject, frames = Subject(self.pool, self.peers, clients + 2), ClientFrames(clients + 1)
+        timed_node, frames = TimedNode(self.pool, self.peers, clients + 2), ClientFrames(clients + 1)
         gc.collect()
         taken: list[int] = []
-        besides = claims = subject.settle(clients + 2)
-        subject.timed(_payload(frames, clients))  # warm up, so that periodic checks are not timed
+        besides = claims = timed_node.settle(clients + 2)
+        timed_node.timed(_payload(frames, clients))  # warm up, so that periodic checks are not timed
         for client in range(clients):
-            offered, reply = subject.timed(_payload(frames, client))
+            offered, reply = timed_node.timed(_payload(frames, client))
             address = int.from_bytes(reply[_YIADDR], "big")
-            frames.request(client, address, subject.server_id)
-            granted, _ = subject.timed(_payload(frames, client))
+            frames.request(client, address, timed_node.server_id)
+            granted, _ = timed_node.timed(_payload(frames, client))
             taken.append(offered + granted)
-            besides += subject.elapse(ARRIVAL_S)
-            frames.renew(client, address, subject.server_id, _MAC)
+            besides += timed_node.elapse(ARRIVAL_S)
+            frames.renew(client, address, timed_node.server_id, _MAC)
         renewals: list[int] = []
         for turn in range(RENEWALS):
             for client in range(clients):
-                frames.stamp(client, len(self._new) * RENEWALS + turn + 1)
-                renewals.append(subject.timed(_payload(frames, client), subject.server_id)[0])
+                frames.set_xid(client, len(self._new) * RENEWALS + turn + 1)
+                renewals.append(timed_node.timed(_payload(frames, client), timed_node.server_id)[0])
         self._new.append(taken)
         self._renewals.append(renewals)
         self._claims.append(claims)
@@ -146,11 +146,11 @@ class Costs:
         for the 99th percentiles, each value is the lower quartile of the rounds, to filter out machine noise.
         """
         return {
-            "new_us": _us(list(map(statistics.median, self._new)), UNDISTURBED),
+            "new_us": _us(list(map(statistics.median, self._new)), LOWER_QUARTILE),
             "new_p99_us": _us(list(chain(*self._new)), 0.99),
-            "new_mean_us": _us(self._means, UNDISTURBED),
-            "claim_us": _us(self._claims, UNDISTURBED),
-            "renew_us": _us(list(map(statistics.median, self._renewals)), UNDISTURBED),
+            "new_mean_us": _us(self._means, LOWER_QUARTILE),
+            "claim_us": _us(self._claims, LOWER_QUARTILE),
+            "renew_us": _us(list(map(statistics.median, self._renewals)), LOWER_QUARTILE),
             "renew_p99_us": _us(list(chain(*self._renewals)), 0.99),
         }
 
@@ -185,15 +185,15 @@ def memory(pool: Pool, leases: int) -> dict[str, float]:
     """Measure the memory per lease of a node that restores ``leases`` leases."""
     tracemalloc.start()
     before, _ = tracemalloc.get_traced_memory()
-    subject = Subject(pool, 0, 0, stored(pool, leases, _START))
+    timed_node = TimedNode(pool, 0, 0, stored(pool, leases, _START))
     gc.collect()
     after, _ = tracemalloc.get_traced_memory()
-    if subject.node.statistics()["ddhcp.blocks.ours"] == 0:
-        raise RuntimeError("the node took no block up")
+    if timed_node.node.statistics()["ddhcp.blocks.ours"] == 0:
+        raise RuntimeError("the node restored no block")
     return {"bytes_per_lease": round((after - before) / leases, 1)}
 
 
-def stored(pool: Pool, leases: int, now: float) -> Remembered:
+def stored(pool: Pool, leases: int, now: float) -> StoredState:
     """Generate the stored block and lease records of a node with ``leases`` active leases."""
     ends = now + LEASE_TIME_S
     rows = []
@@ -220,10 +220,8 @@ def main() -> int:
     parser.add_argument("--network", nargs="+", default=["10.0.0.0/16"], metavar="PREFIX/LEN")
     parser.add_argument("--block-bits", type=int, nargs="+", default=[5], metavar="BITS")
     parser.add_argument("--peers", type=int, nargs="+", default=[10], metavar="N")
-    parser.add_argument(
-        "--rounds", type=int, default=10, metavar="N", help="nodes, each with some clients, of each case"
-    )
-    parser.add_argument("--leases", type=int, metavar="N", help="measure the memory of so many leases instead")
+    parser.add_argument("--rounds", type=int, default=10, metavar="N", help="rounds per case")
+    parser.add_argument("--leases", type=int, metavar="N", help="measure the memory of N leases instead")
     options = parser.parse_args()
     if options.leases:
         print(json.dumps(memory(pool_of(options.network[0], options.block_bits[0]), options.leases)))

@@ -59,28 +59,30 @@ def _compiled(environment: Mapping[str, str]) -> dict[str, str]:
     return {**environment, "PYTHONPATH": os.pathsep.join(filter(None, paths))}
 
 
-def measure(say: Callable[[str], None], environment: Mapping[str, str], idle: IdleMeshes | None) -> dict[str, Any]:
+def measure(
+    log_progress: Callable[[str], None], environment: Mapping[str, str], idle: IdleMeshes | None
+) -> dict[str, Any]:
     """Run all benchmarks of ddhcp alone. The result lists errors under ``failed``."""
     environment = _compiled(environment)
     results: dict[str, Any] = {"failed": []}
 
     def run(what: str, *command: object) -> Any:
-        say(f"our node: {what}")
+        log_progress(f"ddhcp: {what}")
         return _run(_begin(command, environment), what, results["failed"])
 
     # Spread the three startup measurements over the run, since a machine may be slow for half a minute.
     starts: dict[str, list[dict[str, float]]] = {}
-    _start_each(starts, say, environment, results["failed"])
+    _start_each(starts, log_progress, environment, results["failed"])
     pools = ("--network", *NETWORKS, "--block-bits", *BLOCK_BITS, "--peers", *PEERS)
     results["flat"] = run("pools of several sizes", "core_cost", *pools, "--rounds", ROUNDS) or []
     results["lease"] = run("memory of leases", "core_cost", "--network", "10.0.0.0/8", "--leases", LEASES)
-    _start_each(starts, say, environment, results["failed"])
+    _start_each(starts, log_progress, environment, results["failed"])
     results["roam"] = run("roamed renewals", "roam")
     results["mesh"] = [
         run(f"a mesh of {nodes}", "mesh", "--nodes", nodes, "--clients", MESH_CLIENTS, "--within", MESH_WITHIN_S)
         for nodes in MESHES
     ]
-    _start_each(starts, say, environment, results["failed"])
+    _start_each(starts, log_progress, environment, results["failed"])
     results["start"] = {name: summarise(runs) for name, runs in starts.items()}
     results["idle"] = idle.results(results["failed"]) if idle is not None else {}
     return results
@@ -111,13 +113,13 @@ def _run(process: subprocess.Popen[bytes], what: str, failed: list[str]) -> Any:
 
 def _start_each(
     found: dict[str, list[dict[str, float]]],
-    say: Callable[[str], None],
+    log_progress: Callable[[str], None],
     environment: Mapping[str, str],
     failed: list[str],
 ) -> None:
     """Measure daemon startup with an empty and a full lease store, and append the results to ``found``."""
     for name, bits, leases in (("empty", 2, 0), ("full", 5, LEASES)):
-        say(f"our node: start with {leases} leases")
+        log_progress(f"ddhcp: start with {leases} leases")
         with tempfile.TemporaryDirectory(prefix="ddhcp-start-") as directory:
             try:
                 one = startup.measure(Path(directory), IPv4Network("10.0.0.0/8"), bits, leases, environment)
@@ -129,7 +131,7 @@ def _start_each(
 
 def describe(results: Results) -> str:
     """Format the results of the ddhcp-only benchmarks for the terminal."""
-    lines = ["Our node alone, microseconds on the processor for an exchange (median)", ""]
+    lines = ["ddhcp core: CPU microseconds per exchange (median)", ""]
     lines.append(f"{'pool':<14}{'block':>6}{'peers':>7}{'new client':>12}{'with claims':>13}{'renewal':>10}")
     for case in results["flat"]:
         lines.append(
@@ -153,17 +155,17 @@ def describe(results: Results) -> str:
     for found in filter(None, results.get("mesh", ())):
         lines.append(
             f"mesh of {found['nodes']}: {found['bound']} of {found['clients']} clients bound after "
-            f"{found['seconds']:.2f} s, {found['retries']} retries, {found['duplicates']} twice;"
+            f"{found['seconds']:.2f} s, {found['retries']} retries, {found['duplicates']} duplicates;"
         )
         lines.append(
-            f"  {found['cpu_s']:.1f} s of processor, {found['packets']:,} packets; "
-            f"a node {found['node_cpu_ms']:.0f} ms, {found['node_packets']:.0f} packets"
+            f"  {found['cpu_s']:.1f} s of CPU time, {found['packets']:,} packets; "
+            f"per node {found['node_cpu_ms']:.0f} ms, {found['node_packets']:.0f} packets"
         )
     for kind, found in results.get("idle", {}).items():
         if found:
             lines.append(
                 f"idle, {kind}: {found['nodes']} nodes in {found['seconds']:.0f} s: {found['packets']} packets, "
-                f"{found['bytes']} bytes, peak {found['peak']}; a node {found['cpu_share']:.3%} of a core"
+                f"{found['bytes']} bytes, peak {found['peak']}; per node {found['cpu_share']:.3%} of a core"
             )
     lines += [f"failed: {line}" for line in results["failed"]]
     return "\n".join(lines)

@@ -17,11 +17,11 @@ from bench.statistics import ratio
 ROOT = Path(__file__).parent.parent
 DOCUMENT = ROOT / "docs" / "performance.md"
 MARK, END = "<!-- measured: {} -->", "<!-- end -->"
-OURS, FEW, PURE, PEER, CLASSIC = "ddhcp", "ddhcp-few", "ddhcp-py", "kea-2", "classic"
+OURS, FEW, PURE, KEA, CLASSIC = "ddhcp", "ddhcp-few", "ddhcp-py", "kea-2", "classic"
 NAMES = {
     OURS: "ddhcp, compiled",
     PURE: "ddhcp, pure Python",
-    PEER: "Kea, 2 threads, no sync",
+    KEA: "Kea, 2 threads, no sync",
     "kea-1": "Kea, 1 thread, no sync",
     "isc-dhcpd": "ISC dhcpd, no ping, sync for each ACK",
     "dnsmasq": "dnsmasq, no ping",
@@ -111,8 +111,8 @@ def _servers(results: Results) -> str:
             continue
         new, renew, avalanche = found["acquire"], found["renew"], found.get("avalanche")
         rows.append([
-            title, _number(new["per_s"]), _times(_of_peer(servers, name, "acquire")), _ms(new["p99_ms"]),
-            _number(new["server_cpu_us"]), _number(renew["per_s"]), _times(_of_peer(servers, name, "renew")),
+            title, _number(new["per_s"]), _times(_ratio_to_kea(servers, name, "acquire")), _ms(new["p99_ms"]),
+            _number(new["server_cpu_us"]), _number(renew["per_s"]), _times(_ratio_to_kea(servers, name, "renew")),
             _ms(renew["p99_ms"]), _number(renew["server_cpu_us"]),
             "-" if avalanche is None
             else f"{avalanche['bound']:,} after {avalanche['seconds']:.1f} s, {avalanche['retries']:,} retries",
@@ -131,8 +131,8 @@ def _servers(results: Results) -> str:
     return table([*heads, "all at once: bound"], rows)
 
 
-def _of_peer(servers: Results, name: str, phase: str) -> float | None:
-    return ratio(_figure(servers, name, phase, "per_s"), _figure(servers, PEER, phase, "per_s"))
+def _ratio_to_kea(servers: Results, name: str, phase: str) -> float | None:
+    return ratio(_figure(servers, name, phase, "per_s"), _figure(servers, KEA, phase, "per_s"))
 
 
 def _figure(servers: Results, name: str, phase: str, figure: str) -> float | None:
@@ -233,7 +233,7 @@ def main() -> int:
     try:
         results = json.loads(path.read_text())
     except FileNotFoundError:
-        print(f"{path} is not there: run `make bench` first", file=sys.stderr)
+        print(f"{path} does not exist: run `make bench` first", file=sys.stderr)
         return 2
     if results["servers"] and results["node"] is None:
         print(f"{path} is incomplete: run `make bench` without --only or --no-node", file=sys.stderr)

@@ -27,7 +27,7 @@ _HEADERS = (
 _IDENTIFIER = b"\x36\x04" + _SERVER_ID + b"\xff"
 
 
-def turn(frames: bytearray, at: int) -> None:
+def rewrite_as_reply(frames: bytearray, at: int) -> None:
     """Rewrite the request frame at offset ``at`` into an OFFER or ACK, in place."""
     frames[at : at + 6] = frames[at + 6 : at + 12]
     frames[at + 6 : at + 42] = _HEADERS
@@ -45,7 +45,7 @@ def main() -> int:
     while True:
         count = link.receive(1.0)
         for index in range(count):
-            turn(link.incoming, link.starts[index])
+            rewrite_as_reply(link.incoming, link.starts[index])
         if count:
             link.send(range(count))
 

@@ -31,9 +31,9 @@ from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.mesh import Mesh
 
 CLIENTS = 20
-EVERY_S = 5.0  # between new clients
-LEAST_NEW = 10  # enough for some to be load-balanced to the dead server
-AT_ONCE_S = 1.5  # a client that waits longer counts as affected
+CLIENT_INTERVAL_S = 5.0  # between new clients
+MIN_NEW_CLIENTS = 10  # enough for some to be load-balanced to the dead server
+MAX_NORMAL_WAIT_S = 1.5  # a client that waits longer counts as affected
 PATIENCE_S = 300.0
 SETTLED_S = 3.0  # time for lease replication
 _LEASE_S = 300
@@ -167,7 +167,7 @@ def measure(pair: Pair) -> Outcome:
             before = {client.mac: client.address for client in old}
             processes[0].kill()
             processes[0].wait()
-            _see_new_clients(lan, outcome)
+            _measure_new_clients(lan, outcome)
             lan.ask_everybody(old)
             lan.crowd.run(lambda: all(client.state == "BOUND" for client in old), SETTLED_S)
             outcome.kept = sum(client.state == "BOUND" and client.address == before[client.mac] for client in old)
@@ -179,17 +179,21 @@ def measure(pair: Pair) -> Outcome:
                 process.wait()
 
 
-def _see_new_clients(lan: Lan, outcome: Outcome) -> None:
+def _measure_new_clients(lan: Lan, outcome: Outcome) -> None:
     killed_at = time.monotonic()
     clients: list[Client] = []
     while time.monotonic() < killed_at + PATIENCE_S:
         client = Client(bytes((2, 0, 0, 8, *divmod(len(clients), 256))), random.Random(len(clients)))
         clients.append(client)
         lan.switch_on([client])
-        lan.crowd.run(lambda: False, EVERY_S)
-        if len(clients) > LEAST_NEW and all(each.address for each in clients) and _waited_s(client) < AT_ONCE_S:
+        lan.crowd.run(lambda: False, CLIENT_INTERVAL_S)
+        if (
+            len(clients) > MIN_NEW_CLIENTS
+            and all(each.address for each in clients)
+            and _waited_s(client) < MAX_NORMAL_WAIT_S
+        ):
             break
-    affected = [each for each in clients if _waited_s(each) > AT_ONCE_S]
+    affected = [each for each in clients if _waited_s(each) > MAX_NORMAL_WAIT_S]
     outcome.longest_s, outcome.affected = max(map(_waited_s, clients)), len(affected)
     outcome.over_s = max((each.switched_on_at + _waited_s(each) - killed_at for each in affected), default=0.0)
 
@@ -207,7 +211,7 @@ def main() -> int:
     with Netlink() as netlink:
         netlink.set_up(netlink.links()["lo"].index)
     table = Table(box=None, pad_edge=False)
-    for heading in ("pair", "lines", "first lease", "longest wait", "waited", "over", "kept"):
+    for heading in ("pair", "lines", "first lease", "longest wait", "delayed", "outage", "kept"):
         table.add_column(heading, justify="left" if heading == "pair" else "right", no_wrap=True)
     for name in wanted:
         print(f"measuring {name}, which takes minutes", file=sys.stderr)

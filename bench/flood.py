@@ -35,19 +35,19 @@ from ddhcp.testbed import kernel, layout
 from ddhcp.testbed.network import Network
 from ddhcp.testbed.waiting import wait_until
 
-AT_ONCE = 500  # packets per link; fewer than the daemon's socket buffers hold
+BATCH_SIZE = 500  # packets per link; fewer than the daemon's socket buffers hold
 PATIENCE_S = 60.0  # for leases and block claims
 LOST_AFTER_S = 3.0  # unread packets count as lost after this long without progress
 BUSY_TRIES, BUSY_S = 100, 0.1
 CLIENTS_AFTER = 20  # clients that must be served after the flood
-STRANGERS = 8_500  # more than any client table holds (docs/fuzzing.md)
+WARM_UP_CLIENTS = 8_500  # more than any client table holds (docs/fuzzing.md)
 WARM_UP = 0.1  # fraction of the packets sent before the memory baseline is taken
 NODE_ADDRESS = "fe80::2/64"  # source address on the server link
 _MACS = 64
 _BROADCAST_MAC = b"\xff" * 6
 _READ = ("dhcp.recv_pkg", "mcast.recv_pkg", "direct.recv_pkg")
 _POOL = ADDRESS.network
-_ELSEWHERE = b"\xc0\xa8\xb2\x14"  # an address outside the served network
+_FOREIGN_ADDRESS = b"\xc0\xa8\xb2\x14"  # an address outside the served network
 _BLOCK_SIZE = 64  # as configured by bench.kills.daemon
 
 
@@ -73,11 +73,11 @@ class Outcome:
         """Return the reasons why the flood test failed; empty if it passed."""
         found = []
         if not self.alive:
-            found.append("the daemon is dead")
+            found.append("the daemon exited")
         if self.exceptions:
             found.append(f"{self.exceptions} exceptions")
         if self.served < CLIENTS_AFTER:
-            found.append(f"only {self.served} of {CLIENTS_AFTER} clients were served after it")
+            found.append(f"only {self.served} of {CLIENTS_AFTER} clients were served after the flood")
         return found
 
 
@@ -91,22 +91,22 @@ class Malformed:
 
     def client(self) -> bytes:
         """Return a malformed DHCP message."""
-        return self._spoilt(self._rng.choice(self._dhcp))
+        return self._mutate(self._rng.choice(self._dhcp))
 
     def node(self) -> bytes:
         """Return a malformed peer message."""
-        return self._spoilt(self._rng.choice(self._swarm))
+        return self._mutate(self._rng.choice(self._swarm))
 
-    def stranger(self, number: int) -> tuple[bytes, bytes]:
+    def new_client(self, number: int) -> tuple[bytes, bytes]:
         """Return a new client's DISCOVER, and its REQUEST for an address on the wrong network."""
         chaddr = (b"\x02\xdf" + number.to_bytes(4, "big")).ljust(16, b"\0")
-        elsewhere = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,)), c.OPT_REQUESTED_ADDRESS: _ELSEWHERE}
+        elsewhere = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,)), c.OPT_REQUESTED_ADDRESS: _FOREIGN_ADDRESS}
         return (
             Message(xid=number, chaddr=chaddr, options={c.OPT_MESSAGE_TYPE: bytes((c.DISCOVER,))}).encode(),
             Message(xid=number, chaddr=chaddr, options=elsewhere).encode(),
         )
 
-    def _spoilt(self, data: bytes) -> bytes:
+    def _mutate(self, data: bytes) -> bytes:
         rng = self._rng
         if rng.random() < 0.05:
             return rng.randbytes(rng.randrange(600))
@@ -168,7 +168,7 @@ def _node_messages() -> Iterator[bytes]:
             yield codec.write(message)
 
 
-def run(packets: int, seed: int, *, debug: bool, directory: Path, tell: bool = False) -> Outcome:
+def run(packets: int, seed: int, *, debug: bool, directory: Path, show_progress: bool = False) -> Outcome:
     """Start a daemon and flood it. Raises RuntimeError if it serves no clients at first, or if sending fails."""
     outcome, source = Outcome(packets=packets), Malformed(seed)
     with realms() as network:
@@ -178,19 +178,19 @@ def run(packets: int, seed: int, *, debug: bool, directory: Path, tell: bool = F
         to_node = _server_link(network)
         with clients, daemon(directory, "-L", *(["-vv"] if debug else [])) as process:
             if not load.serve_all(PATIENCE_S):
-                raise RuntimeError("the daemon serves nobody before the flood")
-            _let_strangers_come(clients, source, directory)
+                raise RuntimeError("the daemon did not serve all clients before the flood")
+            _fill_client_tables(clients, source, directory)
             began, before = time.monotonic(), _read_packets(directory)
             sent = 0
-            for round_number in range(max(1, packets // (2 * AT_ONCE))):
-                for _ in range(AT_ONCE):
+            for round_number in range(max(1, packets // (2 * BATCH_SIZE))):
+                for _ in range(BATCH_SIZE):
                     clients.send(_frame(source.client()))
                     to_node(source.node(), bool(round_number % 2))
-                sent += 2 * AT_ONCE
+                sent += 2 * BATCH_SIZE
                 outcome.read = _wait_until_read(directory, before + sent) - before
                 if sent >= packets * WARM_UP and not outcome.rss_kib:
                     outcome.rss_kib = _rss_kib(process)
-                if tell and sent % 100_000 < 2 * AT_ONCE:
+                if show_progress and sent % 100_000 < 2 * BATCH_SIZE:
                     print(f"{sent} packets, {_rss_kib(process)} KiB", file=sys.stderr, flush=True)
             outcome.seconds = round(time.monotonic() - began, 1)
             outcome.rss_after_kib = _rss_kib(process)
@@ -204,16 +204,16 @@ def run(packets: int, seed: int, *, debug: bool, directory: Path, tell: bool = F
     return outcome
 
 
-def _let_strangers_come(clients: socket.socket, source: Malformed, directory: Path) -> None:
+def _fill_client_tables(clients: socket.socket, source: Malformed, directory: Path) -> None:
     sent, before = 0, _read_packets(directory)
-    for number in range(STRANGERS):
-        for payload in source.stranger(number):
+    for number in range(WARM_UP_CLIENTS):
+        for payload in source.new_client(number):
             clients.send(_frame(payload))
             sent += 1
-        if sent % AT_ONCE == 0:
+        if sent % BATCH_SIZE == 0:
             _wait_until_read(directory, before + sent)
     # The daemon allocates lease tables only once its block claims complete.
-    wait_until(lambda: not _statistics(directory)["ddhcp.blocks.claiming"], PATIENCE_S, "the blocks for them")
+    wait_until(lambda: not _statistics(directory)["ddhcp.blocks.claiming"], PATIENCE_S, "block claims")
 
 
 def _frame(payload: bytes) -> bytes:
@@ -275,14 +275,14 @@ def _rss_kib(process: subprocess.Popen[bytes]) -> int:
 def main() -> int:
     """Run the flood test and print the results; return 1 if the daemon failed it."""
     parser = argparse.ArgumentParser(prog="python -m bench.flood", description=__doc__.splitlines()[0])
-    parser.add_argument("--packets", type=int, default=1_000_000, help="half of them on each link (default 1000000)")
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--debug", action="store_true", help="with debug logging on")
+    parser.add_argument("--packets", type=int, default=1_000_000, help="total for both links (default 1000000)")
+    parser.add_argument("--seed", type=int, default=1, help="random seed (default 1)")
+    parser.add_argument("--debug", action="store_true", help="enable debug logging")
     options = parser.parse_args()
     try:
         kernel.isolate()
         with tempfile.TemporaryDirectory(prefix="ddhcp-flood-") as place:
-            outcome = run(options.packets, options.seed, debug=options.debug, directory=Path(place), tell=True)
+            outcome = run(options.packets, options.seed, debug=options.debug, directory=Path(place), show_progress=True)
     except (RuntimeError, OSError, CtlError, subprocess.CalledProcessError) as error:
         print(f"flood: {error}", file=sys.stderr)
         return 2

@@ -47,7 +47,7 @@ class Reply:
 # length and first byte from an Ethernet frame. Valid only without IP options.
 reply_fields = _WHOLE_REPLY.unpack_from
 PLAIN_IPV4 = 0x45
-LEAST_REPLY = 28 + 240 + 3  # total length of a reply with a message type
+MIN_REPLY_BYTES = 28 + 240 + 3  # total length of a reply with a message type
 MESSAGE_TYPE = 0x3501  # option 53, length 1
 
 
@@ -57,7 +57,7 @@ def mac(client: int) -> bytes:
 
 
 class ClientFrames:
-    """The next frame of each of ``count`` clients, numbered from 0; every one begins as a DISCOVER.
+    """The next Ethernet frame of each of ``count`` load generator clients, initially a DISCOVER.
 
     A client's xid is its number in the low ``CLIENT_BITS`` bits and a tag above, so that a reply names its client.
     ``buffer``: client n's frame is ``FRAME_SIZE`` bytes from n × ``SLOT_SIZE``. ``broadcast``: set the broadcast flag
@@ -66,7 +66,7 @@ class ClientFrames:
 
     def __init__(self, count: int, broadcast: bool = False) -> None:
         if not 0 < count <= MAX_CLIENTS:
-            raise ValueError(f"{count} clients: 1 to {MAX_CLIENTS} can be told apart")
+            raise ValueError(f"{count} clients: the count must be from 1 to {MAX_CLIENTS}")
         flags = 0x8000 if broadcast else 0
         self._discover = _template(flags, bytes([53, 1, DISCOVER]) + _PARAMETERS)
         # The requested address is at offset 5, the server identifier at 11 of the options.
@@ -85,7 +85,7 @@ class ClientFrames:
         self.buffer = bytearray(count * SLOT_SIZE)
         for client in range(count):
             self.discover(client)
-            self.stamp(client, 0)
+            self.set_xid(client, 0)
 
     def discover(self, client: int) -> None:
         """Reset the client's frame to a DISCOVER. Call :meth:`set_xid` before sending it."""
@@ -125,7 +125,7 @@ class ClientFrames:
         broadcast = 2 * 0xFFFF  # the template's destination in the pseudo header
         self._sums[client] = self._renew_sum - broadcast + addresses + ciaddr + _mac_sum(client)
 
-    def stamp(self, client: int, tag: int) -> int:
+    def set_xid(self, client: int, tag: int) -> int:
         """Set and return the frame's xid, composed of ``tag`` (below ``TAG_COUNT``) and the client number."""
         xid = tag << CLIENT_BITS | client
         total = self._sums[client] + (xid >> 16) + (xid & 0xFFFF)

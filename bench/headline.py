@@ -16,7 +16,7 @@ from bench.closed_loop import ClosedLoop
 from bench.frames import FRAME_SIZE, SLOT_SIZE, ClientFrames
 from bench.lan_servers import KEA_ROOT, Servers, Setup, kea_program, running
 from bench.loadgen import CLIENT_PORT
-from bench.network import BEHIND, LAN_END
+from bench.network import LAN_END, NEXT_HOP
 from bench.packet_socket import BatchLink
 from bench.servers import ADDRESS, compiled_environment
 from bench.statistics import quantile_ms, summarise
@@ -94,8 +94,8 @@ def measure_recovery(count: int = RECOVERED) -> dict[str, float]:
 
 def cross_check(rate: int) -> dict[str, float]:
     """Run perfdhcp at ``rate`` exchanges a second against one ddhcp server, and return the achieved rate."""
-    with _serving(Setup("ddhcp", more_settings=f'dhcp.relays = "{BEHIND}"'), 1):  # perfdhcp acts as a relay
-        subprocess.run(["ip", "address", "add", f"{BEHIND}/{ADDRESS.network.prefixlen}", "dev", LAN_END], check=True)
+    with _serving(Setup("ddhcp", more_settings=f'dhcp.relays = "{NEXT_HOP}"'), 1):  # perfdhcp acts as a relay
+        subprocess.run(["ip", "address", "add", f"{NEXT_HOP}/{ADDRESS.network.prefixlen}", "dev", LAN_END], check=True)
         load = ["-4", "-l", LAN_END, "-r", rate, "-R", 10 * CLIENTS, "-p", max(1, CLIENTS // rate), "-g", "single"]
         command = [*kea_program("perfdhcp"), *map(str, load), str(ADDRESS.ip)]
         finished = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
@@ -105,7 +105,7 @@ def cross_check(rate: int) -> dict[str, float]:
     return {"offered_per_s": rate, "per_s": float(found[1])}
 
 
-def measure(runs: int, say: Callable[[str], None]) -> dict[str, Any]:
+def measure(runs: int, log_progress: Callable[[str], None]) -> dict[str, Any]:
     """Benchmark each server configuration ``runs`` times, and return the medians. Raises OSError."""
     if not KEA_ROOT.exists():
         raise FileNotFoundError(f"{KEA_ROOT} is missing; `make bench` unpacks it")
@@ -114,11 +114,11 @@ def measure(runs: int, say: Callable[[str], None]) -> dict[str, Any]:
         for setup in SETUPS:
             run = measure_setup(setup)
             found[setup.title].append(run)
-            say(f"{setup.title}, run {number} of {runs}: {run['acquire']['per_s']} new clients a second")
+            log_progress(f"{setup.title}, run {number} of {runs}: {run['acquire']['per_s']} new clients a second")
     rows = {
         title: {phase: summarise([run[phase] for run in each]) for phase in each[0]} for title, each in found.items()
     }
-    say("recovery of an empty store, and perfdhcp")
+    log_progress("recovery of an empty store, and perfdhcp")
     return {
         "kea": subprocess.check_output([*kea_program("kea-dhcp4"), "-v"], text=True).strip(),
         "is_compiled": bool(compiled_environment()),

@@ -22,7 +22,7 @@ SETTLE_S = 170.0
 _POOL = "10.0.0.0/20"
 
 
-def measure(nodes: int, seconds: float, *, is_classic: bool) -> lifecycle.LifeCycle:
+def measure(nodes: int, seconds: float, *, is_classic: bool) -> lifecycle.IdleTraffic:
     """Start an idle mesh and measure its peer traffic for ``seconds``."""
     program = classic_program() if is_classic else None
     with Mesh(nodes) as mesh:
@@ -56,7 +56,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="idle", description=__doc__)
     parser.add_argument("--nodes", type=int, default=10, metavar="N")
     parser.add_argument("--seconds", type=float, default=100.0, metavar="S")
-    parser.add_argument("--classic", action="store_true")
+    parser.add_argument("--classic", action="store_true", help="measure ddhcpd instead of ddhcp")
     options = parser.parse_args()
     kernel.isolate()
     print(json.dumps(asdict(measure(options.nodes, options.seconds, is_classic=options.classic))))

@@ -15,9 +15,9 @@ from ddhcp.testbed.lifecycle import classic_per_s, predicted_per_s
 T_S, LEASE_S = 60, 300
 NODES = (10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10000)
 LINES: tuple[tuple[str, str, Callable[[int], float]], ...] = (
-    ("classic", "#b04a3a", lambda nodes: nodes * classic_per_s(T_S, 1)),
-    ("ours, pool crowded, spares", "#c08a2b", lambda nodes: nodes * predicted_per_s(T_S, LEASE_S, 1, crowded=True)),
-    ("ours", "#1f7a72", lambda nodes: nodes * predicted_per_s(T_S, LEASE_S, 1)),
+    ("ddhcpd", "#b04a3a", lambda nodes: nodes * classic_per_s(T_S, 1)),
+    ("ddhcp, pool over half full", "#c08a2b", lambda nodes: nodes * predicted_per_s(T_S, LEASE_S, 1, crowded=True)),
+    ("ddhcp", "#1f7a72", lambda nodes: nodes * predicted_per_s(T_S, LEASE_S, 1)),
 )
 _WIDTH, _HEIGHT, _LEFT, _BOTTOM, _TOP = 640, 360, 60, 310, 20
 _DECADES_X, _DECADES_Y = (1, 4), (-2, 3)
@@ -45,11 +45,13 @@ def draw() -> str:
     for decade in range(_DECADES_X[0], _DECADES_X[1] + 1):
         parts.append(f'<text x="{_x(10.0**decade):.1f}" y="{_BOTTOM + 18}" text-anchor="middle">{10**decade}</text>')
     parts.append(f'<text x="{_x(316):.1f}" y="{_BOTTOM + 38}" text-anchor="middle">nodes</text>')
-    parts.append(f'<text x="{_LEFT}" y="{_TOP - 6}">packets a second that every node hears</text>')
-    for name, colour, heard in LINES:
-        points = " ".join(f"{_x(nodes):.1f},{_y(heard(nodes)):.1f}" for nodes in NODES)
+    parts.append(f'<text x="{_LEFT}" y="{_TOP - 6}">packets received per node and second</text>')
+    for name, colour, packet_rate in LINES:
+        points = " ".join(f"{_x(nodes):.1f},{_y(packet_rate(nodes)):.1f}" for nodes in NODES)
         parts.append(f'<polyline points="{points}" fill="none" stroke="{colour}" stroke-width="2"/>')
-        parts.append(f'<text x="{_x(10000) + 6:.1f}" y="{_y(heard(10000)) + 4:.1f}" fill="{colour}">{name}</text>')
+        parts.append(
+            f'<text x="{_x(10000) + 6:.1f}" y="{_y(packet_rate(10000)) + 4:.1f}" fill="{colour}">{name}</text>'
+        )
     return "\n".join([*parts, "</svg>\n"])
 
 

@@ -32,7 +32,7 @@ from ddhcp.dhcp import DecodeError, Message, parse_udp_frame
 from ddhcp.dhcp_client import ClientState
 from ddhcp.store.database import SqliteStore
 from ddhcp.testbed import kernel
-from ddhcp.testbed.dhcpclient import Answer, DhcpClient
+from ddhcp.testbed.dhcpclient import DhcpClient, ServerReply
 from ddhcp.testbed.mesh import GRANTED
 
 CLIENTS = 300
@@ -67,7 +67,7 @@ class Client(DhcpClient):
     def retry_delay_s(self, now: float) -> float:
         return RETRY_S
 
-    def bound(self, was: ClientState, now: float, source: Answer) -> None:
+    def bound(self, was: ClientState, now: float, source: ServerReply) -> None:
         super().bound(was, now, source)
         self.lease_ends_at = self.first_asked_at + self.changes[-1].lease_s
         self.was_served = True
@@ -180,7 +180,7 @@ class Load:
             if client is not None and client.is_awaited(message.xid):
                 self.answered_at = boot_time()
                 client.handle(message, frame.source_mac, self.answered_at)
-                self._look(client)
+                self._process_events(client)
 
     def _begin(self, client: Client, now: float) -> None:
         self._busy[client.mac] = client
@@ -191,19 +191,19 @@ class Load:
             client.release(now)
         else:
             client.renew(now)
-        self._look(client)
+        self._process_events(client)
 
     def _end(self, client: Client) -> None:
         del self._busy[client.mac]
         self._idle.append(client)
 
-    def _look(self, client: Client) -> None:
+    def _process_events(self, client: Client) -> None:
         """Send a client's queued frames, and count its ACKs and NAKs."""
         self._send(client)
         for change in client.changes:
             if change.reason in GRANTED:
                 self._tally.acks += 1
-                self._tally.twice += self._is_anothers(client)
+                self._tally.twice += self._is_duplicate(client)
             elif change.reason == "NAK":
                 self._tally.refused += 1
         if any(change.reason != "EXPIRE" for change in client.changes):
@@ -216,7 +216,7 @@ class Load:
                 self._socket.send(frame)
         client.outbox.clear()
 
-    def _is_anothers(self, client: Client) -> bool:
+    def _is_duplicate(self, client: Client) -> bool:
         """Return whether another client holds a lease on this client's address."""
         now = boot_time()
         return any(
@@ -263,7 +263,7 @@ def check(database: Path, clients: dict[bytes, Client], now: float, tally: Tally
             tally.short += 1
 
 
-def run(kills: int, seed: int, tell: bool = True) -> Tally:
+def run(kills: int, seed: int, show_progress: bool = True) -> Tally:
     """Kill and restart the daemon ``kills`` times. Raises RuntimeError if it does not reply after a start."""
     tally, rng = Tally(), random.Random(seed)
     with tempfile.TemporaryDirectory(prefix="ddhcp-kills-") as place, realms():
@@ -298,7 +298,7 @@ def run(kills: int, seed: int, tell: bool = True) -> Tally:
             load.drain()
             tally.kills += 1
             check(directory / "leases.sqlite", load.clients, killed_at, tally)
-            if tell and tally.kills % 50 == 0:
+            if show_progress and tally.kills % 50 == 0:
                 print(json.dumps(tally.summary()), file=sys.stderr, flush=True)
     return tally
 
@@ -306,8 +306,8 @@ def run(kills: int, seed: int, tell: bool = True) -> Tally:
 def main() -> int:
     """Run the kill test and print the results; return 1 if it failed."""
     parser = argparse.ArgumentParser(prog="python -m bench.kills", description=__doc__.splitlines()[0])
-    parser.add_argument("--kills", type=int, default=1000)
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--kills", type=int, default=1000, help="number of kills (default 1000)")
+    parser.add_argument("--seed", type=int, default=1, help="random seed (default 1)")
     options = parser.parse_args()
     try:
         kernel.isolate()

@@ -24,7 +24,7 @@ PATIENCE_S = 60.0
 BLOCK_BITS, SPARES = 5, 20
 
 
-class Realms:
+class CombinedLink:
     """Combines the client links of all nodes into one transport. Client n uses link n modulo the number of links."""
 
     def __init__(self, links: Sequence[BatchLink]) -> None:
@@ -73,7 +73,7 @@ def measure(nodes: int, clients: int, within_s: float) -> dict[str, object]:
     ):
         swarm.wait_until_ready()
         frames = ClientFrames(clients)
-        arriving = Clients(Realms(swarm.links(frames)), frames)
+        arriving = Clients(CombinedLink(swarm.links(frames)), frames)
         cpu_s, (packets, sent) = swarm.cpu_s(), swarm.sent()
         outcome = OpenLoop(arriving, random.Random(1)).run(range(clients), within_s, PATIENCE_S)
         time.sleep(max(0.0, within_s + TENTATIVE_S + 2 - outcome.seconds))  # include late block claims

@@ -14,8 +14,8 @@ from ddhcp.testbed.network import Network
 
 CLIENTS_END = layout.realm_uplink(0)  # the clients' end of the link to the first server
 LAN_END = "clients"  # the clients' interface on a LAN
-BEHIND = IPv4Address("10.77.255.253")  # next hop to all clients; outside every pool
-_BEHIND_MAC = "02:de:00:00:00:02"
+NEXT_HOP = IPv4Address("10.77.255.253")  # next hop to all clients; outside every pool
+_NEXT_HOP_MAC = "02:de:00:00:00:02"
 
 
 def inside(realm: int, command: Sequence[str]) -> list[str]:
@@ -48,10 +48,10 @@ def lan(count: int) -> Iterator[None]:
             _ip(reset, realm)
             _give_address(realm, ADDRESS.ip + realm)
             _ip([f"route add {ADDRESS.ip + other} dev {INTERFACE}" for other in range(count) if other != realm], realm)
-        _ip([f"link add {LAN_END} address {_BEHIND_MAC} up type veth peer name {port}"])
+        _ip([f"link add {LAN_END} address {_NEXT_HOP_MAC} up type veth peer name {port}"])
         try:
             _ip([f"link set {each} master {bridge} up" for each in (port, *map(layout.realm_uplink, range(count)))])
-            subprocess.run(["bridge", "fdb", "replace", _BEHIND_MAC, "dev", port, "master", "static"], check=True)
+            subprocess.run(["bridge", "fdb", "replace", _NEXT_HOP_MAC, "dev", port, "master", "static"], check=True)
             yield
         finally:
             _ip([f"link delete {LAN_END}"])
@@ -65,9 +65,9 @@ def _give_address(realm: int, address: IPv4Address = ADDRESS.ip) -> None:
     changes = [
         f"address flush dev {INTERFACE} scope global",
         f"address add {address}/{ADDRESS.network.prefixlen} dev {INTERFACE}",
-        f"neighbor add {BEHIND} lladdr {_BEHIND_MAC} dev {INTERFACE} nud permanent",
-        f"route add {BEHIND}/32 dev {INTERFACE}",
-        *(f"route add {half} via {BEHIND} dev {INTERFACE} src {address}" for half in ADDRESS.network.subnets()),
+        f"neighbor add {NEXT_HOP} lladdr {_NEXT_HOP_MAC} dev {INTERFACE} nud permanent",
+        f"route add {NEXT_HOP}/32 dev {INTERFACE}",
+        *(f"route add {half} via {NEXT_HOP} dev {INTERFACE} src {address}" for half in ADDRESS.network.subnets()),
     ]
     _ip(changes, realm)
 

@@ -18,7 +18,7 @@ SOCKET_BUFFER = 16 << 20  # bytes; replies must not get lost on the generator's 
 _SO_ATTACH_FILTER = 26
 _SO_RCVBUFFORCE, _SO_SNDBUFFORCE = 33, 32
 _ETH_P_IP = 0x0800
-_NEVER_MIND = (errno.EAGAIN, errno.EINTR, errno.ENOBUFS)
+_TRANSIENT_ERRORS = (errno.EAGAIN, errno.EINTR, errno.ENOBUFS)
 
 
 def _udp_to(port: int) -> bytes:
@@ -110,7 +110,7 @@ class BatchLink:
             try:
                 sent += send(self._descriptor, messages + sent * MESSAGE_SIZE, count - sent)
             except OSError as error:
-                if error.errno not in _NEVER_MIND:
+                if error.errno not in _TRANSIENT_ERRORS:
                     raise
 
     def receive(self, wait_s: float) -> int:

@@ -18,7 +18,7 @@ WIDTH = 80
 _NAME_WIDTH = 10
 _SYNC_SAMPLES = 200
 _BUSY = 0.25  # load average per core above which results are flagged
-_TROUBLE = ("failed", "retries", "naks")
+_ERROR_COUNTS = ("failed", "retries", "naks")
 
 Results = Mapping[str, Mapping[str, Any]]
 
@@ -37,7 +37,7 @@ class Column:
 def _closed(phase: str) -> list[Column]:
     return [
         Column(("", "/s"), 9, ",.0f", phase, "per_s"),
-        Column(("ours :", "its"), 7, ".2f", phase, "ratio"),
+        Column(("ddhcp", "ratio"), 7, ".2f", phase, "ratio"),
         Column(("p50", "ms"), 8, ".2f", phase, "p50_ms"),
         Column(("p95", "ms"), 8, ".2f", phase, "p95_ms"),
         Column(("p99", "ms"), 8, ".2f", phase, "p99_ms"),
@@ -60,14 +60,14 @@ SECTIONS = {
         Column(("p50", "ms"), 9, ",.1f", "avalanche", "p50_ms"),
         Column(("p99", "ms"), 9, ",.1f", "avalanche", "p99_ms"),
         Column(("", "retries"), 8, ",.0f", "avalanche", "retries"),
-        Column(("most of", "one"), 8, ",.0f", "avalanche", "most_retries"),
+        Column(("max per", "client"), 8, ",.0f", "avalanche", "most_retries"),
         Column(("", "NAKs"), 6, ",.0f", "avalanche", "naks"),
     ],
 }
 LEGEND = (
-    "p50, p95, p99: with the window full, retries included. OFFER, ACK: median, one client at a time. server us: its "
-    "processor time for one exchange. gen. CPU: the share of a core that the generator used; near 100 % it is what is "
-    "measured."
+    "p50, p95, p99: with the window full, retries included. OFFER, ACK: median, one client at a time. server us: "
+    "CPU time per exchange. ddhcp ratio: ddhcp's rate divided by this server's. gen. CPU: the load generator's share "
+    "of a core; near 100 % the generator is the bottleneck."
 )
 
 
@@ -106,9 +106,9 @@ def _notes(results: Results) -> str:
             continue
         notes = [result["remark"], result["version"]]
         for phase in ("unloaded", "acquire", "renew"):
-            notes += [f"{phase} {key}: {count:g}" for key in _TROUBLE if (count := result[phase][key])]
+            notes += [f"{phase} {key}: {count:g}" for key in _ERROR_COUNTS if (count := result[phase][key])]
         duplicates = max(result["check"]["duplicates"], result.get("avalanche", {}).get("duplicates", 0))
-        notes += [f"{duplicates:g} ADDRESSES GIVEN TWICE"] if duplicates else []
+        notes += [f"{duplicates:g} DUPLICATE ADDRESSES"] if duplicates else []
         lines.append(f"{name}: " + "; ".join(filter(None, notes)))
     return "\n".join(_wrap(line) for line in lines)
 
@@ -142,7 +142,7 @@ def describe(found: Mapping[str, Any]) -> str:
         f"Python {found['python']}, fdatasync {found['sync_p50_ms']} ms, load before the run {found['load_before']}"
     )
     if found["load_before"] > _BUSY * (found["cores"] or 1):
-        text += ": IT WAS BUSY, the figures are too low"
+        text += ": MACHINE BUSY, the figures are too low"
     return _wrap(text)
 
 

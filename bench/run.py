@@ -19,7 +19,7 @@ from bench.document import headline_table
 from bench.loadgen import resident_mb
 from bench.network import CLIENTS_END, inside, realms
 from bench.report import describe, machine, table
-from bench.servers import AVALANCHE_SPARES, BLOCK_BITS, Peer, all_peers, version
+from bench.servers import AVALANCHE_SPARES, BLOCK_BITS, Server, all_servers, version
 from bench.statistics import summarise
 from ddhcp.control_protocol.classic_responses import parse_blocks
 from ddhcp.control_protocol.protocol import Command, Request
@@ -32,7 +32,7 @@ POLL_S = 0.1
 MEASURE_S = 180.0
 UNLOADED = 100
 IDLE_START_S = 15.0  # pause while the idle meshes start
-AVALANCHE_PATIENCE_S = 30.0  # allows three retransmissions per client
+AVALANCHE_TIMEOUT_S = 30.0  # allows three retransmissions per client
 ROOT = Path(__file__).parent.parent
 PHASES = ("unloaded", "acquire", "renew", "check", "memory")
 
@@ -44,36 +44,36 @@ class BenchError(Exception):
 _began = time.monotonic()
 
 
-def say(line: str) -> None:
+def log_progress(line: str) -> None:
     """Print a progress line with the elapsed time to standard error."""
     print(f"{time.monotonic() - _began:5.0f} s  {line}", file=sys.stderr, flush=True)
 
 
-def measure(peer: Peer, options: argparse.Namespace) -> dict[str, Any]:
+def measure(server: Server, options: argparse.Namespace) -> dict[str, Any]:
     """Measure a server's lease and renewal throughput once. Raises :class:`BenchError`."""
-    clients = min(options.clients, peer.most_clients)
+    clients = min(options.clients, server.max_clients)
     unloaded = min(UNLOADED, clients // 2)
     spares = clients + unloaded + 1
-    with _running(peer, spares, spares) as process:
+    with _running(server, spares, spares) as process:
         # Keep the total number of renewals when a server gets fewer clients, since short runs are noisy.
-        rounds = min(max(1, options.rounds * options.clients // clients), peer.most_rounds)
+        rounds = min(max(1, options.rounds * options.clients // clients), server.max_rounds)
         sizes = ["--clients", clients, "--window", options.window, "--rounds", rounds, "--unloaded", unloaded]
-        result = _generate(peer, *sizes, "--server-pid", process.pid)
+        result = _generate(server, *sizes, "--server-pid", process.pid)
         return {**result, "memory": {"server_rss_mb": resident_mb(process.pid)}}
 
 
-def avalanche(peer: Peer, options: argparse.Namespace) -> dict[str, Any]:
+def avalanche(server: Server, options: argparse.Namespace) -> dict[str, Any]:
     """Measure a burst of new clients at a server with an empty lease store. Raises :class:`BenchError`."""
-    with _running(peer, AVALANCHE_SPARES, AVALANCHE_SPARES):
-        arriving = ["--clients", options.avalanche, "--avalanche", options.within, "--patience", AVALANCHE_PATIENCE_S]
-        return _generate(peer, *arriving)
+    with _running(server, AVALANCHE_SPARES, AVALANCHE_SPARES):
+        arriving = ["--clients", options.avalanche, "--avalanche", options.within, "--patience", AVALANCHE_TIMEOUT_S]
+        return _generate(server, *arriving)
 
 
 class _running:
     """Runs a server in its own namespace with an empty store. Entering waits until it can lease ``ready`` addresses."""
 
-    def __init__(self, peer: Peer, spares: int, ready: int) -> None:
-        self._peer, self._spares, self._ready = peer, spares, ready
+    def __init__(self, server: Server, spares: int, ready: int) -> None:
+        self._server, self._spares, self._ready = server, spares, ready
         self._realm = realms()
         self._directory = tempfile.TemporaryDirectory(prefix="ddhcp-bench-")
         self._process: subprocess.Popen[bytes] | None = None
@@ -82,7 +82,7 @@ class _running:
         self._realm.__enter__()
         try:
             directory = Path(self._directory.name)
-            start = self._peer.start(directory, self._spares)
+            start = self._server.start(directory, self._spares)
             with (directory / "output").open("wb") as output:
                 self._process = subprocess.Popen(
                     inside(0, start.command),
@@ -106,46 +106,52 @@ class _running:
 
     def _wait_until_ready(self, process: subprocess.Popen[bytes], directory: Path) -> None:
         give_up_at = time.monotonic() + READY_S
-        probe = _generator(self._peer, "--clients", 1, "--unloaded", 0, "--wait", 1)
+        probe = _generator(self._server, "--clients", 1, "--unloaded", 0, "--wait", 1)
         while subprocess.run(probe, cwd=ROOT, env=_environment(), check=False).returncode != 0:
             if process.poll() is not None:
                 lines = (directory / "output").read_text(errors="replace").strip().splitlines()
-                raise BenchError(": ".join([f"it ended with status {process.returncode}", *lines[-1:]]))
+                raise BenchError(": ".join([f"the server exited with status {process.returncode}", *lines[-1:]]))
             if time.monotonic() > give_up_at:
-                raise BenchError(f"it offered no address within {READY_S:g} s")
-        socket = directory / self._peer.control_socket
-        while self._peer.control_socket and _own_addresses(socket) < self._ready:
+                raise BenchError(f"the server offered no address within {READY_S:g} s")
+        socket = directory / self._server.control_socket
+        while self._server.control_socket and _own_addresses(socket) < self._ready:
             if time.monotonic() > give_up_at:
-                raise BenchError(f"it claimed no blocks for {self._ready} addresses within {READY_S:g} s")
+                raise BenchError(f"the server claimed no blocks for {self._ready} addresses within {READY_S:g} s")
             time.sleep(POLL_S)
 
 
-def _parse(arguments: Sequence[str] | None, peers: Sequence[Peer]) -> argparse.Namespace:
+def _parse(arguments: Sequence[str] | None, servers: Sequence[Server]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="bench", description=__doc__)
     parser.add_argument("--clients", type=int, default=2000, metavar="N", help="new clients per run")
     parser.add_argument("--window", type=int, default=64, metavar="W", help="clients in flight")
     parser.add_argument("--rounds", type=int, default=10, metavar="N", help="renewals of each client")
     parser.add_argument(
-        "--runs", type=int, default=3, metavar="N", help="runs of ours and of the fastest peer; medians count"
+        "--runs", type=int, default=3, metavar="N", help="runs of each main server; medians are reported"
     )
-    parser.add_argument("--avalanche", type=int, default=5000, metavar="N", help="clients at once; 0: none")
-    parser.add_argument("--within", type=float, default=1.0, metavar="SECONDS", help="how long an avalanche comes down")
+    parser.add_argument("--avalanche", type=int, default=5000, metavar="N", help="clients in the burst; 0 skips it")
+    parser.add_argument("--within", type=float, default=1.0, metavar="SECONDS", help="duration of the burst")
     parser.add_argument(
-        "--idle", type=float, default=100.0, metavar="SECONDS", help="listening to idle meshes; 0: none"
+        "--idle", type=float, default=100.0, metavar="SECONDS", help="idle traffic capture time; 0 skips it"
     )
     parser.add_argument("--headline", action="store_true", help="only compare default settings with Kea")
-    parser.add_argument("--no-node", action="store_true", help="only compare servers, without what concerns ours alone")
-    parser.add_argument("--only", action="append", choices=[peer.name for peer in peers], metavar="NAME")
-    parser.add_argument("--json", type=Path, default=ROOT / "build" / "bench.json", metavar="PATH")
+    parser.add_argument("--no-node", action="store_true", help="skip the benchmarks of ddhcp alone")
+    parser.add_argument(
+        "--only",
+        action="append",
+        choices=[server.name for server in servers],
+        metavar="NAME",
+        help="measure only this server (%(choices)s); repeatable",
+    )
+    parser.add_argument("--json", type=Path, default=ROOT / "build" / "bench.json", metavar="PATH", help="results file")
     return parser.parse_args(arguments)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command line. Returns 0 if ddhcp and all installed servers were measured."""
-    peers = all_peers()
-    options = _parse(arguments, peers)
+    servers = all_servers()
+    options = _parse(arguments, servers)
     if os.geteuid() != 0:
-        say("bench: needs root, for network namespaces and packet sockets")
+        log_progress("bench: needs root, for network namespaces and packet sockets")
         return 2
     kernel.isolate()
     with tempfile.TemporaryDirectory(prefix="ddhcp-bench-") as directory:
@@ -153,12 +159,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
     defaults = None
     if not options.only:
         try:
-            defaults = headline.measure(options.runs, say)
+            defaults = headline.measure(options.runs, log_progress)
         except OSError as error:
-            say(f"bench: {error}")
+            log_progress(f"bench: {error}")
             return 1
         print(f"{headline_table(defaults)}\n", flush=True)
-    chosen = [peer for peer in peers if not options.only or peer.name in options.only]
+    chosen = [server for server in servers if not options.only or server.name in options.only]
     results, alone = ({}, None) if options.headline else _measure_tuned(chosen, options)
     print(describe(found))
     options.json.parent.mkdir(parents=True, exist_ok=True)
@@ -167,22 +173,24 @@ def main(arguments: Sequence[str] | None = None) -> int:
     found["load_after"] = round(os.getloadavg()[0], 2)
     report = {"machine": found, "settings": settings, "headline": defaults, "servers": results, "node": alone}
     options.json.write_text(json.dumps(report, indent=2) + "\n")
-    say(f"written to {options.json}; `make performance` puts it into docs/performance.md")
+    log_progress(f"written to {options.json}; `make performance` puts it into docs/performance.md")
     return int(any("broken" in result for result in results.values()) or "missing" in results.get(chosen[0].name, {}))
 
 
-def _measure_tuned(chosen: Sequence[Peer], options: argparse.Namespace) -> tuple[dict[str, Any], dict[str, Any] | None]:
+def _measure_tuned(
+    chosen: Sequence[Server], options: argparse.Namespace
+) -> tuple[dict[str, Any], dict[str, Any] | None]:
     """Compare a tuned ddhcp with the other servers, then measure the cases that concern ddhcp alone."""
     with_node = not options.no_node and not options.only
     idle = None
     if with_node and options.idle:
-        say("our node: idle meshes begin to settle; they are listened to at the end")
+        log_progress("ddhcp: starting the idle meshes in the background")
         idle = ddhcp_cases.IdleMeshes(options.idle, _environment())
         time.sleep(IDLE_START_S)
     try:
         results = _measure_all(chosen, options)
-        print(f"{table(results, all_peers()[0].name)}\n", flush=True)
-        alone = ddhcp_cases.measure(say, _environment(), idle) if with_node else None
+        print(f"{table(results, all_servers()[0].name)}\n", flush=True)
+        alone = ddhcp_cases.measure(log_progress, _environment(), idle) if with_node else None
     finally:
         if idle is not None:
             idle.stop()
@@ -191,23 +199,23 @@ def _measure_tuned(chosen: Sequence[Peer], options: argparse.Namespace) -> tuple
     return results, alone
 
 
-def _measure_all(peers: Sequence[Peer], options: argparse.Namespace) -> dict[str, dict[str, Any]]:
+def _measure_all(servers: Sequence[Server], options: argparse.Namespace) -> dict[str, dict[str, Any]]:
     """Benchmark all servers with interleaved runs, so that changing machine load affects all alike."""
     results: dict[str, dict[str, Any]] = {}
-    for peer in peers:
-        reason = peer.missing()
+    for server in servers:
+        reason = server.missing()
         if reason:
-            say(f"{peer.name}: not measured: {reason}")
-            results[peer.name] = {"missing": reason}
+            log_progress(f"{server.name}: not measured: {reason}")
+            results[server.name] = {"missing": reason}
         else:
-            results[peer.name] = {"remark": peer.remark, "version": version(peer), "runs": []}
+            results[server.name] = {"remark": server.remark, "version": version(server), "runs": []}
     for number in range(1, options.runs + 1):
-        for peer in peers if number == 1 else [peer for peer in peers if not peer.once]:
-            if run := _attempt(measure, peer, options, results, f"run {number} of {options.runs}"):
-                results[peer.name]["runs"].append(run)
-    for peer in peers:
-        if options.avalanche and peer.has_avalanche:
-            results[peer.name].update(_attempt(avalanche, peer, options, results, "avalanche"))
+        for server in servers if number == 1 else [server for server in servers if not server.once]:
+            if run := _attempt(measure, server, options, results, f"run {number} of {options.runs}"):
+                results[server.name]["runs"].append(run)
+    for server in servers:
+        if options.avalanche and server.has_avalanche:
+            results[server.name].update(_attempt(avalanche, server, options, results, "avalanche"))
     for result in results.values():
         if "missing" not in result:
             result.update({phase: summarise([run[phase] for run in result["runs"]]) for phase in PHASES})
@@ -215,21 +223,21 @@ def _measure_all(peers: Sequence[Peer], options: argparse.Namespace) -> dict[str
 
 
 def _attempt(
-    work: Callable[[Peer, argparse.Namespace], dict[str, Any]],
-    peer: Peer,
+    work: Callable[[Server, argparse.Namespace], dict[str, Any]],
+    server: Server,
     options: argparse.Namespace,
     results: dict[str, dict[str, Any]],
     what: str,
 ) -> dict[str, Any]:
     """Run one benchmark on a server. On failure, record the error in ``results`` and return an empty result."""
-    if "missing" in results[peer.name]:
+    if "missing" in results[server.name]:
         return {}
-    say(f"{peer.name}: {what}")
+    log_progress(f"{server.name}: {what}")
     try:
-        return work(peer, options)
+        return work(server, options)
     except BenchError as error:
-        say(f"{peer.name}: {error}")
-        results[peer.name] = {"missing": str(error), "broken": True}
+        log_progress(f"{server.name}: {error}")
+        results[server.name] = {"missing": str(error), "broken": True}
         return {}
 
 
@@ -249,13 +257,13 @@ def _own_addresses(path: Path) -> int:
     return len([row for row in rows if row["state_name"] == "ours"]) << BLOCK_BITS
 
 
-def _generator(peer: Peer, *arguments: object) -> list[str]:
+def _generator(server: Server, *arguments: object) -> list[str]:
     command = [sys.executable, "-m", "bench.loadgen", "--interface", CLIENTS_END, *map(str, arguments)]
-    return [*command, *(["--broadcast"] if peer.broadcast else [])]
+    return [*command, *(["--broadcast"] if server.broadcast else [])]
 
 
-def _generate(peer: Peer, *arguments: object) -> dict[str, Any]:
-    command = _generator(peer, *arguments)
+def _generate(server: Server, *arguments: object) -> dict[str, Any]:
+    command = _generator(server, *arguments)
     try:
         finished = subprocess.run(
             command, cwd=ROOT, env=_environment(), stdout=subprocess.PIPE, timeout=MEASURE_S, check=True
@@ -263,7 +271,7 @@ def _generate(peer: Peer, *arguments: object) -> dict[str, Any]:
     except subprocess.TimeoutExpired:
         raise BenchError(f"not finished after {MEASURE_S:g} s") from None
     except subprocess.CalledProcessError as error:
-        raise BenchError(f"the load generator ended with status {error.returncode}") from None
+        raise BenchError(f"the load generator exited with status {error.returncode}") from None
     result: dict[str, Any] = json.loads(finished.stdout)
     return result
 

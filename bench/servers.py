@@ -28,12 +28,12 @@ FEW = "ddhcp-few"
 CLASSIC_VARIABLE = "CLASSIC_DDHCPD"
 _COMPILED = Path(__file__).parent.parent / "build" / "compiled"
 _KIND = "core compiled by mypyc" if any(_COMPILED.glob("ddhcp__mypyc*.so")) else "pure Python"
-_CLASSIC_MOST_SPARES = 255
+_CLASSIC_MAX_SPARES = 255
 _CLASSIC_CLIENTS = 150  # ddhcpd's spare leases must also cover the unloaded clients and the probe
 _SLOW_CLIENTS = 500  # for servers that sync each ACK separately, which may take 20 ms
 _SLOWEST_CLIENTS = 200  # for servers that rewrite the lease file for each ACK
 _SYSTEM_PYTHON = "/usr/bin/python3"
-_OTHER_PLACES = (Path("/usr/sbin"), Path("/usr/local/sbin"))  # not in every user's PATH
+_SBIN_DIRECTORIES = (Path("/usr/sbin"), Path("/usr/local/sbin"))  # not in every user's PATH
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ class Start:
 
 
 @dataclass(frozen=True, slots=True)
-class Peer:
+class Server:
     """A DHCP server to benchmark.
 
     ``missing`` returns why it is unavailable, or "". ``start`` takes an empty directory and the number of spare leases,
@@ -59,19 +59,19 @@ class Peer:
     start: Callable[[Path, int], Start]
     remark: str
     version: tuple[str, ...] = ()
-    most_clients: int = 1 << 16
-    most_rounds: int = 1 << 16
+    max_clients: int = 1 << 16
+    max_rounds: int = 1 << 16
     broadcast: bool = False
     control_socket: str = ""
     once: bool = False
     has_avalanche: bool = True
 
 
-def all_peers() -> list[Peer]:
+def all_servers() -> list[Server]:
     """Return the servers to benchmark: ddhcp first, and last the responder that measures the load generator."""
     kea = _needs("kea-dhcp4", "kea-dhcp4-server")
     return [
-        Peer(
+        Server(
             "ddhcp",
             _ddhcp_missing,
             _start_ddhcp,
@@ -79,7 +79,7 @@ def all_peers() -> list[Peer]:
             (daemon_python(), "-V"),
             control_socket="ctl",
         ),
-        Peer(
+        Server(
             "ddhcp-py",
             _pure_missing,
             _start_pure,
@@ -87,46 +87,46 @@ def all_peers() -> list[Peer]:
             (daemon_python(), "-V"),
             control_socket="ctl",
         ),
-        Peer("kea-2", kea, _start_kea_threads, "2 threads, memfile, no sync", ("kea-dhcp4", "-v")),
-        Peer("kea-1", kea, _start_kea_single, "1 thread, memfile, no sync", ("kea-dhcp4", "-v"), once=True),
-        Peer(
+        Server("kea-2", kea, _start_kea_threads, "2 threads, memfile, no sync", ("kea-dhcp4", "-v")),
+        Server("kea-1", kea, _start_kea_single, "1 thread, memfile, no sync", ("kea-dhcp4", "-v"), once=True),
+        Server(
             "isc-dhcpd",
             _needs("dhcpd", "isc-dhcp-server"),
             _start_dhcpd,
             "no ping check, sync for each ACK",
             ("dhcpd", "--version"),
-            most_clients=_SLOW_CLIENTS,
+            max_clients=_SLOW_CLIENTS,
             once=True,
         ),
-        Peer(
+        Server(
             "dnsmasq",
             _needs("dnsmasq", "dnsmasq-base"),
             _start_dnsmasq,
             "no ping check, whole lease file for each ACK, broadcast answers",
             ("dnsmasq", "--version"),
-            most_clients=_SLOWEST_CLIENTS,
-            most_rounds=2,
+            max_clients=_SLOWEST_CLIENTS,
+            max_rounds=2,
             broadcast=True,
             once=True,
         ),
-        Peer(
+        Server(
             "classic",
             _classic_missing,
             _start_classic,
             "ddhcpd in C, no store, no checks; new clients bounded by its spares",
-            most_clients=_CLASSIC_CLIENTS,
+            max_clients=_CLASSIC_CLIENTS,
             control_socket="ctl",
         ),
-        Peer(
+        Server(
             FEW,
             _classic_missing,
             _start_ddhcp,
             "ddhcp with as few clients as the classic daemon takes",
-            most_clients=_CLASSIC_CLIENTS,
+            max_clients=_CLASSIC_CLIENTS,
             control_socket="ctl",
             has_avalanche=False,
         ),
-        Peer(
+        Server(
             CEILING,
             lambda: "",
             _start_echo,
@@ -139,14 +139,14 @@ def all_peers() -> list[Peer]:
 
 def program(name: str) -> str | None:
     """Return the path of an executable, searching the sbin directories too, or None."""
-    return shutil.which(name) or next((str(d / name) for d in _OTHER_PLACES if os.access(d / name, os.X_OK)), None)
+    return shutil.which(name) or next((str(d / name) for d in _SBIN_DIRECTORIES if os.access(d / name, os.X_OK)), None)
 
 
-def version(peer: Peer) -> str:
+def version(server: Server) -> str:
     """Return the first line of a server's version output, or "" if it has no version command."""
-    if not peer.version:
+    if not server.version:
         return ""
-    command = [program(peer.version[0]) or peer.version[0], *peer.version[1:]]
+    command = [program(server.version[0]) or server.version[0], *server.version[1:]]
     finished = subprocess.run(command, capture_output=True, text=True, check=False)
     lines = (finished.stdout + finished.stderr).strip().splitlines()
     return lines[0].strip() if lines else ""
@@ -221,7 +221,7 @@ def _classic_missing() -> str:
 
 
 def _start_classic(directory: Path, spares: int) -> Start:
-    return Start([classic_program() or "ddhcpd", "-D", *_node_options(directory, min(spares, _CLASSIC_MOST_SPARES))])
+    return Start([classic_program() or "ddhcpd", "-D", *_node_options(directory, min(spares, _CLASSIC_MAX_SPARES))])
 
 
 def _start_echo(directory: Path, spares: int) -> Start:

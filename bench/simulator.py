@@ -1,4 +1,4 @@
-"""Measures how fast swarms are simulated, on one processor, and what memory they take.
+"""Measure the simulator's speed and memory use on one core.
 
 python -m bench.simulator                                       # 100 idle nodes, an hour after they have booted
 python -m bench.simulator --nodes 1000 --clients 20000 --boot 0 # a whole hour, from the boot on
@@ -21,14 +21,14 @@ from ddhcp.sim.simulation import Simulation
 
 STEP_S = 60.0  # virtual time between progress lines
 BLOCK_SIZE = 32
-ROOM = 4  # pool size as a multiple of the blocks needed
+POOL_FACTOR = 4  # pool size as a multiple of the blocks needed
 PAGE_BYTES = 4096
 
 
 def setup_for(nodes: int, clients: int) -> Setup:
     """Return a simulation setup with default timers, no faults, and clients that only renew."""
     blocks = nodes + clients / BLOCK_SIZE
-    prefix_len = max(9, 32 - math.ceil(math.log2(ROOM * blocks * BLOCK_SIZE)))
+    prefix_len = max(9, 32 - math.ceil(math.log2(POOL_FACTOR * blocks * BLOCK_SIZE)))
     return Setup(
         nodes=nodes, clients=clients, pool_prefix_len=prefix_len, faults=(), acts_randomly=False, commit_s=0.002
     )  # fmt: skip
@@ -39,7 +39,7 @@ def resident_bytes() -> int:
     return int(Path("/proc/self/statm").read_text().split()[1]) * PAGE_BYTES
 
 
-def _say(line: str) -> None:
+def _log_progress(line: str) -> None:
     """Print a progress line to standard error."""
     if sys.stderr.isatty():
         print(f"\r{line} ", end="", file=sys.stderr, flush=True)
@@ -70,7 +70,7 @@ class Run:
         while simulation.now < began_at + seconds:
             simulation.run_for(min(STEP_S, began_at + seconds - simulation.now))
             used_s = time.process_time() - took_s
-            _say(f"{title}: {simulation.now - began_at:.0f} of {seconds:.0f} s, {used_s:.0f} s of CPU time")
+            _log_progress(f"{title}: {simulation.now - began_at:.0f} of {seconds:.0f} s, {used_s:.0f} s of CPU time")
         took_s = time.process_time() - took_s
         deliveries = network.deliveries - before
         memory = (resident_bytes() - self._empty_bytes) / simulation.setup.nodes
@@ -88,9 +88,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--nodes", type=int, default=100, metavar="N")
     parser.add_argument("--clients", type=int, default=0, metavar="N")
     parser.add_argument(
-        "--boot", type=float, default=200.0, metavar="S", help="measured apart from the rest; 0: it is part of it"
+        "--boot", type=float, default=200.0, metavar="S", help="duration of a separate boot phase; 0 for none"
     )
-    parser.add_argument("--seconds", type=float, default=3600.0, metavar="S", help="virtual time after that")
+    parser.add_argument("--seconds", type=float, default=3600.0, metavar="S", help="virtual time after the boot phase")
     parser.add_argument("--seed", type=int, default=1, metavar="N")
     options = parser.parse_args(arguments)
     if arguments is None and options.nodes >= LARGE_NODES:
@@ -101,7 +101,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         run = Run(setup_for(options.nodes, options.clients), options.seed)
         if options.boot:
             run.measure("boot", options.boot)
-        run.measure("then" if options.boot else "all", options.seconds)
+        run.measure("steady state" if options.boot else "all", options.seconds)
     print(f"violations: {len(run.simulation.observer.violations)}; trace {run.simulation.observer.trace.digest()}")
     return 0
 

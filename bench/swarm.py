@@ -82,10 +82,10 @@ class Swarm:
     def _is_ready(self, realm: int) -> bool:
         if self._nodes[realm].poll() is not None:
             lines = self._log(realm).read_text(errors="replace").strip().splitlines()
-            raise RuntimeError(f"a node ended: {' '.join(lines[-1:])}")
+            raise RuntimeError(f"a node exited: {' '.join(lines[-1:])}")
         found = self._statistics(realm)
-        hears_all = found.get("ddhcp.peers", 0) >= len(self._realms) - 1
-        return hears_all and found.get("ddhcp.leases.free", 0) >= self._spares
+        knows_all_peers = found.get("ddhcp.peers", 0) >= len(self._realms) - 1
+        return knows_all_peers and found.get("ddhcp.leases.free", 0) >= self._spares
 
     def _statistics(self, realm: int) -> dict[str, int]:
         try:

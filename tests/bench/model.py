@@ -1,4 +1,4 @@
-"""A link whose other end is a model of a server, and its own clock."""
+"""A fake DHCP server and virtual clock for testing the load generator."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def dotted(address: int | bytes) -> str:
 
 
 def read(frame: bytes) -> tuple[Ether, dict[str, object]]:
-    """The frame as scapy reads it, and its DHCP options. A checksum or length that is wrong fails the test."""
+    """Parse a frame and its DHCP options with scapy, and assert that checksums and lengths are correct."""
     packet = Ether(frame)
     fresh = packet.copy()
     for layer, field in ((IP, "chksum"), (IP, "len"), (UDP, "chksum"), (UDP, "len")):
@@ -46,9 +46,11 @@ def reply_frame(kind: int, xid: int, address: int, chaddr: bytes, type_last: boo
 
 
 class ModelLink:
-    """Answers frames in the way ``answer`` says: given how many came before it and its DHCP message type, the type of
-    the answer, 0 for none. Each reading takes a millisecond; in vain it takes as long as it may wait. Every client gets
-    an address of its own unless ``same``."""
+    """A link to a fake DHCP server that replies after one virtual millisecond.
+
+    ``answer`` maps a request's sequence number and message type to the reply type, or 0 for none. With ``same``, all
+    clients get the same address.
+    """
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""The benchmark of the authentication measures what it says."""
+"""A short run of the peer authentication benchmark."""
 
 from __future__ import annotations
 

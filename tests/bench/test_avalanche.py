@@ -1,4 +1,4 @@
-"""The open loop's bookkeeping, with a model server behind the link."""
+"""The open-loop load generator, against a fake server."""
 
 from __future__ import annotations
 
@@ -16,25 +16,25 @@ COUNT = 50
 SECOND = 10**9
 
 
-def run(within_s: float = 1.0, patience_s: float = 200.0, **model: object) -> tuple[Avalanche, ModelLink, Clients]:
+def run(within_s: float = 1.0, timeout_s: float = 200.0, **model: object) -> tuple[Avalanche, ModelLink, Clients]:
     frames = ClientFrames(COUNT)
     link = ModelLink(frames, **model)  # type: ignore[arg-type]
     clients = Clients(link, frames, link.clock)
-    return OpenLoop(clients, random.Random(7)).run(range(COUNT), within_s, patience_s), link, clients
+    return OpenLoop(clients, random.Random(7)).run(range(COUNT), within_s, timeout_s), link, clients
 
 
 def answer(number: int, kind: int) -> int:
     return OFFER if kind == DISCOVER else ACK
 
 
-def test_all_are_bound_without_a_retry() -> None:
+def test_all_clients_bind_without_retransmission() -> None:
     outcome, link, clients = run()
     assert (len(outcome.bound_ns), sum(outcome.retries.values()), outcome.naks) == (COUNT, 0, 0)
     assert (len(link.sent), clients.duplicates(), clients.foreign) == (2 * COUNT, 0, 0)
     assert all(clients.addresses)
 
 
-def test_they_come_within_the_time_given() -> None:
+def test_clients_start_within_the_interval() -> None:
     outcome, link, _ = run(within_s=10.0)
     came_s = [when / SECOND for when, _, kind in link.sent if kind == DISCOVER]
     assert 8.0 < max(came_s) < 10.1
@@ -42,8 +42,8 @@ def test_they_come_within_the_time_given() -> None:
     assert outcome.seconds >= max(came_s)
 
 
-def test_unheard_clients_back_off() -> None:
-    outcome, link, _ = run(answer=lambda number, kind: 0, within_s=0.5, patience_s=50.0)
+def test_unanswered_clients_back_off() -> None:
+    outcome, link, _ = run(answer=lambda number, kind: 0, within_s=0.5, timeout_s=50.0)
     assert outcome.bound_ns == []
     assert outcome.seconds == pytest.approx(50.0, abs=0.1)
     when = [at / SECOND for at, client, _ in link.sent if client == 3]
@@ -66,7 +66,7 @@ def test_a_lost_request_is_sent_again() -> None:
     assert max(outcome.bound_ns) > (BACKOFF_S[0] - JITTER_S) * SECOND
 
 
-def test_a_refused_client_begins_anew() -> None:
+def test_a_client_restarts_after_a_nak() -> None:
     seen = Counter[int]()
 
     def refuse_first(number: int, kind: int) -> int:
@@ -78,7 +78,7 @@ def test_a_refused_client_begins_anew() -> None:
     assert Counter(kind for _, _, kind in link.sent) == {DISCOVER: COUNT + 1, REQUEST: COUNT + 1}
 
 
-def test_addresses_given_twice_are_noticed() -> None:
+def test_duplicate_addresses_are_counted() -> None:
     assert run(same=True)[2].duplicates() == COUNT - 1
 
 

@@ -1,4 +1,4 @@
-"""Figures, table and machine."""
+"""Benchmark statistics, the results table and server detection."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from bench.avalanche import Avalanche
 from bench.closed_loop import Outcome
 from bench.report import WIDTH, describe, machine, table
-from bench.servers import CLASSIC_VARIABLE, all_peers
+from bench.servers import CLASSIC_VARIABLE, all_servers
 from bench.statistics import quantile_ms, ratio, summarise
 
 MS = 10**6
@@ -22,7 +22,7 @@ def test_quantiles(share: float, expected: float) -> None:
     assert quantile_ms([], share) is None
 
 
-def test_medians_of_figures_and_the_worst_of_trouble() -> None:
+def test_summary_takes_median_rates_and_worst_error_counts() -> None:
     runs: list[dict[str, float | int | None]] = [
         {"per_s": 10.0, "retries": 0, "bound": 5, "p99_ms": None},
         {"per_s": 30.0, "retries": 2, "bound": 4, "p99_ms": 1.0},
@@ -53,7 +53,7 @@ def result(rate: float, retries: int = 0, duplicates: int = 0) -> dict[str, Any]
     }
 
 
-def test_the_table_fits_a_terminal_and_hides_no_trouble() -> None:
+def test_the_table_fits_a_terminal_and_shows_errors() -> None:
     results = {
         "ddhcp": result(3000),
         "peer": result(1500, retries=3, duplicates=2),
@@ -66,16 +66,16 @@ def test_the_table_fits_a_terminal_and_hides_no_trouble() -> None:
     assert rows["peer"][:2] == ["peer", "5,000"]
     assert any(line.split()[:3] == ["peer", "1,500", "2.00"] for line in text.splitlines())
     assert "acquire retries: 3" in text
-    assert "2 ADDRESSES GIVEN TWICE" in text
+    assert "2 DUPLICATE ADDRESSES" in text
     assert "other: not measured: it is very" in text
 
 
-def test_without_ours_there_are_no_ratios() -> None:
+def test_ratios_are_omitted_without_ddhcp_results() -> None:
     text = table({"ddhcp": {"missing": "not built"}, "peer": result(1500)}, "ddhcp")
     assert any(line.split()[:3] == ["peer", "1,500", "-"] for line in text.splitlines())
 
 
-def test_a_busy_machine_is_told(tmp_path: Path) -> None:
+def test_a_busy_machine_is_flagged(tmp_path: Path) -> None:
     found = machine(tmp_path)
     assert isinstance(found["sync_p50_ms"], float)
     assert list(tmp_path.iterdir()) == []
@@ -86,18 +86,18 @@ def test_a_busy_machine_is_told(tmp_path: Path) -> None:
 def test_a_missing_server_says_what_to_install(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr("bench.servers.program", lambda name: None)
     monkeypatch.delenv(CLASSIC_VARIABLE, raising=False)
-    missing = {peer.name: peer.missing() for peer in all_peers()}
+    missing = {server.name: server.missing() for server in all_servers()}
     assert missing["kea-2"] == "kea-dhcp4 is not installed (Debian: kea-dhcp4-server)"
     assert CLASSIC_VARIABLE in missing["classic"]
     monkeypatch.setenv(CLASSIC_VARIABLE, str(tmp_path / "ddhcpd"))
-    assert {peer.name: peer.missing() for peer in all_peers()}["classic"] == ""
+    assert {server.name: server.missing() for server in all_servers()}["classic"] == ""
 
 
 def test_every_server_starts_within_its_directory(tmp_path: Path) -> None:
-    for peer in all_peers():
-        directory = tmp_path / peer.name
+    for server in all_servers():
+        directory = tmp_path / server.name
         directory.mkdir()
-        start = peer.start(directory, 500)
+        start = server.start(directory, 500)
         assert start.command
         files = [part for part in start.command[1:] if part != sys.executable]  # a checkout may lie in /tmp as well
         strays = [part for part in files if part.startswith("/tmp") and not part.startswith(str(directory))]

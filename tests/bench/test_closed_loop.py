@@ -1,4 +1,4 @@
-"""The closed loop's bookkeeping, with a model server behind the link."""
+"""The closed-loop load generator, against a fake server."""
 
 from __future__ import annotations
 
@@ -52,13 +52,13 @@ def test_no_more_than_the_window_is_in_flight() -> None:
     assert bench.sent(DISCOVER) == 20
 
 
-def test_one_client_waits_for_its_former_turn() -> None:
+def test_renewals_of_one_client_run_in_sequence() -> None:
     bench = Bench(window=4)
     bench.loop.acquire([0])
     assert len(bench.loop.renew([0, 0, 0]).whole_ns) == 3
 
 
-def test_who_holds_no_address_does_not_renew() -> None:
+def test_unbound_clients_do_not_renew() -> None:
     bench = Bench()
     bench.loop.acquire([1])
     assert len(bench.loop.renew([0, 1, 2]).whole_ns) == 1
@@ -78,7 +78,7 @@ def test_a_lost_renewal_is_sent_again() -> None:
     assert (len(outcome.whole_ns), outcome.retries) == (2, 1)
 
 
-def test_who_is_not_heard_is_given_up() -> None:
+def test_an_unanswered_client_fails_after_max_tries() -> None:
     bench = Bench(answer=lambda number, kind: 0)
     outcome = bench.loop.acquire(range(3))
     assert (len(outcome.whole_ns), outcome.failed, outcome.retries) == (0, 3, 3 * (MAX_TRIES - 1))
@@ -93,14 +93,14 @@ def test_a_dead_server_ends_the_measurement() -> None:
     assert outcome.seconds < SILENCE_S + 2 * RETRY_S
 
 
-def test_a_refused_client_begins_anew() -> None:
+def test_a_client_restarts_after_a_nak() -> None:
     bench = Bench(answer=lambda number, kind: NAK if number == 1 else answer(number, kind), window=1)
     outcome = bench.loop.acquire([0])
     assert [kind for _, _, kind in bench.link.sent] == [DISCOVER, REQUEST, DISCOVER, REQUEST]
     assert (outcome.naks, len(outcome.whole_ns)) == (1, 1)
 
 
-def test_two_clients_with_one_address_are_noticed() -> None:
+def test_duplicate_addresses_are_counted() -> None:
     bench = Bench(same=True)
     bench.loop.acquire(range(3))
     assert bench.clients.duplicates() == 2
@@ -112,7 +112,7 @@ def test_latency_runs_from_the_first_message() -> None:
     assert outcome.summary()["per_s"] == 500.0
 
 
-def test_the_servers_processor_time_is_that_of_the_phase() -> None:
+def test_server_cpu_time_is_measured_per_phase() -> None:
     frames = ClientFrames(COUNT)
     link = ModelLink(frames)
     used = iter([5.0, 5.5])
@@ -120,7 +120,7 @@ def test_the_servers_processor_time_is_that_of_the_phase() -> None:
     assert loop.acquire(range(10)).summary()["server_cpu_us"] == 50_000.0
 
 
-def test_answers_to_former_transactions_count_for_nothing() -> None:
+def test_replies_to_old_transactions_are_ignored() -> None:
     bench = Bench()
     bench.link.send([0])
     assert bench.clients.replies(bench.link.receive(0)) == []

@@ -1,4 +1,4 @@
-"""The figures of a run, as the performance page tells them."""
+"""Writing benchmark results into the performance page."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ CLOSED = {"per_s": 1000.0, "p99_ms": 5.0, "server_cpu_us": 50.0}
 
 
 def results() -> dict[str, Any]:
-    """What a run without the parts of our node alone finds: ours half as fast as Kea, for half the work."""
+    """Return sample results of the server comparison, without the ddhcp-only benchmarks."""
     ours = {
         "acquire": CLOSED, "renew": {**CLOSED, "per_s": 3000.0},
         "unloaded": {"offer_p50_ms": 0.2, "ack_p50_ms": 1.2},
@@ -39,7 +39,7 @@ def test_a_case_has_its_figures() -> None:
     assert detail(results(), "Median latency").endswith("| OFFER 0.20 ms, ACK 1.20 ms |")
 
 
-def test_what_was_not_measured_is_said() -> None:
+def test_a_skipped_case_is_marked_not_measured() -> None:
     assert detail(results(), "Start with 100,000 leases").endswith("| not measured |")
 
 
@@ -80,7 +80,7 @@ def test_a_server_that_is_missing_has_no_line() -> None:
     assert [line.split(" | ")[0] for line in lines[2:]] == ["| ddhcp, compiled", "| Kea, 2 threads, no sync"]
 
 
-def test_only_what_stands_between_marks_is_replaced() -> None:
+def test_only_marked_sections_are_replaced() -> None:
     text = f"before\n{MARK.format('machine')}\nold\n{END}\nafter\n"
     filled = fill(text, results())
     assert filled.startswith("before\n")

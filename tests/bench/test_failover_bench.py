@@ -1,4 +1,4 @@
-"""The comparison of pairs of servers, in a short form."""
+"""A short run of the failover benchmark."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ pytestmark = pytest.mark.netns
 
 
 @pytest.mark.slow
-def test_nobody_notices_that_one_of_two_servers_is_killed(isolated: None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_clients_keep_their_leases_when_one_server_is_killed(isolated: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(failover, "CLIENTS", 5)
-    monkeypatch.setattr(failover, "LEAST_NEW", 3)
-    monkeypatch.setattr(failover, "EVERY_S", 1.0)
+    monkeypatch.setattr(failover, "MIN_NEW_CLIENTS", 3)
+    monkeypatch.setattr(failover, "CLIENT_INTERVAL_S", 1.0)
     outcome = failover.measure(failover.PAIRS["ddhcp"])
     assert outcome.kept == 5

@@ -1,4 +1,4 @@
-"""The load generator's frames, judged by scapy."""
+"""The load generator's frames, checked with scapy."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ addresses = st.integers(0, 0xFFFFFFFF)
 @given(clients, tags)
 def test_discover(client: int, tag: int) -> None:
     FRAMES.discover(client)
-    xid = FRAMES.stamp(client, tag)
+    xid = FRAMES.set_xid(client, tag)
     packet, options = read(FRAMES.frame(client))
     assert (packet[BOOTP].xid, packet[BOOTP].chaddr[:6], packet.src) == (xid, mac(client), mac(client).hex(":"))
     assert xid & MAX_CLIENTS - 1 == client
@@ -44,7 +44,7 @@ def test_discover(client: int, tag: int) -> None:
 def test_request_follows_discover(client: int, tag: int, offers: list[tuple[int, int]]) -> None:
     for address, server_id in offers:
         FRAMES.discover(client)
-        xid = FRAMES.stamp(client, tag)
+        xid = FRAMES.set_xid(client, tag)
         FRAMES.request(client, address, server_id)
         packet, options = read(FRAMES.frame(client))
         assert (packet[BOOTP].xid, packet[BOOTP].chaddr[:6], packet[BOOTP].ciaddr) == (xid, mac(client), "0.0.0.0")
@@ -55,12 +55,12 @@ def test_request_follows_discover(client: int, tag: int, offers: list[tuple[int,
 @given(
     clients, st.lists(st.tuples(addresses, addresses, st.binary(min_size=6, max_size=6), tags), min_size=1, max_size=3)
 )
-def test_a_renewal_bears_no_trace_of_what_was_before(client: int, renewals: list[tuple[int, int, bytes, int]]) -> None:
+def test_a_renewal_overwrites_the_previous_frame(client: int, renewals: list[tuple[int, int, bytes, int]]) -> None:
     FRAMES.discover(client)
     FRAMES.request(client, 1, 2)
     for address, server_id, server_mac, tag in renewals:
         FRAMES.renew(client, address, server_id, server_mac)
-        xid = FRAMES.stamp(client, tag)
+        xid = FRAMES.set_xid(client, tag)
         packet, options = read(FRAMES.frame(client))
         assert (packet.dst, packet.src) == (server_mac.hex(":"), mac(client).hex(":"))
         assert (packet[IP].src, packet[IP].dst) == (dotted(address), dotted(server_id))
@@ -74,20 +74,20 @@ def test_broadcast_flag() -> None:
     frames.request(0, 1, 2)
     assert read(frames.frame(0))[0][BOOTP].flags == "B"
     frames.renew(0, 1, 2, SERVER_MAC)
-    frames.stamp(0, 0)
+    frames.set_xid(0, 0)
     assert read(frames.frame(0))[0][BOOTP].flags == ""
 
 
-def test_no_udp_checksum_says_none() -> None:
+def test_udp_checksum_is_never_zero() -> None:
     frames = ClientFrames(1)
     for tag in range(TAG_COUNT):
-        frames.stamp(0, tag)
+        frames.set_xid(0, tag)
         assert frames.frame(0)[40:42] != b"\0\0"
     assert read(frames.frame(0))[0][UDP].chksum
 
 
 @pytest.mark.parametrize("count", [0, -1, MAX_CLIENTS + 1])
-def test_a_count_that_xids_cannot_hold(count: int) -> None:
+def test_an_invalid_client_count_is_rejected(count: int) -> None:
     with pytest.raises(ValueError, match=str(count)):
         ClientFrames(count)
 
@@ -101,7 +101,7 @@ def test_a_reply_is_read(kind: int, type_last: bool) -> None:
 
 
 @given(st.integers(0, 330), st.binary(max_size=60))
-def test_whatever_arrives_raises_nothing(size: int, tail: bytes) -> None:
+def test_parsing_a_corrupt_reply_never_raises(size: int, tail: bytes) -> None:
     data = reply_frame(ACK, 7, 1, mac(9))[:size] + tail
     reply = parse_reply(data, 0, len(data))
     assert reply is None or size >= 236

@@ -21,7 +21,7 @@ KILLS = 20
 @pytest.mark.netns
 @pytest.mark.slow
 def test_no_acknowledged_lease_is_lost_in_twenty_kills(isolated: None) -> None:
-    tally = kills.run(KILLS, seed=1, tell=False)
+    tally = kills.run(KILLS, seed=1, show_progress=False)
     assert tally.failures == 0, tally.summary()
     assert tally.kills == KILLS
     assert tally.acks > kills.CLIENTS
@@ -34,7 +34,7 @@ def holder(number: int, until: float) -> Client:
     return client
 
 
-def test_the_check_finds_what_is_lost(tmp_path: Path) -> None:
+def test_the_check_detects_lost_and_shortened_leases(tmp_path: Path) -> None:
     now = boot_time()
     clients = [holder(number, now + 100) for number in range(5)]
     rows = [

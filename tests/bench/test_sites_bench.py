@@ -1,4 +1,4 @@
-"""The measurement of sites that share no link, in a short form."""
+"""A short run of the etcd benchmark."""
 
 from __future__ import annotations
 

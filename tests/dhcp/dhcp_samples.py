@@ -30,7 +30,7 @@ def scapy_message(*options: Any, **fields: Any) -> bytes:
 
 
 def raw_message(area: bytes, *, file: bytes = b"", sname: bytes = b"", **fields: Any) -> bytes:
-    """A message with the bytes of its options field given, for what scapy would not write."""
+    """Build a message from raw option bytes, which may be malformed."""
     head = {"chaddr": MAC, "xid": 0x01020304, "options": COOKIE, **fields}
     return bytes(BOOTP(sname=sname.ljust(64, b"\0"), file=file.ljust(128, b"\0"), **head)) + area
 
@@ -40,12 +40,12 @@ def option(code: int, value: bytes) -> bytes:
 
 
 def listed(packet: bytes) -> list[tuple[Any, ...]]:
-    """The options of the options field by scapy's reading, in order, without End and Pad."""
+    """Return the options that scapy finds in the options field, in order, without End and Pad."""
     return [item for item in BOOTP(packet)[DHCP].options if isinstance(item, tuple)]
 
 
 def codes(area: bytes) -> list[int]:
-    """The codes in one area, which must consist of whole options, End and nothing but Pad behind it."""
+    """Return the option codes in a field, and assert that it ends with End and padding."""
     found = []
     while area[0] != 255:
         found.append(area[0])

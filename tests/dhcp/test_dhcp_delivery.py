@@ -1,4 +1,4 @@
-"""Where a reply goes: rules E1-E6 (RFC 2131 4.1, 4.3.2, 4.3.5) as a table."""
+"""The destination of replies (RFC 2131 4.1, 4.3.2, 4.3.5)."""
 
 from __future__ import annotations
 
@@ -30,27 +30,27 @@ def asked(kind: int, *, options: dict[int, bytes] | None = None, mac: bytes = MA
 
 REQUESTED = {c.OPT_REQUESTED_ADDRESS: OFFERED.to_bytes(4, "big")}
 TABLE = [
-    # E1: a relay gets everything, at the server port
+    # Relayed requests: to the relay agent's server port.
     ("E1 offer", asked(c.DISCOVER, giaddr=RELAY), c.OFFER, TO_RELAY),
     ("E1 offer, B", asked(c.DISCOVER, giaddr=RELAY, flags=B), c.OFFER, TO_RELAY),
     ("E1 ack, ciaddr", asked(c.REQUEST, giaddr=RELAY, ciaddr=CLIENT), c.ACK, TO_RELAY),
     ("E1 nak", asked(c.REQUEST, giaddr=RELAY), c.NAK, TO_RELAY),
-    # E2: a NAK is broadcast, whatever the client says about itself
+    # A NAK is broadcast regardless of ciaddr and flags.
     ("E2 nak", asked(c.REQUEST), c.NAK, BROADCAST),
     ("E2 nak, ciaddr", asked(c.REQUEST, ciaddr=CLIENT), c.NAK, BROADCAST),
     ("E2 nak, B", asked(c.REQUEST, flags=B), c.NAK, BROADCAST),
-    # E3: to an address that the client has
+    # A client with an address: unicast to ciaddr.
     ("E3 ack", asked(c.REQUEST, ciaddr=CLIENT), c.ACK, TO_CLIENT),
     ("E3 ack, B", asked(c.REQUEST, ciaddr=CLIENT, flags=B), c.ACK, TO_CLIENT),
     ("E3, A13 offer", asked(c.DISCOVER, ciaddr=CLIENT), c.OFFER, TO_HARDWARE),
     ("E3, A13 offer, B", asked(c.DISCOVER, ciaddr=CLIENT, flags=B), c.OFFER, BROADCAST),
     ("E3, A13 ack", asked(c.REQUEST, ciaddr=CLIENT, options=REQUESTED), c.ACK, TO_HARDWARE),
     ("E3, A13 ack, B", asked(c.REQUEST, ciaddr=CLIENT, options=REQUESTED, flags=B), c.ACK, BROADCAST),
-    # E4: to all, because the client asks for it
+    # The broadcast flag is set.
     ("E4 offer", asked(c.DISCOVER, flags=B), c.OFFER, BROADCAST),
     ("E4 offer, all flags", asked(c.DISCOVER, flags=0xFFFF), c.OFFER, BROADCAST),
     ("E4 ack", asked(c.REQUEST, flags=B), c.ACK, BROADCAST),
-    # E5: to the hardware address, or to all if it is none that a frame could go to
+    # Unicast to chaddr, or broadcast if that is not a unicast MAC address.
     ("E5 offer", asked(c.DISCOVER), c.OFFER, TO_HARDWARE),
     ("E5 offer, reserved flags", asked(c.DISCOVER, flags=0x7FFF), c.OFFER, TO_HARDWARE),
     ("E5 ack", asked(c.REQUEST), c.ACK, TO_HARDWARE),
@@ -59,7 +59,7 @@ TABLE = [
     ("E5, I31 zero", asked(c.REQUEST, mac=bytes(6)), c.ACK, BROADCAST),
     ("E5, I31 broadcast", asked(c.REQUEST, mac=b"\xff" * 6), c.ACK, BROADCAST),
     ("E5, I31 multicast", asked(c.REQUEST, mac=bytes.fromhex("01005e000001")), c.ACK, BROADCAST),
-    # E6: INFORM
+    # INFORM
     ("E6 ciaddr", asked(c.INFORM, ciaddr=CLIENT), c.ACK, TO_CLIENT),
     ("E6 ciaddr, B", asked(c.INFORM, ciaddr=CLIENT, flags=B), c.ACK, TO_CLIENT),
     ("E6 source", asked(c.INFORM), c.ACK, TO_SOURCE),
@@ -68,17 +68,18 @@ TABLE = [
 
 
 @pytest.mark.parametrize(("request_", "kind", "expected"), [row[1:] for row in TABLE], ids=[row[0] for row in TABLE])
-def test_table(request_: Message, kind: int, expected: Delivery) -> None:
+def test_reply_destination(request_: Message, kind: int, expected: Delivery) -> None:
     """A15, E1 to E6: whatever port a request came from, the answer goes to 67 or 68 (RFC 2131 4.1)."""
     offered = 0 if kind == c.NAK or request_.message_type == c.INFORM else OFFERED
     assert delivery(request_, kind, offered, SOURCE) == expected
 
 
-def test_e6_inform_from_nowhere() -> None:
+def test_inform_without_any_address_gets_a_broadcast() -> None:
+    # tests/rules.md: E6
     assert delivery(asked(c.INFORM), c.ACK, 0) == BROADCAST
 
 
-def test_no_frame_without_an_address() -> None:
+def test_an_offer_without_yiaddr_is_broadcast() -> None:
     assert delivery(asked(c.DISCOVER), c.OFFER, 0) == BROADCAST
 
 
@@ -88,7 +89,7 @@ def test_no_frame_without_an_address() -> None:
     hlen=st.integers(0, 16), chaddr=st.binary(min_size=16, max_size=16), yours=st.integers(0, 0xFFFFFFFF),
     source=st.integers(0, 0xFFFFFFFF),
 )  # fmt: skip
-def test_always_somewhere_a_packet_can_go(
+def test_every_destination_is_valid(
     kind: int, answer: int, giaddr: int, ciaddr: int, flags: int, hlen: int, chaddr: bytes, yours: int, source: int
 ) -> None:
     message = Message(hlen=hlen, chaddr=chaddr, giaddr=giaddr, ciaddr=ciaddr, flags=flags, options={53: bytes((kind,))})

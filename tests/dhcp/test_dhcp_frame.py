@@ -1,4 +1,4 @@
-"""Ethernet frames with UDP, judged by scapy and by frames from a real client."""
+"""Ethernet/IPv4/UDP frames, checked against scapy and captures of a real client."""
 
 from __future__ import annotations
 
@@ -43,20 +43,20 @@ def test_checksum_edges(data: bytes, expected: int) -> None:
 
 
 @given(macs, macs, addresses, addresses, ports, ports, st.binary(max_size=600), ports)
-def test_frame_by_scapy_and_back(
+def test_frames_match_scapy_and_round_trip(
     source_mac: bytes, target_mac: bytes, source: int, target: int, sport: int, dport: int, payload: bytes, ip_id: int
 ) -> None:
-    """E9."""
+    # tests/rules.md: E9
     frame = udp_frame(source_mac, target_mac, source, target, sport, dport, payload, ip_id)
-    judge = Ether(frame)
-    assert (judge.src, judge.dst, judge.type) == (source_mac.hex(":"), target_mac.hex(":"), 0x0800)
-    ip, udp = judge[IP], judge[UDP]
+    reference = Ether(frame)
+    assert (reference.src, reference.dst, reference.type) == (source_mac.hex(":"), target_mac.hex(":"), 0x0800)
+    ip, udp = reference[IP], reference[UDP]
     assert (int(ipaddress.IPv4Address(ip.src)), int(ipaddress.IPv4Address(ip.dst))) == (source, target)
     assert (ip.version, ip.ihl, ip.proto, ip.id, ip.len) == (4, 5, 17, ip_id, 28 + len(payload))
     assert (str(ip.flags), ip.frag, ip.ttl) == ("DF", 0, 64)
     assert (udp.sport, udp.dport, udp.len, bytes(udp.payload)) == (sport, dport, 8 + len(payload), payload)
     del ip.chksum, udp.chksum
-    rebuilt = Ether(bytes(judge))
+    rebuilt = Ether(bytes(reference))
     assert checksum(frame[14:34]) == 0, "the IP header's sum (RFC 1071)"
     assert rebuilt[IP].chksum == int.from_bytes(frame[24:26], "big")
     assert rebuilt[UDP].chksum == int.from_bytes(frame[40:42], "big")
@@ -64,7 +64,8 @@ def test_frame_by_scapy_and_back(
 
 
 def test_udp_checksum_is_never_zero() -> None:
-    """E9, RFC 768: zero would say that there is none."""
+    """RFC 768: zero means "no checksum"."""
+    # tests/rules.md: E9
     base = bytes(2)
     frame = udp_frame(b"\2" * 6, b"\4" * 6, 1, 2, 67, 68, base)
     # the payload that brings the sum to zero is the checksum of the datagram with a zero payload
@@ -124,13 +125,14 @@ def changed(position: int, value: bytes) -> bytes:
         pytest.param(changed(38, struct.pack("!H", 0xFFFF)), id="largest UDP length"),
     ],
 )
-def test_i5_lengths_that_do_not_add_up(frame: bytes) -> None:
+def test_malformed_frames_are_rejected(frame: bytes) -> None:
+    # tests/rules.md: I5
     assert parse_udp_frame(SAMPLE) is not None
     assert parse_udp_frame(frame) is None
 
 
 @given(st.binary(max_size=120), st.lists(st.tuples(st.integers(0, 47), st.integers(0, 255)), max_size=8))
-def test_anything_is_read_or_refused(data: bytes, changes: list[tuple[int, int]]) -> None:
+def test_parsing_arbitrary_frames_never_raises(data: bytes, changes: list[tuple[int, int]]) -> None:
     parse_udp_frame(data)
     mutated = bytearray(SAMPLE)
     for position, value in changes:

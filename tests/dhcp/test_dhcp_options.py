@@ -56,8 +56,8 @@ from ddhcp.dhcp import constants as c
         ("client-architecture", [0, 7], 93, "00000007"),
     ],
 )
-def test_values_as_people_write_them(name: str, value: object, code: int, wire: str) -> None:
-    """W9."""
+def test_option_values_encode_from_configuration_syntax(name: str, value: object, code: int, wire: str) -> None:
+    # tests/rules.md: W9
     assert option_code(name) == code
     assert encode_option(name, value).hex() == wire.replace(" ", "")
 
@@ -76,7 +76,7 @@ def test_values_as_people_write_them(name: str, value: object, code: int, wire: 
         ("option-224 224", 224),
     ],
 )
-def test_options_go_by_the_names_that_other_programs_have_for_them(names: str, code: int) -> None:
+def test_option_names_of_other_servers_are_accepted(names: str, code: int) -> None:
     assert {option_code(name) for name in names.split()} == {code}
 
 
@@ -89,18 +89,19 @@ def test_no_name_means_two_options() -> None:
 @pytest.mark.parametrize(
     ("name", "meant"), [("dns-servres", "dns-servers"), ("ntp-srv", "ntp-servers"), ("gatway", "routers")]
 )
-def test_a_misspelt_name_is_told_what_may_be_meant(name: str, meant: str) -> None:
+def test_a_misspelt_option_name_gets_a_suggestion(name: str, meant: str) -> None:
     with pytest.raises(ValueError, match=f"unknown option '{name}'; did you mean {meant}"):
         option_code(name)
 
 
 @pytest.mark.parametrize("option", [43, 242, "routers", "domain-name", "client-fqdn", "ip-forwarding"])
 def test_any_option_takes_text_and_bytes_as_they_are(option: int | str) -> None:
-    """W9: access points want plain text in option 43, phones in unnamed ones."""
+    """Access points want plain text in option 43, phones in unnamed ones."""
+    # tests/rules.md: W9
     assert encode_option(option, "text:MCIPADD=10.0.0.5,MCPORT=1719") == b"MCIPADD=10.0.0.5,MCPORT=1719"
     assert encode_option(option, "hex:00:ff-01 02") == b"\0\xff\1\2"
     for nothing in ("text:", "hex:"):
-        with pytest.raises(ValueError, match="nothing is given"):
+        with pytest.raises(ValueError, match="a value is missing"):
             encode_option(option, nothing)
 
 
@@ -123,8 +124,8 @@ def test_the_text_of_an_option_gives_the_same_bytes(code: int, value: bytes) -> 
         ("dns-server-s", "1.2.3.4", "unknown option 'dns-server-s'"),
         ("255", "00", "option code 255"),
         ("dns-servers", "1.2.3", "option dns-servers (6) takes a list of IPv4 addresses: '1.2.3' is not an IPv4"),
-        ("dns-servers", [], "nothing is given"),
-        ("dns-servers", "1.2.3.4,", "nothing is given"),
+        ("dns-servers", [], "a value is missing"),
+        ("dns-servers", "1.2.3.4,", "a value is missing"),
         ("mtu", 70000, "70000 is out of range"),
         ("mtu", True, "True is not a number"),
         ("mtu", "9" * 5000, "is not a number"),
@@ -133,7 +134,7 @@ def test_the_text_of_an_option_gives_the_same_bytes(code: int, value: bytes) -> 
         ("domain-search", "a..b", "needs labels"),
         ("domain-search", "a" * 64, "needs labels"),
         ("domain-search", "ä.example", "is not ASCII"),
-        ("domain-name", "", "it is empty"),
+        ("domain-name", "", "the text is empty"),
         ("domain-name", 5, "5 is not text"),
         ("ip-forwarding", "maybe", "'maybe' is not a boolean"),
         ("rapid-commit", False, "leave the option out"),
@@ -141,27 +142,27 @@ def test_the_text_of_an_option_gives_the_same_bytes(code: int, value: bytes) -> 
         ("224", "xyz", "is not hexadecimal"),
     ],
 )
-def test_what_is_wrong_is_said_in_one_line(name: str, value: object, words: str) -> None:
+def test_invalid_values_get_a_one_line_error(name: str, value: object, words: str) -> None:
     with pytest.raises(ValueError, match="option") as error:
         encode_option(name, value)
     assert words in str(error.value)
     assert "\n" not in str(error.value)
 
 
-def test_every_name_is_the_name_of_its_code() -> None:
+def test_option_names_and_codes_round_trip() -> None:
     assert all(option_code(info.name) == code and option_name(code) == info.name for code, info in OPTIONS.items())
     assert option_name(224) == "option-224"
 
 
 @given(st.sampled_from(sorted(OPTIONS)), st.binary(max_size=80))
 def test_any_bytes_show_as_one_printable_line(code: int, value: bytes) -> None:
-    """I11, I12."""
+    # tests/rules.md: I11, I12
     assert format_option(code, value).isprintable()
 
 
 @given(st.sampled_from(sorted(code for code in OPTIONS if OPTIONS[code].kind is not Kind.FQDN)), st.binary(max_size=60))
-def test_text_of_a_value_gives_the_value_back(code: int, value: bytes) -> None:
-    """Whatever text a value is shown as, written into a configuration it means the same, or is refused."""
+def test_formatted_values_round_trip(code: int, value: bytes) -> None:
+    """A formatted value encodes to an equivalent value, or is rejected."""
     kind, text = OPTIONS[code].kind, format_option(code, value)
     if text == value.hex(":") and kind is not Kind.BYTES:
         return  # not well-formed
@@ -177,13 +178,14 @@ def test_text_of_a_value_gives_the_value_back(code: int, value: bytes) -> None:
 
 @given(st.binary(max_size=400))
 def test_nested_options_take_any_bytes(data: bytes) -> None:
-    """I22, Q24."""
+    # tests/rules.md: I22, Q24
     assert sum(len(value) + 2 for value in suboptions(data).values()) <= len(data)
     assert sum(map(len, vendor_identifying(data).values())) <= len(data)
     suboptions(data, has_pad_and_end=True)
 
 
-def test_i22_length_255_in_six_bytes() -> None:
+def test_truncated_suboptions_are_ignored() -> None:
+    # tests/rules.md: I22
     assert suboptions(b"\1\xff\0\0\0\0") == {}
     assert vendor_identifying(b"\0\0\0\1\xff\0") == {}
 
@@ -198,7 +200,8 @@ def test_i22_length_255_in_six_bytes() -> None:
         (b"\4\0\0", ()),
     ],
 )
-def test_c18_names_as_clients_send_them(data: bytes, labels: tuple[bytes, ...]) -> None:
+def test_client_fqdn_encodings_are_decoded(data: bytes, labels: tuple[bytes, ...]) -> None:
+    # tests/rules.md: C18
     fqdn = Message(options={81: data}).fqdn
     assert fqdn is not None
     assert fqdn.labels == labels
@@ -211,13 +214,15 @@ def test_c18_names_as_clients_send_them(data: bytes, labels: tuple[bytes, ...]) 
         b"\4\0\0\3foo\0\3bar\0", b"\0\0\0foo..bar", b"\0\0\0" + b"a" * 64, b"\0\0\0fo\no", b"\4\0\0" + b"\1a" * 130,
     ],
 )  # fmt: skip
-def test_i7_i8_bad_names_are_no_names(data: bytes) -> None:
+def test_a_malformed_fqdn_counts_as_absent(data: bytes) -> None:
     """Overlong and empty labels, no end, compression pointers, cycles, control characters."""
+    # tests/rules.md: I7, I8
     assert Message(options={81: data}).fqdn is None
 
 
 @pytest.mark.parametrize("wire", [b"\xc0\x00", b"\1a\xc0\x02", b"\1a\xc0\x00", b"\xc0", b"\x40" + b"a" * 64])
-def test_i7_pointers_never_loop(wire: bytes) -> None:
+def test_pointers_never_loop(wire: bytes) -> None:
+    # tests/rules.md: I7
     assert format_option(119, wire) == wire.hex(":") or format_option(119, wire).isprintable()
 
 
@@ -225,19 +230,22 @@ def test_i7_pointers_never_loop(wire: bytes) -> None:
     ("flags", "updates", "answer"),
     [(4, {}, 4 | 8), (4 | 1, {}, 4 | 8 | 2), (5, {"updates_a": True}, 5), (4, {"updates_ptr": True}, 4)],
 )
-def test_c18_flags_of_the_answer(flags: int, updates: dict[str, bool], answer: int) -> None:
+def test_fqdn_reply_flags(flags: int, updates: dict[str, bool], answer: int) -> None:
     """RFC 4702 4: S and O by what the server does, N when it does nothing, response codes 255, the client's E."""
+    # tests/rules.md: C18
     value = encode_fqdn_reply(Fqdn(flags, (b"foo",), False), domain="mesh.example", **updates)
     assert value == bytes((answer, 255, 255)) + b"\3foo\4mesh\7example\0"
 
 
-def test_c18_ascii_stays_ascii() -> None:
+def test_an_ascii_fqdn_gets_an_ascii_reply() -> None:
+    # tests/rules.md: C18
     assert encode_fqdn_reply(Fqdn(0, (b"foo",), False), domain="x") == bytes((8, 255, 255)) + b"foo.x."
 
 
 @pytest.mark.parametrize("sent", [b"\0\0\0pc.Mesh.example", b"\0\0\0pc.mesh.example."])
-def test_c18_a_domain_is_not_appended_twice(sent: bytes) -> None:
+def test_a_domain_is_not_appended_twice(sent: bytes) -> None:
     """Windows sends the whole name, without a dot at its end."""
+    # tests/rules.md: C18
     fqdn = Message(options={81: sent}).fqdn
     assert fqdn is not None
     assert encode_fqdn_reply(fqdn, domain="mesh.example")[3:].lower() == b"pc.mesh.example."
@@ -264,8 +272,9 @@ def answered(request: Message, kind: int = c.OFFER, **arguments: object) -> Mess
     return Message.decode(packet)
 
 
-def test_c15_a_default_route_goes_into_121_and_249() -> None:
+def test_a_default_route_goes_into_121_and_249() -> None:
     """RFC 3442: clients that know option 121 ignore option 3."""
+    # tests/rules.md: C15
     routes = encode_option("routes", "10.0.0.0/8 via 10.1.0.1")
     options = OptionSet({3: b"\x0a\1\0\2", 121: routes})
     reply = answered(ask(bytes((121, 249, 3))), options=options)
@@ -273,19 +282,22 @@ def test_c15_a_default_route_goes_into_121_and_249() -> None:
     assert reply.options[249] == reply.options[121]
 
 
-def test_c15_a_configured_default_route_stays() -> None:
+def test_a_configured_default_route_stays() -> None:
+    # tests/rules.md: C15
     routes = encode_option("routes", "0.0.0.0/0 via 10.1.0.1")
     assert answered(ask(b"\x79"), options={3: b"\x0a\1\0\2", 121: routes}).options[121] == routes
 
 
-def test_c16_only_who_asks_hears_of_option_108() -> None:
+def test_option_108_is_sent_only_on_request() -> None:
+    # tests/rules.md: C16
     options = OptionSet({108: bytes(4)}, forced=(108,))
     assert 108 not in answered(ask(b"\1"), options=options).options
     assert answered(ask(b"\x6c"), options=options).options[108] == bytes(4)
 
 
 @pytest.mark.parametrize(("code", "value"), [(80, b""), (116, b"\1"), (118, b"\x0a\0\0\0")])
-def test_c17_c19_reactions_go_to_who_sent_the_option(code: int, value: bytes) -> None:
+def test_negotiated_options_are_sent_only_if_the_client_sent_them(code: int, value: bytes) -> None:
+    # tests/rules.md: C17, C19
     options = OptionSet({code: value}, forced=(code,))
     assert code not in answered(ask(bytes((code,))), options=options).options
     assert answered(ask(o0=b"", **{f"o{code}": value}), options=options).options[code] == value
@@ -296,35 +308,39 @@ def test_forced_options_are_sent_unrequested() -> None:
     assert answered(ask(b"\1"), options=OptionSet({66: b"tftp"}, forced=(66,))).options[66] == b"tftp"
 
 
-def test_an_option_set_remembers_without_mixing_clients_up() -> None:
+def test_the_option_cache_is_keyed_by_request_list() -> None:
     options = OptionSet({6: b"\1\2\3\4", 15: b"x", 1: b"\xff\xff\0\0"})
     for wanted in (bytes((6, 15)), bytes((15,)), b"", bytes((6, 15))):
         plain = answered(ask(wanted), options=dict(options))
         assert answered(ask(wanted), options=options) == plain
 
 
-def test_q13_boot_file_in_both_places() -> None:
+def test_boot_file_is_sent_in_header_and_option() -> None:
+    # tests/rules.md: Q13
     reply = answered(ask(b"\x43\x42"), boot_file=b"pxe.0", server_name=b"boot", next_server=9)
     assert (reply.file[:6], reply.sname[:5], reply.siaddr) == (b"pxe.0\0", b"boot\0", 9)
     assert (reply.options[67], reply.options[66]) == (b"pxe.0\0", b"boot\0")
     assert 67 not in answered(ask(b"\1"), boot_file=b"pxe.0").options
 
 
-def test_q13_a_long_boot_file_goes_into_the_option() -> None:
+def test_a_long_boot_file_goes_into_the_option() -> None:
+    # tests/rules.md: Q13
     reply = answered(ask(b"\1"), boot_file=b"x" * 200)
     assert reply.options[67] == b"x" * 200 + b"\0"
     assert reply.file == bytes(128)
 
 
-def test_c11_boot_data_keeps_its_fields() -> None:
+def test_boot_data_keeps_its_fields() -> None:
     """RFC 2131 4.1: file and sname take options only when they are free."""
+    # tests/rules.md: C11
     filler = {code: bytes(50) for code in range(180, 190)}
     reply = build_reply(ask(bytes(filler)), c.OFFER, server_identifier=1, options=filler, boot_file=b"pxe.0")
     assert reply[108:114] == b"pxe.0\0"
     assert dict(o for o in BOOTP(reply)[DHCP].options if len(o) == 2)["dhcp-option-overload"] == 2
 
 
-def test_c14_what_is_left_out_is_told() -> None:
+def test_omitted_options_are_reported() -> None:
+    # tests/rules.md: C14
     omitted: list[int] = []
     build_reply(ask(o82=b"\1" * 255), c.NAK, server_identifier=1, text=b"x" * 250, omitted=omitted)
     assert omitted == [82] or omitted == [56]

@@ -1,4 +1,4 @@
-"""OFFER, ACK and NAK: rules C1-C5, C8-C14 and E7 (RFC 2131 Table 3), judged by scapy."""
+"""Encoding of OFFER, ACK and NAK (RFC 2131 Table 3), checked with scapy."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def ask(*options: Any, kind: int = c.DISCOVER, **fields: Any) -> Message:
 
 
 def answer(request: Message, kind: int = c.OFFER, **arguments: Any) -> bytes:
-    """An OFFER or ACK of a lease, or a NAK, as a server would ask for it."""
+    """Build an OFFER, ACK or NAK with default arguments."""
     given_: dict[str, Any] = {"server_identifier": SERVER}
     if kind != c.NAK:
         given_ |= {"your_address": YOURS, "lease_time_s": 600, "t1_s": 300, "t2_s": 525, "options": OPTIONS}
@@ -56,48 +56,54 @@ def all_areas(packet: bytes) -> tuple[list[int], list[int], list[int]]:
 
 class TestHeader:
     @pytest.mark.parametrize("kind", TYPES.values(), ids=TYPES)
-    def test_c1_copied_and_cleared(self, kind: int) -> None:
+    def test_header_fields_are_copied_or_cleared(self, kind: int) -> None:
         """RFC 2131 4.3.1, Table 3."""
+        # tests/rules.md: C1
         request = ask(
             kind=c.REQUEST, xid=0xDEADBEEF, flags=0x8000, secs=77, hops=3, ciaddr="10.0.3.4", giaddr="10.9.9.9",
             siaddr="1.2.3.4", yiaddr="5.6.7.8", sname=b"boot", file=b"image",
         )  # fmt: skip
-        judge = BOOTP(answer(request, kind))
-        assert (judge.op, judge.htype, judge.hlen, judge.hops) == (2, 1, 6, 0)
-        assert (judge.xid, judge.secs, int(judge.flags)) == (0xDEADBEEF, 0, 0x8000)
-        assert (judge.giaddr, judge.siaddr) == ("10.9.9.9", "0.0.0.0")
-        assert judge.yiaddr == ("0.0.0.0" if kind == c.NAK else "10.0.161.160")
-        assert judge.ciaddr == ("10.0.3.4" if kind == c.ACK else "0.0.0.0")
-        assert (judge.chaddr, judge.sname, judge.file) == (MAC + bytes(10), bytes(64), bytes(128))
+        reference = BOOTP(answer(request, kind))
+        assert (reference.op, reference.htype, reference.hlen, reference.hops) == (2, 1, 6, 0)
+        assert (reference.xid, reference.secs, int(reference.flags)) == (0xDEADBEEF, 0, 0x8000)
+        assert (reference.giaddr, reference.siaddr) == ("10.9.9.9", "0.0.0.0")
+        assert reference.yiaddr == ("0.0.0.0" if kind == c.NAK else "10.0.161.160")
+        assert reference.ciaddr == ("10.0.3.4" if kind == c.ACK else "0.0.0.0")
+        assert (reference.chaddr, reference.sname, reference.file) == (MAC + bytes(10), bytes(64), bytes(128))
 
     @pytest.mark.parametrize("data", FROM_CLIENTS)
-    def test_c1_real_client(self, data: bytes) -> None:
+    def test_reply_to_a_captured_request(self, data: bytes) -> None:
+        # tests/rules.md: C1
         request = parse_request(data)
-        judge = BOOTP(answer(request, c.ACK))
-        assert (judge.xid, judge.chaddr) == (request.xid, request.chaddr)
-        assert judge[DHCP].options[0] == ("message-type", c.ACK)
+        reference = BOOTP(answer(request, c.ACK))
+        assert (reference.xid, reference.chaddr) == (request.xid, request.chaddr)
+        assert reference[DHCP].options[0] == ("message-type", c.ACK)
 
     @pytest.mark.parametrize("flags", [0, 0x8000])
-    def test_e1_relayed_nak_is_broadcast(self, flags: int) -> None:
+    def test_relayed_nak_is_broadcast(self, flags: int) -> None:
         """RFC 2131 4.3.2: the relay must broadcast it."""
+        # tests/rules.md: E1
         assert int(BOOTP(answer(ask(kind=c.REQUEST, giaddr="10.9.9.9", flags=flags), c.NAK)).flags) == 0x8000
 
-    def test_e1_flag_of_other_relayed_replies_is_the_clients(self) -> None:
+    def test_flag_of_other_relayed_replies_is_the_clients(self) -> None:
+        # tests/rules.md: E1
         assert int(BOOTP(answer(ask(giaddr="10.9.9.9"))).flags) == 0
         assert int(BOOTP(answer(ask(kind=c.REQUEST), c.NAK)).flags) == 0
 
-    def test_e6_relayed_answer_to_inform_is_broadcast(self) -> None:
+    def test_relayed_answer_to_inform_is_broadcast(self) -> None:
         """It has no yiaddr that the relay could send it to."""
+        # tests/rules.md: E6
         request = ask(kind=c.INFORM, giaddr="10.9.9.9", ciaddr="10.0.3.4")
-        judge = BOOTP(answer(request, c.ACK, your_address=0, lease_time_s=None))
-        assert int(judge.flags) == 0x8000
-        assert judge.yiaddr == "0.0.0.0"
+        reference = BOOTP(answer(request, c.ACK, your_address=0, lease_time_s=None))
+        assert int(reference.flags) == 0x8000
+        assert reference.yiaddr == "0.0.0.0"
 
 
 class TestContent:
     @pytest.mark.parametrize("kind", [c.OFFER, c.ACK])
-    def test_c2_c8_required(self, kind: int) -> None:
+    def test_required_options_are_present(self, kind: int) -> None:
         """RFC 2131 4.3.1, Table 3; T1 and T2 in the OFFER too."""
+        # tests/rules.md: C2, C8
         packet = answer(ask(), kind)
         assert value(packet, "message-type") == kind
         assert value(packet, "server_id") == "10.0.0.1"
@@ -106,17 +112,19 @@ class TestContent:
         assert value(packet, "rebinding_time") == 525
         assert value(packet, "subnet_mask") == "255.255.0.0"
 
-    def test_c8_without_timers(self) -> None:
+    def test_zero_t1_and_t2_are_omitted(self) -> None:
+        # tests/rules.md: C8
         assert {"renewal_time", "rebinding_time"}.isdisjoint(names(answer(ask(), t1_s=0, t2_s=0)))
 
     @pytest.mark.parametrize("lease_s", [0, 1, 0x7FFFFFFF, 0x80000000, 0xFFFFFFFF])
-    def test_c9_every_lease_time_is_sent_as_it_is(self, lease_s: int) -> None:
+    def test_every_lease_time_is_sent_as_it_is(self, lease_s: int) -> None:
         """RFC 2131 3.3: all ones is infinity; the value is unsigned."""
+        # tests/rules.md: C9
         assert value(answer(ask(), lease_time_s=lease_s), "lease_time") == lease_s
 
-    def test_c2_never_sent(self) -> None:
-        """RFC 2131 4.3.1, Table 3: the client's options 50, 55 and 57, and what the server alone sets, even if asked
-        for and configured."""
+    def test_forbidden_options_are_never_sent(self) -> None:
+        """RFC 2131 4.3.1, Table 3: neither requests nor configuration can add or override these options."""
+        # tests/rules.md: C2
         forbidden = dict.fromkeys((50, 52, 55, 56, 57, 61, 82), b"\1\2\3\4")
         request = ask(
             ("requested_addr", "10.0.5.5"), ("max_dhcp_size", 1000),
@@ -127,41 +135,48 @@ class TestContent:
         assert value(packet, "lease_time") == 600
 
     @pytest.mark.parametrize("kind", TYPES.values(), ids=TYPES)
-    def test_c3_server_identifier(self, kind: int) -> None:
+    def test_server_identifier(self, kind: int) -> None:
         """RFC 2131 4.1, Table 3: the same in OFFER, ACK and NAK."""
+        # tests/rules.md: C3
         assert value(answer(ask(), kind), "server_id") == "10.0.0.1"
 
     @pytest.mark.parametrize("kind", TYPES.values(), ids=TYPES)
     @pytest.mark.parametrize("client_id", [b"\1", b"\1" + MAC, b"\0name\0\0", bytes(range(255))])
-    def test_c4_client_id_comes_back_unaltered(self, kind: int, client_id: bytes) -> None:
+    def test_client_id_comes_back_unaltered(self, kind: int, client_id: bytes) -> None:
         """RFC 6842 section 3."""
+        # tests/rules.md: C4
         packet = answer(parse_request(raw_message(option(53, b"\1") + option(61, client_id) + b"\xff")), kind)
         assert Message.decode(packet).options[c.OPT_CLIENT_ID] == client_id
         assert len(packet) <= 548
 
     @pytest.mark.parametrize("kind", TYPES.values(), ids=TYPES)
-    def test_c4_i1_no_client_id_no_echo(self, kind: int) -> None:
+    def test_no_client_id_no_echo(self, kind: int) -> None:
+        # tests/rules.md: C4, I1
         empty = parse_request(raw_message(option(53, b"\1") + option(61, b"") + b"\xff"))
         assert "client_id" not in names(answer(ask(), kind))
         assert "client_id" not in names(answer(empty, kind))
 
-    def test_c5_in_the_clients_order_each_once(self) -> None:
+    def test_options_follow_the_request_list_without_duplicates(self) -> None:
         """RFC 2132 9.8; what has no value is left out (RFC 2131 4.3.1)."""
+        # tests/rules.md: C5
         packet = answer(ask(("param_req_list", [42, 3, 42, 99, 1, 6, 3])))
         assert codes(packet[240:]) == [53, 54, 51, 58, 59, 1, 42, 3, 6]
 
-    def test_c5_mask_before_router_and_always(self) -> None:
+    def test_mask_before_router_and_always(self) -> None:
         """RFC 2132 3.3."""
+        # tests/rules.md: C5
         packet = answer(ask(("param_req_list", [3])))
         assert codes(packet[240:])[-2:] == [1, 3]
 
-    def test_c5_without_a_list(self) -> None:
+    def test_all_options_are_sent_without_a_request_list(self) -> None:
         """RFC 2131 4.3.1: all that is configured."""
+        # tests/rules.md: C5
         found = codes(answer(ask())[240:])
         assert found[-1] == 42, "behind what everybody needs"
         assert {1, 3, 6, 15, 28} <= set(found)
 
-    def test_c5_values_are_the_configured_ones(self) -> None:
+    def test_values_are_the_configured_ones(self) -> None:
+        # tests/rules.md: C5
         packet = answer(ask(("param_req_list", [3, 6, 15, 28])))
         assert value(packet, "router") == "10.0.0.1"
         assert value(packet, "name_server") == "10.0.0.53"
@@ -174,16 +189,17 @@ class TestContent:
         assert {"lease_time", "renewal_time", "rebinding_time"}.isdisjoint(names(packet))
         assert BOOTP(packet).yiaddr == "0.0.0.0"
 
-    def test_e7_nak(self) -> None:
+    def test_a_nak_carries_no_lease_or_configuration(self) -> None:
         """RFC 2131 4.3.1, Table 3: nothing of a lease or a configuration, whatever the caller passes."""
+        # tests/rules.md: E7
         area = option(53, b"\3") + option(61, b"\0id") + option(82, b"\1\1x") + option(55, b"\1\3\6") + b"\xff"
         packet = answer(
             parse_request(raw_message(area)), c.NAK, text=b"wrong network", options=OPTIONS, lease_time_s=600
         )
         assert codes(packet[240:]) == [53, 54, 56, 61, 82]
         assert value(packet, "error_message") == b"wrong network"
-        judge = BOOTP(packet)
-        assert (judge.yiaddr, judge.siaddr, judge.ciaddr) == ("0.0.0.0",) * 3
+        reference = BOOTP(packet)
+        assert (reference.yiaddr, reference.siaddr, reference.ciaddr) == ("0.0.0.0",) * 3
 
 
 FILLER = {code: bytes((code,)) * 100 for code in range(180, 205)}  # 2550 bytes of options
@@ -212,8 +228,9 @@ class TestSize:
             (65535, 9000, 9000),
         ],
     )
-    def test_c10_i16_limit(self, size: int | None, mtu: int, datagram: int) -> None:
+    def test_reply_size_respects_option_57_and_mtu(self, size: int | None, mtu: int, datagram: int) -> None:
         """RFC 2132 9.10, RFC 2131 section 2: exactly what is allowed is used, headers of 28 bytes counted."""
+        # tests/rules.md: C10, I16
         room = datagram - 28 - len(answer(self.request(size, [43]), options={}).rstrip(b"\0"))
         fitting = next(n for n in range(room, 0, -1) if len(pack_option(43, bytes(n))) == room)
         full = answer(self.request(size, [43]), mtu=mtu, options={43: b"x" * fitting})
@@ -223,62 +240,72 @@ class TestSize:
         assert 43 not in Message.decode(over).options
         assert len(answer(self.request(size), mtu=mtu, options=FILLER)) <= datagram - 28
 
-    def test_c10_a_tiny_mtu_gets_the_shortest_reply_there_is(self) -> None:
+    def test_a_tiny_mtu_gets_the_shortest_reply_there_is(self) -> None:
+        # tests/rules.md: C10
         assert len(answer(self.request(1500), mtu=68, options=FILLER)) == MIN_REPLY
 
-    def test_c11_order_of_areas(self) -> None:
+    def test_overload_fills_file_before_sname(self) -> None:
         """RFC 2131 4.1: options, then file, then sname, each with its End; nothing lost that has room."""
+        # tests/rules.md: C11
         configured = {c.OPT_SUBNET_MASK: OPTIONS[1], 100: b"a" * 250, 101: b"b" * 100, 102: b"c" * 50}
         packet = answer(self.request(None, [100, 101, 102]), options=configured)
         assert all_areas(packet) == ([53, 54, 51, 58, 59, 1, 100, 52], [101], [102])
         assert Message.decode(packet).options.items() >= configured.items()
 
-    def test_c11_file_alone(self) -> None:
+    def test_overload_may_use_only_file(self) -> None:
+        # tests/rules.md: C11
         packet = answer(self.request(None, [100, 101]), options={100: b"a" * 250, 101: b"b" * 100})
         assert all_areas(packet) == ([53, 54, 51, 58, 59, 100, 52], [101], [])
         assert value(packet, "dhcp-option-overload") == 1
         assert BOOTP(packet).sname == bytes(64)
 
-    def test_c11_the_last_wanted_is_dropped(self) -> None:
+    def test_the_last_requested_options_are_dropped_first(self) -> None:
         """RFC 2131 4.1: what fits stays in the order of the client's list."""
+        # tests/rules.md: C11
         packet = answer(self.request(), options=FILLER)
         in_options, in_file, in_sname = all_areas(packet)
         assert in_options == [53, 54, 51, 58, 59, 180, 181, 52]
         assert (in_file, in_sname) == ([182], [])
 
-    def test_c11_a_nak_does_not_overload(self) -> None:
+    def test_a_nak_does_not_overload(self) -> None:
         """Table 3. A text that does not fit is left out."""
+        # tests/rules.md: C11
         packet = answer(ask(kind=c.REQUEST), c.NAK, text=b"x" * 500)
         assert all_areas(packet) == ([53, 54], [], [])
         assert len(packet) <= 548
 
-    def test_c11_areas_filled_to_the_last_byte(self) -> None:
+    def test_areas_filled_to_the_last_byte(self) -> None:
+        # tests/rules.md: C11
         configured = {100: b"a" * 250, 101: b"b" * 125, 102: b"c" * 61}
         packet = answer(self.request(None, [100, 101, 102]), options=configured)
         assert all_areas(packet)[1:] == ([101], [102])
         assert (packet[235], packet[107]) == (255, 255)
 
-    def test_c12_long_option_is_split(self) -> None:
+    def test_long_option_is_split(self) -> None:
         """RFC 3396 6."""
+        # tests/rules.md: C12
         value_ = bytes(i % 251 for i in range(600))
         packet = answer(self.request(1500, [43]), options={43: value_})
         parts = [item[1] for item in listed(packet) if item[0] in (43, "vendor_specific", "vendor-specific")]
         assert [len(part) for part in parts] == [255, 255, 90]
         assert b"".join(parts) == value_
 
-    def test_c12_an_option_that_fits_is_not_split(self) -> None:
+    def test_an_option_that_fits_is_not_split(self) -> None:
         """RFC 3396 6."""
+        # tests/rules.md: C12
         packet = answer(self.request(1500, [43]), options={43: bytes(255)})
         assert codes(packet[240:]).count(43) == 1
 
     @pytest.mark.parametrize("kind", TYPES.values(), ids=TYPES)
-    def test_c13_smallest(self, kind: int) -> None:
+    def test_short_replies_are_padded_to_300_bytes(self, kind: int) -> None:
         """RFC 1542 2.1: zeros behind End."""
+        # tests/rules.md: C13
         packet = answer(ask(), kind, options={})
         assert len(packet) == MIN_REPLY == 300
         assert codes(packet[240:])[0] == 53
 
-    def test_c13_no_padding_where_none_is_needed(self) -> None:
+    def test_no_padding_where_none_is_needed(self) -> None:
+        # tests/rules.md: C13
         packet = answer(self.request(1500, [180]), options=FILLER)
         assert len(packet) > 300
         assert packet[-1] == 255
@@ -302,7 +329,7 @@ class TestRelayAgentOption:
         assert codes(packet[240:])[-2:] == [61, 82]
         assert Message.decode(packet).options[82] == self.INFORMATION
 
-    def test_none_without_one(self) -> None:
+    def test_not_sent_unless_received(self) -> None:
         assert 82 not in codes(answer(ask(giaddr="10.9.9.9"))[240:])
 
     def test_without_a_relay(self) -> None:
@@ -318,8 +345,9 @@ class TestRelayAgentOption:
 
     @pytest.mark.parametrize("kind", TYPES.values(), ids=TYPES)
     @pytest.mark.parametrize("size", [300, 510, 1200])
-    def test_i19_left_out_if_it_does_not_fit(self, kind: int, size: int) -> None:
-        """C14, RFC 3046 2.2: then the reply goes without it."""
+    def test_left_out_if_it_does_not_fit(self, kind: int, size: int) -> None:
+        """RFC 3046 2.2: then the reply goes without it."""
+        # tests/rules.md: I19, C14
         packet = answer(self.request(b"\1" * size, client_id=b"\0id"), kind, text=b"no" if kind == c.NAK else b"")
         options = Message.decode(packet).options
         assert len(packet) <= 548
@@ -328,19 +356,20 @@ class TestRelayAgentOption:
         assert options[c.OPT_MESSAGE_TYPE] == bytes((kind,))
         assert codes(packet[240:])[:2] == [53, 54]
 
-    def test_goes_before_what_is_merely_wanted(self) -> None:
+    def test_has_priority_over_requested_options(self) -> None:
         packet = answer(self.request(b"\1" * 200, wanted=b"\x64"), c.ACK, options={100: b"a" * 200})
         options = Message.decode(packet).options
         assert options[82] == b"\1" * 200
         assert 100 not in options
 
-    def test_goes_before_the_text_of_a_nak(self) -> None:
+    def test_has_priority_over_the_nak_message(self) -> None:
         options = Message.decode(answer(self.request(b"\1" * 250), c.NAK, text=b"t" * 100)).options
         assert options[82] == b"\1" * 250
         assert c.OPT_MESSAGE not in options
 
     def test_two_are_echoed_as_one(self) -> None:
-        """I19: more than 255 bytes if the client's limit allows it."""
+        """More than 255 bytes if the client's limit allows it."""
+        # tests/rules.md: I19
         information = bytes(i % 251 for i in range(400))
         request = self.request(information)
         request.options[c.OPT_MAX_SIZE] = (1500).to_bytes(2, "big")
@@ -348,7 +377,7 @@ class TestRelayAgentOption:
 
 
 def sized(largest: int) -> st.SearchStrategy[bytes]:
-    """Bytes of every length alike: st.binary seldom makes long ones."""
+    """Return a strategy for byte strings of any length; st.binary seldom generates long ones."""
     return st.builds(lambda size, byte: bytes((byte,)) * size, st.integers(0, largest), st.integers(0, 255))
 
 
@@ -365,11 +394,11 @@ def sized(largest: int) -> st.SearchStrategy[bytes]:
     lease_s=st.none() | st.integers(0, 0xFFFFFFFF),
     giaddr=st.integers(0, 0xFFFFFFFF),
 )
-def test_every_reply_is_sound(
+def test_every_reply_is_well_formed(
     kind: int, client_id: bytes, relay: bytes, wanted: list[int], configured: dict[int, bytes], mask: bytes | None,
     max_size: int | None, mtu: int, text: bytes, lease_s: int | None, giaddr: int,
 ) -> None:  # fmt: skip
-    """Whatever client and configuration: within the limit, read by scapy, whole areas, the required options there."""
+    """Every reply fits the size limit, parses with scapy and has the required options."""
     configured.pop(c.OPT_SUBNET_MASK, None)
     if mask is not None:
         configured[c.OPT_SUBNET_MASK] = mask
@@ -382,9 +411,9 @@ def test_every_reply_is_sound(
         t1_s=300, t2_s=525, options=configured, text=text, mtu=mtu,
     )  # fmt: skip
     assert 300 <= len(packet) <= max(576, min(max_size or 576, mtu)) - 28
-    judge = BOOTP(packet)
-    assert (judge.op, judge.giaddr) == (2, str(ipaddress.IPv4Address(giaddr)))
-    assert judge[DHCP].options[0] == ("message-type", kind)
+    reference = BOOTP(packet)
+    assert (reference.op, reference.giaddr) == (2, str(ipaddress.IPv4Address(giaddr)))
+    assert reference[DHCP].options[0] == ("message-type", kind)
     in_options, in_file, in_sname = all_areas(packet)
     assert in_options[:2] == [53, 54]
     assert not {82, 52} & {*in_file, *in_sname}
@@ -405,7 +434,7 @@ def test_every_reply_is_sound(
 
 
 @given(st.sampled_from(FROM_CLIENTS), st.tuples(*[st.integers(1, 2**32 - 1)] * 3), st.integers(68, 1500))
-def test_a_template_makes_what_would_be_built(data: bytes, numbers: tuple[int, int, int], mtu: int) -> None:
+def test_a_reply_template_matches_build_reply(data: bytes, numbers: tuple[int, int, int], mtu: int) -> None:
     request, (xid, t1_s, t2_s) = parse_request(data), numbers
     template = ReplyTemplate(answer(request, c.ACK, mtu=mtu))
     built = answer(request.repeated(xid, 5), c.ACK, mtu=mtu, t1_s=t1_s, t2_s=t2_s)

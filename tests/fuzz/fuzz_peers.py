@@ -1,4 +1,4 @@
-"""The other nodes of a fuzzed swarm: messages of every kind, their fields drawn from the input."""
+"""Generate peer messages from fuzzer input."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ ALL_CAPABILITIES = 0xFF
 
 
 class Known:
-    """What an input can name: the addresses and clients of the story so far, and what the node last asked a peer."""
+    """The clients, transaction IDs and streams seen so far, which generated messages can refer to."""
 
     def __init__(self, pool: Pool) -> None:
         self.pool = pool
@@ -27,15 +27,15 @@ class Known:
         self.streams: list[tuple[int, int]] = [(0, 0)]
 
     def address(self, source: Source) -> int:
-        """Of the pool, or one of its neighbours."""
+        """Draw an address in the pool or just outside it."""
         return (self.pool.prefix + source.number(1) % (self.pool.address_count + 4) - 2) & 0xFFFFFFFF
 
     def index(self, source: Source) -> int:
-        """Of a block, or one too many."""
+        """Draw a block index, possibly one past the end."""
         return source.below(self.pool.block_count + 1)
 
     def xid(self, source: Source) -> int:
-        """One that was used, or any."""
+        """Draw a known or arbitrary transaction ID."""
         return self.xids[-1 - source.below(len(self.xids))] if source.flag() else source.number(4)
 
 
@@ -52,7 +52,7 @@ def _records(s: Source, k: Known) -> tuple[swarm.LeaseRecord, ...]:
 
 
 def _stream(s: Source, k: Known) -> tuple[int, int]:
-    """Stream and sequence: of what the node sent, or any."""
+    """Draw a known or arbitrary replication stream ID and sequence number."""
     return s.pick(k.streams[-200:]) if s.flag() else (s.number(4), s.number(1))
 
 
@@ -117,17 +117,17 @@ EXTENSIONS: tuple[Callable[[Source, Known], swarm.ExtensionMessage], ...] = (
 
 
 class Peer:
-    """One node as the fuzzed one sees it. ``sealer``: what it seals with, None if the swarm has no key."""
+    """A fake peer of the fuzzed node. ``sealer`` authenticates its messages; None without a swarm key."""
 
     def __init__(self, number: int, pool: Pool, keys: swarm.KeyRing | None) -> None:
         self.address = peer_address(number)
-        # One with a higher and others with lower node ids than the node itself: both ways a dispute can go.
+        # Node IDs above and below the fuzzed node's cover both outcomes of a claim dispute.
         node_id = bytes((0x02, 0, 0, 0, number * 2, 0, 0, 0))
         self.codec = swarm.SwarmCodec(node_id, pool.prefix, pool.prefix_len, pool.block_size)
         self.sealer = swarm.Sealer(keys, b"epoch  " + bytes((number,))) if keys is not None else None
 
     def message(self, source: Source, known: Known) -> bytes:
-        """A message whose form is right."""
+        """Generate a well-formed peer message."""
         kind = source.below(4 + 2 * len(EXTENSIONS))
         if kind == 0:
             claims = [(known.index(source), source.pick(TIMES_S)) for _ in range(source.below(5))]
@@ -144,17 +144,17 @@ class Peer:
         return self.codec.write(EXTENSIONS[(kind - 4) % len(EXTENSIONS)](source, known))
 
     def sealed(self, data: bytes, destination: bytes) -> bytes:
-        """``data`` as the swarm wants it."""
+        """Add an authentication tag to ``data`` if the swarm has a key."""
         return data if self.sealer is None else self.sealer.seal(data, self.address, destination)
 
     def opened(self, data: bytes, sender: bytes, destination: bytes) -> bytes:
-        """What the node sent, without its seal."""
+        """Verify and remove the authentication envelope of a datagram, if it has one."""
         if self.sealer is None or not swarm.is_sealed(data):
             return data
         return self.sealer.open(data, sender, destination).data
 
     def answer_to(self, data: bytes, sender: bytes) -> bytes | None:
-        """The proof that this peer lives, if ``data``, opened, asks for it."""
+        """Return the response if ``data`` is an authentication challenge, else None."""
         _, message = self.codec.decode(data)
         if not isinstance(message, swarm.Extension) or message.command != swarm.CHALLENGE:
             return None
@@ -166,7 +166,7 @@ class Peer:
 
 
 def learn(known: Known, data: bytes) -> None:
-    """Note what the node's own message makes known to those who hear it."""
+    """Record the transaction and stream IDs in a message that the fuzzed node sent."""
     _, message = swarm.decode(data)
     if isinstance(message, swarm.LeaseMessage):
         known.xids.append(message.xid)

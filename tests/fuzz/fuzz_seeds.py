@@ -1,4 +1,4 @@
-"""Inputs to begin with, by target: all of them are read without complaint."""
+"""The seed corpus of each fuzz target. All seeds are valid inputs."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from support.segment import POOL, SERVER, discover, mac, request, say
 
 CAPTURES = Path(__file__).parent.parent / "captures"
 EXAMPLE = Path(__file__).parent.parent.parent / "packaging" / "examples" / "ddhcp.toml"
-PER_CAPTURE = 12  # datagrams of one recording that differ from each other in kind and size
+PER_CAPTURE = 12  # maximum seeds per capture file
 
 
 def _dhcp() -> list[Message]:
-    """What clients send: a plain one, and those whose messages have been trouble (Q1 to Q24)."""
+    """Return typical client messages, and those with the quirks in tests/quirks."""
     client_id = b"\1" + mac(1)
     return [
         discover(o61=b"\1abc", o12=b"host", o55=b"\1\3\6", o82=b"\1\2ab"),
@@ -45,19 +45,19 @@ def _dhcp() -> list[Message]:
 
 
 def _capture(name: str, is_dhcp: bool) -> list[bytes]:
-    """Some of the datagrams of a recording, no two of one kind and size."""
+    """Return datagrams from a capture file, at most one per message type and size."""
     found: dict[tuple[int, int], bytes] = {}
     for packet in rdpcap(str(CAPTURES / name)):
         if UDP in packet and (IP if is_dhcp else IPv6) in packet:
             data = bytes(packet[UDP].payload)
             kind = data[242] if is_dhcp and len(data) > 242 else data[14]
-            if is_dhcp or _is_whole(data):
+            if is_dhcp or _is_well_formed(data):
                 found.setdefault((kind, len(data)), data)
     return list(found.values())[:PER_CAPTURE]
 
 
-def _is_whole(data: bytes) -> bool:
-    """The recordings have malformed datagrams as well."""
+def _is_well_formed(data: bytes) -> bool:
+    """Return whether a captured peer datagram is well-formed."""
     try:
         swarm.decode(data)
     except swarm.DecodeError:
@@ -113,7 +113,7 @@ def _settings() -> list[bytes]:
 
 
 def _session() -> list[bytes]:
-    """Stories: somebody gets a lease and keeps it; another one gives it back, or wants it; peers speak; a restart."""
+    """Return event sequences with leases, renewals, releases, forgeries, peer messages and restarts."""
     join = bytes((0, 0, 1, 0, 0, 5, 0)) + bytes((0, 1, 1, 3, 1, 0, 5))
     keep = bytes((7, 7, 0, 1, 1, 4, 1, 0, 5))
     peers = b"".join(bytes((4, number, 1, 4 + number, *range(1, 40), 7, 3)) for number in range(len(EXTENSIONS)))
@@ -122,7 +122,7 @@ def _session() -> list[bytes]:
     options = b"".join(
         bytes((11, 0, code - 1, size, *range(1, size + 1))) for code in (1, 3, 28, 51, 54, 67) for size in (0, 5)
     )
-    stories = (
+    sequences = (
         join + forge + keep + leave,
         options + join + keep,
         join + leave + join,
@@ -130,11 +130,11 @@ def _session() -> list[bytes]:
         join + peers,
         peers + join + bytes((12, 1)) + keep,
     )
-    return [bytes((head,)) + story for head in (0, 2, 8, 16, 35) for story in stories]
+    return [bytes((head,)) + sequence for head in (0, 2, 8, 16, 35) for sequence in sequences]
 
 
 def seeds(target: str) -> list[bytes]:
-    """What to begin with."""
+    """Return the seed corpus of a fuzz target."""
     dhcp = [message.encode(min_size=300) for message in _dhcp()]
     dhcp += _capture("classic-realm0.pcap", True) + _capture("classic-realm1.pcap", True)
     match target:

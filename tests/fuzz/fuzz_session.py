@@ -1,7 +1,7 @@
-"""A node's whole life as the input tells it: clients, peers, links, probes, the operator, time, crashes and restarts.
+"""Fuzz a node with sequences of client, peer, link, operator, timer and restart events.
 
-Every step is followed by a look at everything the node did. What is checked holds whatever peers say; what only holds
-among honest ones (one holder for an address, no lease lost) is checked while none has spoken.
+Invariants are checked after each step. Those that assume honest peers (unique addresses, no lost leases) apply only
+until the first peer message.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ RELAY = SERVER + 2
 NEVER_LEASED = {POOL.prefix, POOL.broadcast, SERVER}
 MAX_STEPS = 50
 MAX_COUNTERS = 300  # far more than there are names of counters
-MAX_WAKES = 200  # at one instant: more would be a loop without end
+MAX_WAKES = 200  # timer events at one instant; more indicate an endless loop
 SMALLEST_REPLY, LARGEST_REPLY = 300, 1500 - 28
 TIMES_S = (0.0, 0.05, 0.3, 1.0, 2.5, 4.0, 12.0, 31.0, 65.0, 240.0)
 CLIENT_KINDS = (c.DISCOVER, c.REQUEST, c.REQUEST, c.REQUEST, c.RELEASE, c.DECLINE, c.INFORM, 10)
@@ -82,7 +82,7 @@ POLICIES = (
 
 @dataclass
 class Held:
-    """What a client was acknowledged."""
+    """A lease that was acknowledged to a client."""
 
     identity: bytes
     chaddr: bytes
@@ -90,8 +90,11 @@ class Held:
 
 
 class Session:
-    """One story. ``blocks`` and ``leases``: the disk. ``held``: by address, as clients believe. ``is_quiet``: no peer
-    has said anything yet, and no operator interfered."""
+    """One fuzzed event sequence.
+
+    ``blocks``, ``leases``: the lease store. ``held``: acknowledged leases by address. ``is_quiet``: there has been no
+    peer message or operator command yet.
+    """
 
     def __init__(self, source: Source) -> None:
         head = source.number(1)
@@ -105,7 +108,7 @@ class Session:
         self.blocks: dict[int, StoredBlock] = {}
         self.leases: dict[int, StoredLease] = {}
         self.held: dict[int, Held] = {}
-        self.identities: dict[bytes, set[bytes]] = {}  # by chaddr, under which names it spoke
+        self.identities: dict[bytes, set[bytes]] = {}  # the client identities seen with each chaddr
         self.offered: list[int] = [SERVER + 9]
         self.probes: list[int] = [SERVER + 9]
         self.known = Known(POOL)
@@ -120,14 +123,14 @@ class Session:
         self._begin()
 
     def play(self, source: Source) -> None:
-        """Go through the steps that the input tells of."""
+        """Run the steps encoded in the fuzzer input."""
         for _ in range(MAX_STEPS):
             if not source:
                 break
             source.pick(self.steps)(source)
-            self._look()
+            self._check_invariants()
         self._pass_time(1.0)
-        self._look()
+        self._check_invariants()
 
     def _begin(self) -> None:
         self.node = Node(self.config, random.Random(1))
@@ -142,7 +145,7 @@ class Session:
     # --- steps ----------------------------------------------------------------------------------
 
     def _client(self, s: Source) -> None:
-        """A message as clients send it, with up to three options of any content."""
+        """Send a DHCP request with up to three arbitrary options."""
         kind, number, flags = s.pick(CLIENT_KINDS), s.below(6), s.number(1)
         chaddr = mac(number).ljust(16, b"\0")
         options: dict[int, bytes] = {c.OPT_MESSAGE_TYPE: bytes((kind,))}
@@ -167,7 +170,7 @@ class Session:
         self._datagram(message.encode(), 0 if flags & 6 else message.ciaddr, is_unicast=bool(flags & 4))
 
     def _bytes(self, s: Source) -> None:
-        """Any bytes, behind a header that gets them further or not."""
+        """Send arbitrary bytes to the DHCP port, with or without a valid header."""
         head = dhcp.Message(xid=1, chaddr=mac(s.below(6)).ljust(16, b"\0")).encode()[:240] if s.flag() else b""
         self._datagram(head + s.some(), s.number(4), is_unicast=s.flag())
 
@@ -185,23 +188,23 @@ class Session:
         self._feed(e.DhcpReceived(LINK.name, data, source, SERVER if is_unicast else c.BROADCAST_ADDRESS))
 
     def _peer(self, s: Source) -> None:
-        """A message of a peer whose form is right."""
+        """Send a well-formed peer message."""
         peer = s.pick(self.peers)
         multicast = s.flag()
         data = peer.message(s, self.known)
         to = swarm.MULTICAST_GROUP if multicast else NODE_ADDRESS
-        self._hear(peer.sealed(data, to) if s.number(1) else data, peer, multicast)
+        self._receive_from_peer(peer.sealed(data, to) if s.number(1) else data, peer, multicast)
 
     def _peer_bytes(self, s: Source) -> None:
-        """Any bytes, behind a header that gets them further or not, sealed or not."""
+        """Send arbitrary bytes as a peer, with or without a valid header and authentication."""
         peer = s.pick(self.peers)
         multicast = s.flag()
         data = peer.codec.extension(swarm.FIRST_EXTENSION, b"")[:14] + s.some() if s.flag() else s.some()
         if s.flag() and len(data) >= swarm.HEADER_SIZE:
             data = peer.sealed(data, swarm.MULTICAST_GROUP if multicast else NODE_ADDRESS)
-        self._hear(data, peer, multicast)
+        self._receive_from_peer(data, peer, multicast)
 
-    def _hear(self, data: bytes, peer: Peer, multicast: bool) -> None:
+    def _receive_from_peer(self, data: bytes, peer: Peer, multicast: bool) -> None:
         if not self.server_link:
             return
         self.is_quiet = False
@@ -252,15 +255,15 @@ class Session:
                 self._feed(e.Reconfigure(self.config))
 
     def _restart(self, s: Source) -> None:
-        """A crash, or a stop in good order, and what the disk has is there again."""
+        """Restart the node from its store, after a crash or a clean shutdown."""
         if s.flag():
             self._feed(e.Stop())
             self._pass_time(6.0)
-            self.is_quiet = False  # what was given up may be another node's
+            self.is_quiet = False  # released blocks may now belong to a peer
         self._begin()
 
     def _api(self, s: Source) -> None:
-        """What operators ask, about whatever there is by now."""
+        """Run a management API query."""
         commands = ("status", "statistics", "blocks", "map", "leases", "peers", "events", "options", "explain")
         arguments: dict[str, object] = {"command": s.pick(commands)}
         if arguments["command"] == "explain":
@@ -275,7 +278,7 @@ class Session:
     def _address(self, s: Source) -> int:
         return self.offered[-1 - s.below(min(len(self.offered), 8))] if s.flag() else self.known.address(s)
 
-    # --- what the API wants of a daemon ---------------------------------------------------------
+    # --- daemon interface for the API ---
 
     def feed_event(self, event: e.Event) -> None:
         self._feed(event)
@@ -292,7 +295,7 @@ class Session:
     def reload(self) -> dict[str, object]:
         return {}
 
-    # --- time, and what comes of everything -----------------------------------------------------
+    # --- timers, effects and invariants ---
 
     def _pass_time(self, seconds: float) -> None:
         end = self.now + seconds
@@ -314,7 +317,7 @@ class Session:
                 self._ended(effect.address)
             keep(effect, self.blocks, self.leases)
             if isinstance(effect, f.SendDhcp):
-                self._judge(effect)
+                self._check_reply(effect)
             elif isinstance(effect, f.SendMulticast):
                 self._sent(effect.data, swarm.MULTICAST_GROUP)
             elif isinstance(effect, f.SendUnicast):
@@ -339,15 +342,15 @@ class Session:
         return plain
 
     def _log(self, effect: f.Log) -> None:
-        """As with debug logging: every line is formatted, in each form there is."""
+        """Check that a log event formats as one printable line, in text and JSON."""
         record = logging.LogRecord("", effect.level, "", 0, effect.event, (), None)
         record.fields = effect.fields
         for formatter in FORMATTERS[:2]:
             assert formatter.format(record).isprintable()
         self.recent.add(effect.level, effect.event, effect.fields)
 
-    def _judge(self, effect: f.SendDhcp) -> None:
-        """What a client gets is sound, and what it promises is on disk."""
+    def _check_reply(self, effect: f.SendDhcp) -> None:
+        """Check that a DHCP reply is well-formed, and that an acknowledged lease is persisted."""
         reply = dhcp.Message.decode(effect.payload)
         assert SMALLEST_REPLY <= len(effect.payload) <= LARGEST_REPLY
         assert reply.op == 2
@@ -365,7 +368,7 @@ class Session:
             return
         address = reply.yiaddr
         if not address:
-            return  # to an INFORM, or to who does without IPv4
+            return  # reply to an INFORM or an IPv6-only client
         assert address in POOL
         assert address not in NEVER_LEASED
         self.offered.append(address)
@@ -377,7 +380,7 @@ class Session:
             holder = self.held.get(address)
             if holder is not None and holder.until > self.now:
                 names = self.identities.get(reply.chaddr, set())
-                assert any(_is_one(holder, name, reply.chaddr) for name in names), "offered to somebody else"
+                assert any(_is_holder(holder, name, reply.chaddr) for name in names), "offered to somebody else"
 
     def _acknowledged(self, reply: dhcp.Message, address: int, until: float, effect: f.SendDhcp) -> None:
         if not self.is_quiet:
@@ -393,15 +396,15 @@ class Session:
         self.held[address] = Held(row.identity, row.chaddr, until)
 
     def _ended(self, address: int) -> None:
-        """A lease came to its end: by its time, or by its own client."""
+        """Check that a lease ended by expiry or at its own client's request."""
         holder = self.held.pop(address, None)
         if holder is None or holder.until <= self.now or not self.is_quiet:
             return
         assert isinstance(self.cause, e.DhcpReceived), "nobody asked for it"
-        assert _is_one(holder, *self.sender) or holder.chaddr == self.sender[1], "somebody else ended it"
+        assert _is_holder(holder, *self.sender) or holder.chaddr == self.sender[1], "somebody else ended it"
 
-    def _look(self) -> None:
-        """What holds at any time."""
+    def _check_invariants(self) -> None:
+        """Check the invariants that hold after every step."""
         statistics = self.node.statistics()
         assert all(value >= 0 for value in statistics.values())
         assert len(statistics) < MAX_COUNTERS
@@ -415,8 +418,8 @@ class Session:
                     assert row.chaddr == holder.chaddr
 
 
-def _is_one(holder: Held, identity: bytes, chaddr: bytes) -> bool:
-    """Whether that client is the holder, by the server's own rule."""
+def _is_holder(holder: Held, identity: bytes, chaddr: bytes) -> bool:
+    """Return whether the server would recognize this client as the lease's holder."""
     return LeaseTable.belongs(StoredLease(0, holder.identity, holder.chaddr, "leased", 0.0), identity, chaddr)
 
 
@@ -425,6 +428,6 @@ def _dotted(address: int) -> str:
 
 
 def fuzz_session(data: bytes) -> None:
-    """Play the story that the input tells."""
+    """Run the event sequence encoded in the fuzzer input."""
     source = Source(data)
     Session(source).play(source)

@@ -1,4 +1,4 @@
-"""Values drawn from the bytes that a fuzzer gives: any bytes are a story, and a small change of them a small change."""
+"""Decode fuzzer input into values. Any bytes are valid, and small mutations cause small changes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Source:
         self._at = 0
 
     def __bool__(self) -> bool:
-        """Whether there is anything left."""
+        """Return whether unread input remains."""
         return self._at < len(self._data)
 
     def bytes(self, size: int) -> bytes:
@@ -29,7 +29,7 @@ class Source:
         return self.bytes(size).ljust(size, b"\0")
 
     def some(self) -> bytes:
-        """A string of up to 255 bytes, its length before it."""
+        """Read a length-prefixed string of up to 255 bytes."""
         return self.bytes(self.number(1))
 
     def number(self, size: int) -> int:
@@ -41,7 +41,7 @@ class Source:
         return self.number(1) % bound
 
     def flag(self) -> bool:
-        """Yes or no."""
+        """Read a Boolean."""
         return bool(self.number(1) & 1)
 
     def pick(self, values: Sequence[T]) -> T:

@@ -1,7 +1,7 @@
-"""What is fuzzed: one function for each reader of bytes from outside, with properties that any input can break.
+"""Fuzz targets: one for each parser of external input.
 
-A target takes bytes and returns nothing. It fails by raising: AssertionError for a broken property, anything else for
-an error that the reader must not let out. Every log line is formatted as with debug logging on.
+A target takes bytes. It fails by raising AssertionError for a violated invariant, or by letting an exception escape.
+Log events are formatted as with debug logging.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ SEAL_REASONS = {"unsealed", "bad-seal", "unknown-key"}
 
 
 def fuzz_dhcp(data: bytes) -> None:
-    """What was read and written again reads the same; what is refused has a reason that is known."""
+    """Check that DHCP messages round-trip, and that each rejection has a known reason."""
     try:
         message = dhcp.Message.decode(data)
     except dhcp.DecodeError:
@@ -63,7 +63,7 @@ def fuzz_dhcp(data: bytes) -> None:
 
 
 def fuzz_swarm(data: bytes) -> None:
-    """A message that was read is written as the bytes it came from; an extension means the same when written again."""
+    """Check that peer messages and their extension payloads round-trip."""
     try:
         header, message = swarm.decode(data)
     except swarm.DecodeError:
@@ -81,7 +81,7 @@ def fuzz_swarm(data: bytes) -> None:
 
 
 def fuzz_seal(data: bytes) -> None:
-    """What was sealed opens as it was, for its receiver alone and only whole; all else is refused with a reason."""
+    """Check that authenticated messages round-trip, and that modified or reflected ones are rejected."""
     source = Source(data)
     sealer = swarm.Sealer(KEYS, source.fixed(swarm.INCARNATION_SIZE))
     sender, receiver = source.fixed(16), source.fixed(16)
@@ -104,7 +104,7 @@ def fuzz_seal(data: bytes) -> None:
 
 
 def _refusal(sealer: swarm.Sealer, data: bytes, sender: bytes, receiver: bytes) -> str | None:
-    """Why a datagram is not believed, None if it is."""
+    """Return the reason why a datagram fails authentication, or None if it passes."""
     try:
         sealer.open(data, sender, receiver)
     except swarm.DecodeError as error:
@@ -113,7 +113,7 @@ def _refusal(sealer: swarm.Sealer, data: bytes, sender: bytes, receiver: bytes) 
 
 
 def fuzz_settings(data: bytes) -> None:
-    """A file is read and makes a node, or is refused with lines that can be shown."""
+    """Check that a configuration file yields a node or a printable error."""
     refusal = ""
     try:
         settings = loader.combine(loader.parse(data, "ddhcp.toml"), Settings())
@@ -129,14 +129,14 @@ def _raise(error: Exception) -> None:
 
 
 class _Lines(logging.Handler):
-    """A log that is read by nobody but must be one line for each event."""
+    """A log handler that asserts that each event is one printable line."""
 
     def emit(self, record: logging.LogRecord) -> None:
         assert FORMATTER.format(record).isprintable()
 
 
 class _Links:
-    """The interfaces of a daemon that has none."""
+    """A stub for the daemon's network interfaces."""
 
     server_name, server_is_up, server_link_error, client_names = "server0", True, "", ("client0",)
 
@@ -145,8 +145,7 @@ class _Links:
 
 
 class ControlTarget:
-    """A daemon's control socket, from the bytes to the answer, with debug logging on; kept from one input to the
-    next."""
+    """Fuzzes the control socket's request handling, keeping state between inputs."""
 
     def __init__(self) -> None:
         segment = Segment()
@@ -165,8 +164,7 @@ class ControlTarget:
         )  # fmt: skip
 
     def __call__(self, data: bytes) -> None:
-        """A request that was read is the same when written and read again; it has an answer, or one line says why
-        not."""
+        """Check that a control request round-trips, and gets a response or a one-line error."""
         protocol.request_is_complete(data)
         refusal, answer = "", ""
         with contextlib.suppress(BlockingIOError):
@@ -183,7 +181,7 @@ class ControlTarget:
 
 
 class NodeTarget:
-    """A node that gets every input, by each way that bytes reach it; kept from one input to the next."""
+    """Feeds each input to a node as a DHCP, multicast and unicast datagram, keeping state between inputs."""
 
     def __init__(self) -> None:
         self._segment = Segment()

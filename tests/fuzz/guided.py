@@ -1,10 +1,7 @@
-"""Fuzzing that is guided by coverage (atheris, which is libFuzzer): the same targets and seeds as the short test.
+"""Run coverage-guided fuzzing with atheris (libFuzzer).
 
-Usage: python tests/fuzz/guided.py [--minutes 2] [TARGET...]
-
-Each target runs in a process of its own. Inputs that reached something new are kept in build/fuzz/TARGET and are what
-the next run begins with; an input that breaks a property is written to build/fuzz/TARGET-*, and the exit status
-is 1. `python tests/fuzz/guided.py --replay TARGET FILE` plays one input.
+Each target runs in its own process and keeps its corpus in build/fuzz/TARGET. A failing input is written to
+build/fuzz/TARGET-*, and the exit status is 1.
 """
 
 from __future__ import annotations
@@ -20,17 +17,17 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 ROOT = HERE.parent.parent
-PLACE = ROOT / "build" / "fuzz"
+OUTPUT_DIRECTORY = ROOT / "build" / "fuzz"
 NAMES = ("dhcp", "swarm", "seal", "control", "settings", "node", "session")
-MAX_BYTES = {"settings": 16384, "node": 4096, "session": 1024}  # of an input; 2048 for the others
-SLOW_S = 10  # an input that takes longer is a finding
-MEMORY_MB = 1024  # so is more memory than that
+MAX_BYTES = {"settings": 16384, "node": 4096, "session": 1024}  # input size; 2048 for other targets
+SLOW_S = 10  # timeout per input
+MEMORY_MB = 1024  # memory limit
 _EXECUTED = re.compile(r"stat::number_of_executed_units:\s*(\d+)")
 _COVERED = re.compile(r"cov: (\d+)")
 
 
 def fuzz(name: str, arguments: list[str]) -> None:
-    """Be the fuzzer of one target, with the arguments of libFuzzer; does not return."""
+    """Run libFuzzer on one target in this process; does not return."""
     import atheris
 
     with atheris.instrument_imports(include=["ddhcp"], enable_loader_override=False):
@@ -41,10 +38,10 @@ def fuzz(name: str, arguments: list[str]) -> None:
 
 
 def run(name: str, seconds: int) -> tuple[int, int, list[Path]]:
-    """Fuzz one target for a while: how many inputs, how many places in the code were reached, and what broke it."""
+    """Fuzz one target in a subprocess; return the input count, the coverage and the failing inputs."""
     from fuzz_seeds import seeds
 
-    corpus = PLACE / name
+    corpus = OUTPUT_DIRECTORY / name
     corpus.mkdir(parents=True, exist_ok=True)
     for seed in seeds(name):
         (corpus / f"seed-{hashlib.sha256(seed).hexdigest()[:16]}").write_bytes(seed)
@@ -52,21 +49,21 @@ def run(name: str, seconds: int) -> tuple[int, int, list[Path]]:
     command = [
         sys.executable, __file__, "--target", name, str(corpus), f"-max_total_time={seconds}",
         f"-max_len={MAX_BYTES.get(name, 2048)}", f"-timeout={SLOW_S}", f"-rss_limit_mb={MEMORY_MB}",
-        f"-artifact_prefix={PLACE / name}-", "-print_final_stats=1", "-reload=0",
+        f"-artifact_prefix={OUTPUT_DIRECTORY / name}-", "-print_final_stats=1", "-reload=0",
     ]  # fmt: skip
     finished = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
-    log = PLACE / f"{name}.log"
+    log = OUTPUT_DIRECTORY / f"{name}.log"
     log.write_text(finished.stdout + finished.stderr)
     executed = _EXECUTED.search(finished.stderr)
     covered = _COVERED.findall(finished.stderr)
-    broken = [path for path in PLACE.glob(f"{name}-*-*") if path.stat().st_mtime >= began - 1]
+    broken = [path for path in OUTPUT_DIRECTORY.glob(f"{name}-*-*") if path.stat().st_mtime >= began - 1]
     if finished.returncode and not broken:
         raise SystemExit(f"the fuzzer of {name} failed; see {log}")
     return int(executed[1]) if executed else 0, int(covered[-1]) if covered else 0, broken
 
 
 def main() -> int:
-    """Fuzz the targets one after another and print what came of it."""
+    """Fuzz the targets in turn, print the results and return the exit status."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("targets", nargs="*", metavar="TARGET", help=f"one of {', '.join(NAMES)}; all if none is given")
     parser.add_argument("--minutes", type=float, default=2.0, help="for each target (default 2)")

@@ -1,5 +1,4 @@
-"""The fuzz targets with seeds that parse and with mutations of them that are the same in every run. A run that is
-guided by coverage is `make fuzz`."""
+"""Run the fuzz targets on their seeds and on deterministic mutations. `make fuzz` is the coverage-guided run."""
 
 from __future__ import annotations
 
@@ -21,7 +20,7 @@ MOST_INPUTS = 5000
 
 
 def mutated(data: bytes, rng: random.Random) -> bytes:
-    """One to four changes: a byte, a cut, an insertion, a repetition."""
+    """Apply one to four random byte replacements, deletions, insertions or repetitions."""
     value = bytearray(data)
     for _ in range(rng.randint(1, 4)):
         at = rng.randrange(len(value) + 1)
@@ -39,19 +38,20 @@ def mutated(data: bytes, rng: random.Random) -> bytes:
 
 @pytest.mark.parametrize("name", TARGETS)
 def test_seeds_and_mutations(name: str) -> None:
-    """I36: a property that breaks, or an exception, fails it."""
+    """A property that breaks, or an exception, fails it."""
+    # tests/rules.md: I36
     target = TARGETS[name]()
     rng = random.Random(name)
-    begin_with = seeds(name)
-    for seed in begin_with:
+    corpus = seeds(name)
+    for seed in corpus:
         target(seed)
     for _ in range(INPUTS.get(name, MOST_INPUTS)):
-        target(mutated(rng.choice(begin_with), rng))
+        target(mutated(rng.choice(corpus), rng))
 
 
 @pytest.mark.parametrize("data", [b"", b"\0", b"\xff"])
 @pytest.mark.parametrize("name", TARGETS)
-def test_nothing_and_next_to_nothing(name: str, data: bytes) -> None:
+def test_empty_and_one_byte_inputs(name: str, data: bytes) -> None:
     TARGETS[name]()(data)
 
 
@@ -73,7 +73,7 @@ def test_seeds_parse() -> None:
     assert kinds > set(range(swarm.FIRST_EXTENSION, swarm.FIRST_EXTENSION + 11)), "every kind of extension"
 
 
-def test_the_stories_to_begin_with_get_somewhere() -> None:
+def test_event_sequence_seeds_reach_leases_and_peers() -> None:
     """A seed whose client gets no lease, or whose peer is not believed, would test nothing."""
     leased, heard = 0, 0
     for seed in seeds("session"):

@@ -1,7 +1,6 @@
-"""Known bad inputs, I1 to I36, by number. What is refused is counted under its reason; the next client is served.
+"""Known malicious and malformed DHCP input. Drops are counted by reason, and the next client is still served.
 
-Not here, because they are not about DHCP messages: I9 (tests/daemon/test_store_rows.py), I32 (tests/daemon/
-test_control_bad_input.py), I33 (tests/daemon/test_settings_file.py).
+Bad store rows, control requests and configuration files are tested in tests/daemon.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ def drops(segment: Segment) -> dict[str, int]:
 
 
 def survives(data: bytes, reason: str | None = None, policy: Policy | None = None, **where: int) -> Segment:
-    """The segment after ``data``, which gives no exception, and which is dropped for ``reason`` if one is given."""
+    """Send ``data`` to a new server, and assert that it counts the drop ``reason`` and keeps serving."""
     segment = Segment(policy)
     segment.send(data, wait_s=0, **where)
     if reason is not None:
@@ -56,23 +55,26 @@ def survives(data: bytes, reason: str | None = None, policy: Policy | None = Non
 # -- identities ----------------------------------------------------------------------------------------------
 
 
-def test_i1_a_client_identifier_without_bytes_is_none() -> None:
+def test_an_empty_client_identifier_counts_as_absent() -> None:
     """CVE-2012-3571, CVE-2010-2156 [emptyClientId]"""
+    # tests/rules.md: I1
     segment = Segment()
     assert segment.lease(1, o61=b"") == segment.lease(1)
 
 
 @pytest.mark.parametrize("client_id", [b"\xff", b"\xff\0\0\0\1", b"\xff" * 20, b"\1", b"\1" + mac(1) + b"x", b"\0" * 9])
-def test_i2_identifiers_that_look_like_something_else(client_id: bytes) -> None:
+def test_malformed_duid_and_mac_identifiers_are_opaque(client_id: bytes) -> None:
     """CVE-2012-3570"""
+    # tests/rules.md: I2
     policy = Policy(reservations=(Reservation(duids=(b"\0\1x",)), Reservation(client_ids=(b"\0x",))))
     segment = Segment(policy)
     assert segment.lease(1, o61=client_id) == segment.lease(1, o61=client_id)
 
 
 @pytest.mark.parametrize("size", [128, 129, 255])
-def test_i3_long_identifiers_are_kept_whole(size: int) -> None:
+def test_long_identifiers_are_kept_whole(size: int) -> None:
     """CVE-2019-6472 [tooLongClientId]"""
+    # tests/rules.md: I3
     segment = Segment()
     segment.lease(1, o61=b"\0" * size)
     rows = [x.lease for x in segment.effects if isinstance(x, f.SaveLease)]
@@ -103,8 +105,9 @@ def test_i3_long_identifiers_are_kept_whole(size: int) -> None:
         (HEADER + b"\x35\1\x63\xff", "message-type"),
     ],
 )
-def test_i4_i35_crafted_messages(data: bytes, reason: str) -> None:
+def test_crafted_messages(data: bytes, reason: str) -> None:
     """CVE-2011-2748, CVE-2011-2749, CVE-2019-1212, CVE-2025-33050. Each is counted and logged with its reason (A18)."""
+    # tests/rules.md: I4, I35
     segment = survives(data, reason)
     assert [line["reason"] for line in segment.logged("datagram-dropped")] == [reason]
 
@@ -119,13 +122,15 @@ def test_i4_i35_crafted_messages(data: bytes, reason: str) -> None:
         bytes(12) + b"\x08\x00\x45\0\0\x1c" + bytes(5) + b"\x11" + bytes(14) + b"\0\7" + bytes(20),
     ],
 )  # fmt: skip
-def test_i5_lengths_in_frames_that_do_not_add_up(frame: bytes) -> None:
+def test_malformed_frames_are_rejected(frame: bytes) -> None:
     """CVE-2015-8605"""
+    # tests/rules.md: I5
     assert parse_udp_frame(frame) is None
 
 
-def test_i6_nothing_is_kept_of_what_is_refused() -> None:
+def test_rejected_requests_leave_bounded_state() -> None:
     """CVE-2018-5733, CVE-2022-2928: ten thousand bad packets of as many clients leave bounded traces."""
+    # tests/rules.md: I6
     segment = Segment(Policy(relays=(Network(RELAY),), leasequery_sources=(Network(RELAY),)))
     for number in range(10_000):
         client = b"\x02\0" + number.to_bytes(4, "big")
@@ -145,8 +150,9 @@ BAD_NAMES = [
 
 
 @pytest.mark.parametrize("value", BAD_NAMES)
-def test_i7_bad_fqdns_cost_nobody_an_address(value: bytes) -> None:
-    """A12, CVE-2022-2929: overlong, empty, unterminated labels, compression pointers, cycles."""
+def test_a_client_with_a_malformed_fqdn_gets_an_offer(value: bytes) -> None:
+    """CVE-2022-2929: overlong, empty, unterminated labels, compression pointers, cycles."""
+    # tests/rules.md: I7, A12
     segment = Segment(Policy(reservations=(Reservation(hostnames=(b"x",)),)))
     assert 81 not in segment.ask(discover(o81=value)).message.options
 
@@ -154,8 +160,9 @@ def test_i7_bad_fqdns_cost_nobody_an_address(value: bytes) -> None:
 @pytest.mark.parametrize(
     "name", [b"", b"\0", b"a" * 255, b"a" * 256, b"-" * 70, b"\x01\x02", b"\xff\xfe", b" ", b"..."]
 )
-def test_i8_bad_host_names(name: bytes) -> None:
-    """A12, CVE-2019-6473, CVE-2025-11232"""
+def test_bad_host_names(name: bytes) -> None:
+    """CVE-2019-6473, CVE-2025-11232"""
+    # tests/rules.md: I8, A12
     segment = Segment(Policy(reservations=(Reservation(hostnames=(b"x",)),)))
     segment.lease(1, o12=name)
     (kept,) = [lease.hostname for lease in segment.node.leases()]
@@ -165,8 +172,9 @@ def test_i8_bad_host_names(name: bytes) -> None:
 
 @pytest.mark.parametrize("kind", [1, 3, 4, 7, 8, 10])
 @pytest.mark.parametrize("to", [SERVER, EVERYBODY])
-def test_i10_no_subnet_whatever_is_asked(kind: int, to: int) -> None:
+def test_requests_without_a_matching_subnet_get_no_lease(kind: int, to: int) -> None:
     """CVE-2025-40779"""
+    # tests/rules.md: I10
     policy = Policy(
         subnets=(Subnet(Network(address("10.0.0.0"), 25)),),
         relays=(Network(0, 0),),
@@ -195,8 +203,9 @@ HOSTILE_TEXTS = [
 
 
 @pytest.mark.parametrize("text", HOSTILE_TEXTS)
-def test_i11_i12_i13_i14_text_of_clients_reaches_neither_hooks_nor_log_names(text: bytes) -> None:
+def test_client_text_reaches_neither_hooks_nor_logs(text: bytes) -> None:
     """CVE-2002-0702, CVE-2011-0997, GHSA-hhmc-92hw-535f: hooks get addresses alone; log events are fixed names."""
+    # tests/rules.md: I11, I12, I13, I14
     segment = Segment()
     bound = segment.lease(1, o12=text, o60=text, o77=text)
     segment.send(request(2, o50=bound, o54=SERVER, o12=text, o56=text))
@@ -212,15 +221,17 @@ def test_i11_i12_i13_i14_text_of_clients_reaches_neither_hooks_nor_log_names(tex
 
 
 @pytest.mark.parametrize("size", [255, 4000])
-def test_i15_very_long_names(size: int) -> None:
+def test_very_long_names(size: int) -> None:
+    # tests/rules.md: I15
     segment = Segment()
     segment.lease(1, o12=b"a" * size, o81=b"\0\0\0" + b"a" * size)
     assert all(len(lease.hostname) <= 255 for lease in segment.node.leases())
 
 
 @pytest.mark.parametrize("size", [0, 1, 100, 299, 575, 576, 65535])
-def test_i16_maximum_sizes(size: int) -> None:
+def test_maximum_sizes(size: int) -> None:
     """CVE-2007-5365"""
+    # tests/rules.md: I16
     segment = Segment(options=dict.fromkeys(range(200, 220), b"x" * 200))
     offer = segment.ask(discover(o57=size.to_bytes(2, "big"), o55=bytes(range(200, 220))))
     assert 300 <= len(offer.effect.payload) <= (1500 if size > 576 else 576) - 28
@@ -228,8 +239,9 @@ def test_i16_maximum_sizes(size: int) -> None:
 
 @pytest.mark.parametrize("code", [50, 51, 53, 54, 57, 58, 59, 80, 108, 116, 118])
 @pytest.mark.parametrize("size", [0, 1, 2, 3, 5, 8, 255])
-def test_i17_a_number_of_the_wrong_size_is_no_number(code: int, size: int) -> None:
+def test_a_numeric_option_of_wrong_length_counts_as_absent(code: int, size: int) -> None:
     """CVE-2018-20679, CVE-2019-5747, rule A7."""
+    # tests/rules.md: I17
     sizes = {50: 4, 51: 4, 53: 1, 54: 4, 57: 2, 58: 4, 59: 4, 80: 0, 108: 4, 116: 1, 118: 4}
     if size == sizes[code]:
         return
@@ -242,15 +254,17 @@ def test_i17_a_number_of_the_wrong_size_is_no_number(code: int, size: int) -> No
         assert replies[0].message.lease_time_s == 300
 
 
-def test_i17_an_option_to_the_end_of_the_buffer() -> None:
+def test_an_option_to_the_end_of_the_buffer() -> None:
+    # tests/rules.md: I17
     segment = Segment()
     assert segment.ask(HEADER + b"\x35\1\1" + b"\x0c\4host").kind == c.OFFER
     assert segment.ask(HEADER + b"\x35\1\1" + b"\x0c\5host").kind == c.OFFER
     assert segment.ask(HEADER + b"\x35\1\1" + b"\x0c").kind == c.OFFER
 
 
-def test_i18_nothing_hides_behind_a_pad_or_an_end() -> None:
-    """A3, RFC 2132 3.1 and RFC 2132 3.2. odhcpd read Pad and End as options with a length."""
+def test_pad_and_end_have_no_length_byte() -> None:
+    """RFC 2132 3.1 and RFC 2132 3.2. odhcpd read Pad and End as options with a length."""
+    # tests/rules.md: I18, A3
     segment = Segment()
     assert segment.send(HEADER + b"\0\3\x35\1\1\xff") == [], "Pad is one byte: 3 is the option that follows"
     assert segment.ask(HEADER + b"\0\0\x35\1\1\xff").kind == c.OFFER
@@ -261,13 +275,15 @@ def test_i18_nothing_hides_behind_a_pad_or_an_end() -> None:
     "value", [b"\1", b"\1\xff", b"\1\4ab", b"\1\0\2", b"\5\4\1\2", b"\x0b\4\1", b"\0\0\xff\xff", b"\1\xfa" + b"x" * 250]
 )
 @pytest.mark.parametrize("giaddr", [0, RELAY])
-def test_i19_relay_information(value: bytes, giaddr: int) -> None:
+def test_relay_information(value: bytes, giaddr: int) -> None:
+    # tests/rules.md: I19
     segment = Segment(Policy(relays=(Network(RELAY),), classes=(ClientClass("p", circuit_ids=(b"x",)),)))
     offer = segment.ask(discover(giaddr=giaddr, o82=value))
     assert offer.message.options[82] == value
 
 
-def test_i19_too_much_relay_information_is_left_out() -> None:
+def test_too_much_relay_information_is_left_out() -> None:
+    # tests/rules.md: I19
     segment = Segment(Policy(relays=(Network(RELAY),)))
     offer = segment.ask(discover(giaddr=RELAY, o82=b"\1\xff" + b"x" * 255 + b"\2\xff" + b"x" * 255))
     assert 82 not in offer.message.options
@@ -275,7 +291,8 @@ def test_i19_too_much_relay_information_is_left_out() -> None:
     assert segment.count("dhcp.options_omitted") == 1
 
 
-def test_i19_two_options_82_are_one() -> None:
+def test_two_options_82_are_one() -> None:
+    # tests/rules.md: I19
     segment = Segment(Policy(relays=(Network(RELAY),)))
     head = Message(xid=1, chaddr=chaddr_of(1), giaddr=RELAY).encode()[:240]
     offer = segment.ask(head + b"\x35\1\1\x52\3\1\1a\x52\3\2\1b\xff")
@@ -284,8 +301,9 @@ def test_i19_two_options_82_are_one() -> None:
 
 @pytest.mark.parametrize("overload", [b"\0", b"\1", b"\2", b"\3", b"\4", b"\xff", b"", b"\1\1"])
 @pytest.mark.parametrize("fill", [b"\xff", b"\0", b"\x34\1\3", b"\x0c\xff", b"\x35\1\7"])
-def test_i20_overload(overload: bytes, fill: bytes) -> None:
+def test_overload(overload: bytes, fill: bytes) -> None:
     """Option 52 inside the fields is not obeyed; fields full of anything end."""
+    # tests/rules.md: I20
     fields = {"file": (fill * 128)[:128], "sname": (fill * 64)[:64]}
     message = discover(o52=overload, **fields)
     segment = Segment()
@@ -295,26 +313,30 @@ def test_i20_overload(overload: bytes, fill: bytes) -> None:
 
 
 @pytest.mark.parametrize("fragment", [b"\x0c\1a", b"\x0c\0", b"\x3d\2\0a", b"\x51\3\0\0\0", b"\x37\1\1"])
-def test_i21_hundreds_of_fragments(fragment: bytes) -> None:
+def test_hundreds_of_fragments(fragment: bytes) -> None:
+    # tests/rules.md: I21
     data = HEADER + b"\x35\1\1" + fragment * 400
     segment = Segment()
     segment.send(data)
     assert still_serves(segment)
 
 
-def test_i21_an_option_of_64_kilobytes() -> None:
+def test_an_option_of_64_kilobytes() -> None:
+    # tests/rules.md: I21
     data = HEADER + b"\x35\1\1" + (b"\x0c\xff" + b"a" * 255) * 250
     assert Message.decode(data).options[12] == b"a" * 255 * 250
     assert Segment().ask(data).kind == c.OFFER
 
 
 @pytest.mark.parametrize("code", [43, 124, 125, 175])
-def test_i22_nested_lengths(code: int) -> None:
+def test_nested_lengths(code: int) -> None:
+    # tests/rules.md: I22
     survives(discover(**{f"o{code}": b"\1\xff\0\0\0\0"}).encode())
 
 
-def test_i23_no_pattern_is_run_over_what_clients_send() -> None:
+def test_a_long_vendor_class_is_classified() -> None:
     """CVE-2011-4539: classes compare prefixes and whole values; long values cost no more than their length."""
+    # tests/rules.md: I23
     policy = Policy(classes=tuple(ClientClass(f"c{n}", vendor_prefixes=(b"a" * n + b"!",)) for n in range(1, 200)))
     assert Segment(policy).ask(discover(o60=b"a" * 60_000)).kind == c.OFFER
 
@@ -322,7 +344,8 @@ def test_i23_no_pattern_is_run_over_what_clients_send() -> None:
 # -- behaviour -----------------------------------------------------------------------------------------------
 
 
-def test_i24_forged_declines_and_releases() -> None:
+def test_forged_declines_and_releases() -> None:
+    # tests/rules.md: I24
     segment = Segment()
     bound = [segment.lease(client) for client in range(10, 20)]
     for address_ in bound:
@@ -331,7 +354,8 @@ def test_i24_forged_declines_and_releases() -> None:
     assert {lease.state for lease in segment.node.leases()} == {"leased"}
 
 
-def test_i25_random_macs_do_not_keep_others_from_an_address() -> None:
+def test_random_macs_do_not_keep_others_from_an_address() -> None:
+    # tests/rules.md: I25
     segment = Segment(Policy(conflicts=Conflicts(probe=Probe.NEVER)))
     for number in range(2000):
         segment.send(discover(b"\x06\0" + number.to_bytes(4, "big")), wait_s=0)
@@ -341,7 +365,8 @@ def test_i25_random_macs_do_not_keep_others_from_an_address() -> None:
     assert segment.count("dhcp.waiting") <= 4096
 
 
-def test_i25_random_identifiers_under_one_mac() -> None:
+def test_random_identifiers_under_one_mac() -> None:
+    # tests/rules.md: I25
     segment = Segment(Policy(limits=Limits(discover_per_s=0, identities_per_mac=8)))
     for number in range(300):
         segment.send(discover(1, o61=b"\0" + number.to_bytes(4, "big")), wait_s=0)
@@ -349,7 +374,8 @@ def test_i25_random_identifiers_under_one_mac() -> None:
     assert still_serves(segment)
 
 
-def test_i25_requests_that_name_other_servers() -> None:
+def test_requests_that_name_other_servers() -> None:
+    # tests/rules.md: I25
     segment = Segment()
     for number in range(500):
         segment.send(request(1, o50=POOL.prefix + number % 256, o54=RELAY), wait_s=0)
@@ -357,7 +383,8 @@ def test_i25_requests_that_name_other_servers() -> None:
     assert segment.node.leases() == []
 
 
-def test_i26_a_sweep_of_init_reboots_finds_little_and_takes_one_address() -> None:
+def test_an_init_reboot_sweep_gets_few_naks_and_one_address() -> None:
+    # tests/rules.md: I26
     segment = Segment()
     segment.lease(50)
     for number in range(256):
@@ -374,14 +401,16 @@ def test_i26_a_sweep_of_init_reboots_finds_little_and_takes_one_address() -> Non
     ],
     ids=["relay", "victim as relay", "victim renews", "victim informs", "victim queries"],
 )  # fmt: skip
-def test_i27_no_reflection_beyond_our_networks(message: Message) -> None:
+def test_no_reflection_beyond_our_networks(message: Message) -> None:
+    # tests/rules.md: I27
     segment = Segment()
     segment.send(message, source=address("192.0.2.66"))
     outside = [r for r in segment.replies if r.effect.address not in POOL and r.effect.address != EVERYBODY]
     assert outside == []
 
 
-def test_i28_answers_of_another_server_raise_an_alarm_and_nothing_else() -> None:
+def test_replies_of_another_server_are_logged_once_and_dropped() -> None:
+    # tests/rules.md: I28
     segment = Segment()
     reply = Message(op=2, chaddr=chaddr_of(1), yiaddr=5, options={53: b"\2", 54: b"\1\2\3\4"}).encode()
     for _ in range(50):
@@ -390,7 +419,8 @@ def test_i28_answers_of_another_server_raise_an_alarm_and_nothing_else() -> None
     assert drops(segment) == {"reply": 50}
 
 
-def test_i29_our_own_frames_looped_back() -> None:
+def test_our_own_frames_looped_back() -> None:
+    # tests/rules.md: I29
     segment = Segment()
     payload = segment.ask(discover()).effect.payload
     segment.send(payload, source=SERVER)
@@ -400,8 +430,9 @@ def test_i29_our_own_frames_looped_back() -> None:
 
 
 @pytest.mark.parametrize("wanted", [0, 1, 0x7FFFFFFF, 0x80000000, 0xFFFFFFFF])
-def test_i30_lease_times(wanted: int) -> None:
-    """CVE-2012-3955: the end of every lease is what was granted, and lies within what was promised."""
+def test_lease_times(wanted: int) -> None:
+    """CVE-2012-3955: the stored expiry matches the granted lease time, which stays within the limits."""
+    # tests/rules.md: I30
     segment = Segment()
     segment.lease(1, o51=wanted)
     (lease,) = segment.node.leases()
@@ -425,8 +456,9 @@ ODD_ADDRESSES = [
 @pytest.mark.parametrize("odd", ODD_ADDRESSES)
 @pytest.mark.parametrize("kind", [c.DISCOVER, c.REQUEST, c.DECLINE, c.RELEASE, c.INFORM])
 @pytest.mark.parametrize("where", ["o50", "ciaddr", "giaddr"])
-def test_i31_odd_addresses(odd: str, kind: int, where: str) -> None:
-    """A17, B7: nobody is given one of these, nor answered there."""
+def test_special_addresses_are_never_leased(odd: str, kind: int, where: str) -> None:
+    """These addresses are neither leased nor used as reply destinations."""
+    # tests/rules.md: I31, A17, B7
     segment = Segment(Policy(relays=(Network(0, 0),)))
     segment.send(say(kind, **{where: address(odd)}))
     for reply in segment.replies:
@@ -443,21 +475,23 @@ def test_i31_odd_addresses(odd: str, kind: int, where: str) -> None:
     [(bytes(6), False), (b"\xff" * 6, False), (b"\x01\0\x5e\0\0\1", False), (SERVER_MAC, True), (mac(1), True)],
     ids=["zeros", "broadcast", "multicast", "the server's own", "a client's"],
 )
-def test_i31_odd_hardware_addresses(chaddr: bytes, is_served: bool) -> None:
+def test_odd_hardware_addresses(chaddr: bytes, is_served: bool) -> None:
+    # tests/rules.md: I31
     segment = Segment()
     assert bool(segment.send(discover(chaddr))) is is_served
     assert all(not r.effect.mac[0] & 1 for r in segment.replies if r.effect.mac and r.effect.address != EVERYBODY)
 
 
-def test_i34_relay_state_is_not_kept() -> None:
+def test_relay_state_is_not_kept() -> None:
     """CVE-2017-14494, CVE-2022-0934: a relay costs a bounded cache of those configured."""
+    # tests/rules.md: I34
     segment = Segment(Policy(relays=(Network(address("10.8.0.0"), 16),)))
     for number in range(3000):
         segment.send(discover(1, giaddr=address("10.9.0.0") + number), wait_s=0)
     assert drops(segment) == {"relay-not-allowed": 3000}
 
 
-# -- I36: any bytes at all -----------------------------------------------------------------------------------
+# -- arbitrary input --
 
 SHARED = Segment(
     Policy(
@@ -490,7 +524,8 @@ _HEAD = st.builds(
     to=st.sampled_from([SERVER, EVERYBODY]), wait_s=st.sampled_from([0.0, 0.0, 0.3, 20.0]),
 )  # fmt: skip
 @pytest.mark.slow
-def test_i36_no_datagram_raises_and_every_answer_is_sound(data: bytes, source: int, to: int, wait_s: float) -> None:
+def test_no_datagram_raises_and_every_reply_is_well_formed(data: bytes, source: int, to: int, wait_s: float) -> None:
+    # tests/rules.md: I36
     SHARED.replies.clear()
     SHARED.effects.clear()
     SHARED.send(data, source=source, to=to, wait_s=0)

@@ -18,7 +18,7 @@ _SENT = {
 
 
 def probes(rng: Random) -> list[Probe]:
-    """Return each declared host and some strangers in each network, with random attributes."""
+    """Return DISCOVERs with random options from reserved and unknown clients in each network."""
     found = []
     for at, where in enumerate(({}, {"interface": "eth1"}, {"relay": f"{NETS[2]}.1"})):
         for mac in (*HOSTS, *(f"02:00:0{n % 2}:01:0{at}:0{n}" for n in range(8))):

@@ -11,9 +11,9 @@ from pathlib import Path
 from ddhcp.core import Node, effects, events
 from ddhcp.dhcp import Message, format_option, option_name
 from ddhcp.dhcp import constants as c
-from ddhcp.migrate.host_network import Machine
+from ddhcp.migrate.host_network import HostNetwork
 from ddhcp.migrate.main import _config
-from ddhcp.migrate.model import Findings
+from ddhcp.migrate.model import ImportModel
 from ddhcp.migrate.reader_dispatch import read_all
 from ddhcp.migrate.writer import Overrides, write
 from ddhcp.settings import parse
@@ -23,17 +23,19 @@ NAMES = {"ns.school.example": ["10.2.0.5"], "printer": ["10.2.0.6"], "pool.ntp.e
 REQUESTED = bytes(code for code in range(1, 255) if not 50 <= code <= 57 and code not in (61, 80, 81, 82, 108, 118))
 
 
-def findings_of(directory: Path, files: dict[str, str | bytes], *addresses: str) -> tuple[Findings, Machine, bool]:
+def read_model(
+    directory: Path, files: dict[str, str | bytes], *addresses: str
+) -> tuple[ImportModel, HostNetwork, bool]:
     """Write the files and read those at the top level. ``addresses`` are the machine's, as "eth0 192.168.1.1/24"."""
     for name, text in files.items():
         path = directory / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(text if isinstance(text, bytes) else text.encode())
     named = [(name, IPv4Interface(address)) for name, address in map(str.split, addresses)]
-    machine = Machine(named, resolve=lambda name: list(map(IPv4Address, NAMES.get(name, ()))))
-    findings = Findings()
+    host_network = HostNetwork(named, resolve=lambda name: list(map(IPv4Address, NAMES.get(name, ()))))
+    model = ImportModel()
     tops = [directory / name for name in files if "/" not in name]
-    return findings, machine, read_all(tops, findings, machine, NOW)
+    return model, host_network, read_all(tops, model, host_network, NOW)
 
 
 def imported(
@@ -70,13 +72,13 @@ class Imported:
     """The result of an import, and a node configured with it."""
 
     def __init__(self, directory: Path, files: dict[str, str | bytes], *addresses: str, network: str | None = None):
-        self.findings, machine, has_settings = findings_of(directory, files, *addresses)
+        self.model, host_network, has_settings = read_model(directory, files, *addresses)
         assert has_settings
         self.text = write(
-            self.findings, machine, Overrides(network=IPv4Network(network) if network else None)
+            self.model, host_network, Overrides(network=IPv4Network(network) if network else None)
         ).configuration
         self.document = tomllib.loads(self.text)
-        self.notes = [note.text for note in self.findings.notes]
+        self.notes = [note.text for note in self.model.notes]
         self._node = Node(_config(parse(self.text.encode(), "ddhcp.toml")), random.Random(0))
         self._now, self._xid = 1000.0, 0
         self._links = {name: IPv4Interface(address) for name, address in map(str.split, addresses)}
@@ -115,7 +117,7 @@ class Imported:
                 return replies[0]
         return None
 
-    def told(self, options: dict[int, bytes] | None = None, mac: str = "", **where: str) -> dict[str, str]:
+    def offered_options(self, options: dict[int, bytes] | None = None, mac: str = "", **where: str) -> dict[str, str]:
         """Return the readable OFFER for a client (by default a new one); empty if it gets none."""
         return readable(self.offer(Probe(mac or f"02:99:00:00:00:{self._xid:02x}", options or {}, **where)))
 

@@ -85,12 +85,12 @@ class Lab:
                         replies[reply.xid] = reply
                 return bool(ready)
 
-            patience_s: float = PATIENCE_S
+            timeout_s: float = PATIENCE_S
             for xid, probe in enumerate(probes, 1):
                 sockets[probe.interface].send(self._frame(probe, xid))
                 while expected[xid - 1] and xid not in replies:
-                    if not receive(patience_s):
-                        patience_s = QUIET_S  # the comparison has failed already
+                    if not receive(timeout_s):
+                        timeout_s = QUIET_S  # the comparison has failed already
                         break
             while receive(QUIET_S):
                 pass

@@ -31,8 +31,8 @@ def is_reported(result: Imported, cause: str) -> bool:
 
 
 def has_host_note(probe: Probe, result: Imported, cause: str) -> bool:
-    places = {host.place for host in result.findings.hosts if bytes.fromhex(probe.mac.replace(":", "")) in host.macs}
-    return any(note.place in places and cause in note.cause for note in result.findings.notes)
+    locations = {host.location for host in result.model.hosts if bytes.fromhex(probe.mac.replace(":", "")) in host.macs}
+    return any(note.location in locations and cause in note.cause for note in result.model.notes)
 
 
 @pytest.mark.parametrize("seed", range(int(os.environ.get("DDHCP_IMPORT_SEEDS", "6"))))

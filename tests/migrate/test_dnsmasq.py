@@ -1,4 +1,4 @@
-"""Files of dnsmasq, OpenWrt and Pi-hole, as people have them."""
+"""Importing the configuration and leases of dnsmasq, OpenWrt and Pi-hole."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from ipaddress import IPv4Interface
 from pathlib import Path
 
 import pytest
-from imported import NOW, findings_of, imported
+from imported import NOW, imported, read_model
 
 from ddhcp.migrate.dnsmasq.syntax import fields_of
-from ddhcp.migrate.host_network import Machine
-from ddhcp.migrate.model import Findings
+from ddhcp.migrate.host_network import HostNetwork
+from ddhcp.migrate.model import ImportModel
 from ddhcp.migrate.reader_dispatch import read_all
 from ddhcp.migrate.writer import Overrides, write
 
@@ -36,7 +36,7 @@ def test_a_line_is_read_as_dnsmasq_reads_it(line: str, key: str, values: list[st
     assert fields_of(line) == (key, values)
 
 
-def test_a_network_with_what_dnsmasq_says_by_itself(tmp_path: Path) -> None:
+def test_dnsmasq_defaults_become_explicit(tmp_path: Path) -> None:
     text = "interface=eth0\ndhcp-range=192.168.1.50,192.168.1.150,12h\ndomain=home.example\ndhcp-option=42,0.0.0.0\n"
     found, notes = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
     assert notes == []
@@ -52,7 +52,7 @@ def test_a_network_with_what_dnsmasq_says_by_itself(tmp_path: Path) -> None:
     ]
 
 
-def test_what_is_told_goes_before_what_dnsmasq_would_say(tmp_path: Path) -> None:
+def test_configured_options_override_dnsmasq_defaults(tmp_path: Path) -> None:
     text = "dhcp-range=192.168.1.2,192.168.1.254\ndhcp-option=option:router,192.168.1.254\ndhcp-option=6\n"
     found, _ = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
     assert found["options"] == {"routers": ["192.168.1.254"], "dns-servers": ""}, "ddhcp would give some by itself"
@@ -136,7 +136,7 @@ dhcp-boot=tag:ipxe,http://192.168.1.5/menu
     assert notes == []
 
 
-def test_addresses_for_some_clients(tmp_path: Path) -> None:
+def test_pools_restricted_to_client_classes(tmp_path: Path) -> None:
     text = """dhcp-range=192.168.1.100,192.168.1.127
 dhcp-range=tag:phones,192.168.1.160,192.168.1.191
 dhcp-vendorclass=set:phones,Yealink
@@ -159,8 +159,8 @@ dhcp-ignore=tag:!known,tag:!phones
     ]
 
 
-def test_any_line_sets_a_tag(tmp_path: Path) -> None:
-    """Also those of different kinds, which within one class would all have to hold."""
+def test_matches_for_the_same_tag_are_alternatives(tmp_path: Path) -> None:
+    """The criteria of one ddhcp class must all hold, so alternatives need helper classes."""
     text = """dhcp-range=192.168.1.50,192.168.1.150
 dhcp-match=set:ipxe,175
 dhcp-userclass=set:ipxe,iPXE
@@ -193,7 +193,7 @@ dhcp-boot=tag:ipxe,menu.ipxe
     ]
 
 
-def test_clients_boot_from_the_server_itself_unless_told_otherwise(tmp_path: Path) -> None:
+def test_next_server_defaults_to_the_dnsmasq_host(tmp_path: Path) -> None:
     text = "dhcp-range=192.168.1.50,192.168.1.150\ndhcp-boot=pxelinux.0\n"
     found, notes = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
     assert found["dhcp"] == {
@@ -209,8 +209,8 @@ def test_clients_boot_from_the_server_itself_unless_told_otherwise(tmp_path: Pat
     assert any("boot server" in note and "--address" in note for note in notes)
 
 
-def test_tags_as_old_files_have_them(tmp_path: Path) -> None:
-    """Bare, and that of the interface, which dnsmasq sets by itself. The ends of a range may stand in any order."""
+def test_legacy_tag_syntax(tmp_path: Path) -> None:
+    """Covers tags without a prefix, interface tags and a range with reversed bounds."""
     text = """dhcp-range=lan,192.168.1.150,192.168.1.50,255.255.255.0,12h
 dhcp-option=lan,3,192.168.1.254
 dhcp-option=tag:eth0,option:ntp-server,192.168.1.7
@@ -227,7 +227,7 @@ dhcp-range=tag:eth1,interface:eth1,192.168.2.160,192.168.2.170,12h
     assert "ntp-servers" not in other["options"]
 
 
-def test_the_last_line_that_fits_counts(tmp_path: Path) -> None:
+def test_the_last_matching_option_wins(tmp_path: Path) -> None:
     text = """dhcp-range=192.168.1.50,192.168.1.150
 dhcp-userclass=set:a,one
 dhcp-vendorclass=set:b,two
@@ -241,7 +241,7 @@ dhcp-option=tag:a,26,1400
     ]
 
 
-def test_tags_that_follow_from_others(tmp_path: Path) -> None:
+def test_tag_if_derives_tags(tmp_path: Path) -> None:
     text = """dhcp-range=192.168.1.50,192.168.1.150
 tag-if=set:old,tag:bios,tag:!ipxe
 dhcp-match=set:bios,option:client-arch,0
@@ -265,7 +265,7 @@ dhcp-broadcast=tag:pi
     ]
 
 
-def test_hosts_whose_addresses_stand_in_a_hosts_file(tmp_path: Path) -> None:
+def test_reserved_addresses_come_from_hosts_files(tmp_path: Path) -> None:
     hosts = "192.168.1.9 printer.lan printer # upstairs\nfd00::9 tv\n192.168.1.10 TV\n10.9.9.9 elsewhere\n"
     text = f"""dhcp-range=192.168.1.50,192.168.1.150
 no-hosts
@@ -286,14 +286,14 @@ dhcp-host=02:00:5e:00:00:03,elsewhere
     ]
 
 
-def test_a_quote_that_is_not_closed_is_told(tmp_path: Path) -> None:
+def test_an_unclosed_quote_is_reported(tmp_path: Path) -> None:
     text = 'dhcp-range=192.168.1.50,192.168.1.150\ndhcp-option=15,"lan\n"\ndhcp-option=209,one,two\n'
     found, notes = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
     assert [note.endswith("a quote is not closed") for note in notes] == [True, True]
     assert found["options"]["pxelinux-config-file"] == "one,two"
 
 
-def test_only_known_hosts_are_served_where_dnsmasq_did_so(tmp_path: Path) -> None:
+def test_a_static_range_becomes_reservations_only(tmp_path: Path) -> None:
     text = "dhcp-range=192.168.1.0,static\ndhcp-host=02:00:5e:00:00:01,192.168.1.9\n"
     found, _ = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
     assert found["subnet"] == [{"network": "192.168.1.0/24", "reservations-only": True, "relays": ["192.168.1.0/24"]}]
@@ -312,12 +312,12 @@ def test_included_files_and_directories(tmp_path: Path) -> None:
     assert "absent" in notes[0]
 
 
-def test_the_directory_that_debian_has_it_read_as_well(tmp_path: Path) -> None:
+def test_dnsmasq_d_is_included(tmp_path: Path) -> None:
     files = {"dnsmasq.conf": "# Configuration file\n", "dnsmasq.d/lan.conf": "dhcp-range=192.168.1.50,192.168.1.60\n"}
     assert imported(tmp_path, files, LAN)[0]["subnet"][0]["ranges"] == ["192.168.1.50-192.168.1.60"]
 
 
-def test_options_as_bytes_and_within_options(tmp_path: Path) -> None:
+def test_raw_and_encapsulated_options(tmp_path: Path) -> None:
     """0.0.0.0 is the server's own address, also beside others."""
     text = """dhcp-range=192.168.1.50,192.168.1.150
 dhcp-option=43,01:04:c0:a8:01:0a
@@ -348,7 +348,7 @@ dhcp-option=tag:phones,option:ntp-server,0.0.0.0
     ]
 
 
-def test_another_machines_files_say_what_is_missing(tmp_path: Path) -> None:
+def test_an_import_on_another_host_reports_unknown_addresses(tmp_path: Path) -> None:
     found, notes = imported(tmp_path, {"dnsmasq.conf": "dhcp-range=192.168.1.50,192.168.1.150\n"})
     assert found["subnet"][0]["network"] == "192.168.1.0/24"
     assert "options" not in found
@@ -356,19 +356,19 @@ def test_another_machines_files_say_what_is_missing(tmp_path: Path) -> None:
     assert any("-c IFACE" in note for note in notes)
 
 
-def test_a_machine_that_is_no_router_does_not_become_one(tmp_path: Path) -> None:
+def test_a_host_that_does_not_route_is_not_advertised_as_router(tmp_path: Path) -> None:
     """The files of a router, read on another machine of its network."""
     text = "dhcp-range=192.168.1.50,192.168.1.150\ndhcp-option=42,0.0.0.0\n"
     (tmp_path / "dnsmasq.conf").write_text(text)
     address = IPv4Interface("192.168.1.2/24")
     for named, router in (((), None), ((IPv4Interface("192.168.1.1/24"),), ["192.168.1.1"])):
-        machine, findings = Machine([("eth0", address)], {address.ip: {3, 6}}), Findings()
+        host_network, model = HostNetwork([("eth0", address)], {address.ip: {3, 6}}), ImportModel()
         for each in named:
-            machine.add("", each)
-        read_all([tmp_path / "dnsmasq.conf"], findings, machine, NOW)
-        options = tomllib.loads(write(findings, machine, Overrides()).configuration)["options"]
+            host_network.add("", each)
+        read_all([tmp_path / "dnsmasq.conf"], model, host_network, NOW)
+        options = tomllib.loads(write(model, host_network, Overrides()).configuration)["options"]
         assert options.get("routers") == options.get("dns-servers") == router
-        assert len([note for note in findings.notes if "--address" in note.text]) == (0 if router else 1)
+        assert len([note for note in model.notes if "--address" in note.text]) == (0 if router else 1)
 
 
 def test_openwrt(tmp_path: Path) -> None:
@@ -512,14 +512,14 @@ nonsense
 duid 00:01:00:01
 {int(NOW) + 60} 1 fd00::1 laptop 00:01
 """
-    findings, _, has_settings = findings_of(tmp_path, {"dnsmasq.leases": text})
+    model, _, has_settings = read_model(tmp_path, {"dnsmasq.leases": text})
     assert not has_settings
-    found = {str(address): lease for address, lease in findings.leases.items()}
+    found = {str(address): lease for address, lease in model.leases.items()}
     assert list(found) == [f"192.168.1.{n}" for n in range(51, 55)]
     assert found["192.168.1.51"].client_id == bytes.fromhex("0102005e000001")
     assert (found["192.168.1.52"].hostname, found["192.168.1.52"].client_id) == (b"", b"")
     assert [lease.ends_at for lease in found.values()] == [NOW + 60, NOW + 60, None, NOW + 43200]
-    assert [str(note.place).rpartition(":")[2] for note in findings.notes] == ["5"]
+    assert [str(note.location).rpartition(":")[2] for note in model.notes] == ["5"]
 
 
 def test_leases_of_odhcpd(tmp_path: Path) -> None:
@@ -530,10 +530,10 @@ fd00::5e1\tlaptop.lan\tlaptop
 # br-lan 02005e000002 ipv4 - -1 c0a80134 32 192.168.1.52/32
 # br-lan 2:0:5e:0:0:3 ipv4 broken\\x20a\\x0ab 0 c0a80135 32 192.168.1.53/32
 """
-    findings, _, has_settings = findings_of(tmp_path, {"odhcpd": text})
+    model, _, has_settings = read_model(tmp_path, {"odhcpd": text})
     assert not has_settings
     assert [
-        (str(lease.address), lease.hardware[5], lease.hostname, lease.ends_at) for lease in findings.leases.values()
+        (str(lease.address), lease.hardware[5], lease.hostname, lease.ends_at) for lease in model.leases.values()
     ] == [
         ("192.168.1.51", 1, b"laptop", NOW + 60),
         ("192.168.1.52", 2, b"", None),
@@ -546,7 +546,7 @@ fd00::5e1\tlaptop.lan\tlaptop
              lambda text: text.encode("utf-16-le")],
     ids=["utf-16", "windows", "utf-16 without mark"],
 )  # fmt: skip
-def test_files_that_windows_saved(tmp_path: Path, save) -> None:  # type: ignore[no-untyped-def]
+def test_windows_encodings_and_line_endings(tmp_path: Path, save) -> None:  # type: ignore[no-untyped-def]
     text = "dhcp-range=192.168.1.50,192.168.1.150,12h\ndhcp-host=02:00:5e:00:00:01,192.168.1.9\n"
     plain, _ = imported(tmp_path, {"dnsmasq.conf": text}, LAN)
     assert imported(tmp_path, {"dnsmasq.conf": save(text)}, LAN)[0] == plain

@@ -1,4 +1,4 @@
-"""The command ddhcp-import: what it writes, what it refuses, and what the daemon finds in the store."""
+"""The ddhcp-import command: output files, errors and the lease store."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from ddhcp.dhcp import hardware_identity
 from ddhcp.migrate import main as command
 from ddhcp.migrate.dnsmasq.config import Dnsmasq
 from ddhcp.migrate.files import Files
-from ddhcp.migrate.host_network import Machine
+from ddhcp.migrate.host_network import HostNetwork
 from ddhcp.migrate.isc.config import Isc
 from ddhcp.migrate.kea.config import Kea
-from ddhcp.migrate.model import Findings, ImportFailed
+from ddhcp.migrate.model import ImportFailed, ImportModel
 from ddhcp.migrate.writer import Overrides, write
 from ddhcp.settings import parse
 from ddhcp.store.database import SqliteStore
@@ -31,9 +31,9 @@ CONFIGURATION = "dhcp-range=192.168.1.50,192.168.1.150,12h\ndhcp-host=02:00:5e:0
 
 @pytest.fixture(autouse=True)
 def one_lan(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """The machine has one interface, whatever this one has."""
+    """Give the importer one fixed interface, independent of the test machine."""
     lan = [("eth0", IPv4Interface("192.168.1.1/24"))]
-    monkeypatch.setattr(command, "this_machine", lambda: Machine(lan))
+    monkeypatch.setattr(command, "local_host_network", lambda: HostNetwork(lan))
     monkeypatch.chdir(tmp_path)
 
 
@@ -52,9 +52,9 @@ def test_configuration_and_leases(tmp_path: Path, capsys: pytest.CaptureFixture[
                (600, "02:00:5e:00:00:03", "10.0.0.1"))
     )  # fmt: skip
     assert run("dnsmasq.conf", "dnsmasq.leases", "--json") == 0
-    told = json.loads(capsys.readouterr().out)
-    assert told["leases"] == {"running": 1, "remembered": 1, "kept": 0, "elsewhere": 1}
-    assert (told["network"], told["reservations"], told["notes"]) == ("192.168.1.0/24", 1, [])
+    result = json.loads(capsys.readouterr().out)
+    assert result["leases"] == {"running": 1, "remembered": 1, "kept": 0, "elsewhere": 1}
+    assert (result["network"], result["reservations"], result["notes"]) == ("192.168.1.0/24", 1, [])
     parse(Path("ddhcp.toml").read_bytes(), "ddhcp.toml")
     store = SqliteStore(tmp_path / "leases.sqlite")
     remembered = store.load()
@@ -69,7 +69,7 @@ def test_configuration_and_leases(tmp_path: Path, capsys: pytest.CaptureFixture[
     assert block.promised_until > running.expires_at
 
 
-def test_leases_alone_go_by_the_configuration_that_is_there(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_lease_import_uses_the_existing_configuration(capsys: pytest.CaptureFixture[str]) -> None:
     Path("dnsmasq.conf").write_text(CONFIGURATION)
     Path("one.leases").write_text(leases((600, "02:00:5e:00:00:01", "192.168.1.50")))
     assert run("one.leases") == 2
@@ -83,11 +83,11 @@ def test_leases_alone_go_by_the_configuration_that_is_there(capsys: pytest.Captu
         leases((60, "02:00:5e:00:00:02", "192.168.1.50"), (60, "02:00:5e:00:00:03", "192.168.1.51"))
     )
     assert run("two.leases", "--json") == 0
-    told = json.loads(capsys.readouterr().out.splitlines()[-1])
-    assert told["leases"] == {"running": 1, "remembered": 0, "kept": 1, "elsewhere": 0}
+    result = json.loads(capsys.readouterr().out.splitlines()[-1])
+    assert result["leases"] == {"running": 1, "remembered": 0, "kept": 1, "elsewhere": 0}
 
 
-def test_leases_for_a_service_are_said_to_be_its_own(
+def test_leases_go_to_the_store_of_the_systemd_instance(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(command, "SERVICE_DIRECTORY", tmp_path)
@@ -121,13 +121,13 @@ def test_a_store_in_use_is_left_alone(tmp_path: Path, capsys: pytest.CaptureFixt
 @pytest.mark.parametrize(
     "data", [b"\x7fELF\0\1\2\3", b"\x1f\x8b\x08", b"root:x:0:0:root:/root:/bin/bash\n", b"DHCP_START=1\n"]
 )
-def test_what_is_no_such_file_is_refused_in_one_line(data: bytes, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_unsupported_file_gets_a_one_line_error(data: bytes, capsys: pytest.CaptureFixture[str]) -> None:
     Path("file").write_bytes(data)
     assert run("file") == 2
     assert len(capsys.readouterr().err.splitlines()) == 1
 
 
-# --- whatever stands in a file, what is written is valid ---------------------------------------------
+# --- arbitrary input yields a valid configuration ---
 
 
 def words(text: str) -> list[str]:
@@ -157,11 +157,11 @@ VALUES = [
 ]
 
 
-def is_valid(read: Callable[[Findings], None]) -> None:
-    findings = Findings()
+def is_valid(read: Callable[[ImportModel], None]) -> None:
+    model = ImportModel()
     try:
-        read(findings)
-        text = write(findings, Machine(), Overrides()).configuration
+        read(model)
+        text = write(model, HostNetwork(), Overrides()).configuration
     except ImportFailed:
         return
     command._config(parse(text.encode(), "ddhcp.toml"))
@@ -170,8 +170,8 @@ def is_valid(read: Callable[[Findings], None]) -> None:
 @settings(max_examples=150)
 @given(st.lists(st.tuples(st.sampled_from(DNSMASQ_KEYS), st.lists(st.sampled_from(VALUES), max_size=5)), max_size=12))
 def test_any_settings_of_dnsmasq_make_a_valid_file(lines: list[tuple[str, list[str]]]) -> None:
-    def read(findings: Findings) -> None:
-        dnsmasq = Dnsmasq(findings, Machine(), Files())
+    def read(model: ImportModel) -> None:
+        dnsmasq = Dnsmasq(model, HostNetwork(), Files())
         dnsmasq.read(CONFIGURATION + "".join(f"{key}={','.join(values)}\n" for key, values in lines), "x")
         dnsmasq.finish()
 
@@ -181,8 +181,8 @@ def test_any_settings_of_dnsmasq_make_a_valid_file(lines: list[tuple[str, list[s
 @settings(max_examples=150)
 @given(st.lists(st.sampled_from([*ISC_WORDS, *VALUES]), max_size=60))
 def test_any_words_of_isc_dhcpd_make_a_valid_file(words: list[str]) -> None:
-    def read(findings: Findings) -> None:
-        isc = Isc(findings, Machine(), Files())
+    def read(model: ImportModel) -> None:
+        isc = Isc(model, HostNetwork(), Files())
         isc.read("subnet 192.168.1.0 netmask 255.255.255.0 { range 192.168.1.9 192.168.1.20; } " + " ".join(words), "x")
         isc.finish()
 
@@ -201,10 +201,10 @@ json_values = st.recursive(
 def test_any_settings_of_kea_make_a_valid_file(document: dict[str, object]) -> None:
     subnet = {"subnet": "192.168.1.0/24", "pools": [{"pool": "192.168.1.9-192.168.1.20"}], **document}
     text = json.dumps({"Dhcp4": {**document, "subnet4": [subnet]}})
-    is_valid(lambda findings: Kea(findings, Files()).read(text, "x"))
+    is_valid(lambda model: Kea(model, Files()).read(text, "x"))
 
 
-def test_how_far_a_long_import_is(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_long_import_shows_progress(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr("ddhcp.output.LOGGED_PROGRESS_S", 0.0)
     Path("dnsmasq.conf").write_text(CONFIGURATION)
     Path("leases").write_text(leases((60, "02:00:5e:00:00:01", "192.168.1.51")) * 1000)

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 import pytest
-from imported import NOW, Imported, findings_of
+from imported import NOW, Imported, read_model
 
 from ddhcp.migrate.model import ImportFailed
 
@@ -31,9 +31,9 @@ PIHOLE = '[dhcp]\n%s\nstart = "10.1.0.10"\nend = "10.1.0.99"\n'
         OPENWRT % "option invented 1", PIHOLE % "invented = 1",
     ],
 )  # fmt: skip
-def test_what_is_not_carried_over_is_reported_with_its_line(tmp_path: Path, text: str) -> None:
+def test_unsupported_statements_are_reported_with_their_line(tmp_path: Path, text: str) -> None:
     result = Imported(tmp_path, {"old.conf": text}, LAN)
-    assert [note.place.line for note in result.findings.notes] == [2]
+    assert [note.location.line for note in result.model.notes] == [2]
     assert f"{tmp_path}/old.conf:2: " in result.text
 
 
@@ -59,15 +59,15 @@ def test_next_steps(tmp_path: Path, text: str, line: str) -> None:
     assert line in Imported(tmp_path, {"old.conf": text}, LAN).text
 
 
-def test_an_uplink_receives_relayed_requests_and_serves_nobody_itself(tmp_path: Path) -> None:
+def test_an_uplink_serves_only_relayed_clients(tmp_path: Path) -> None:
     subnets = [{"subnet": f"172.16.{n}.0/24", "pools": [{"pool": f"172.16.{n}.64/26"}]} for n in range(190)]
     subnets[5]["relay"] = {"ip-addresses": ["172.16.4.2"]}
     text = json.dumps({"Dhcp4": {"interfaces-config": {"interfaces": ["*"]}, "subnet4": subnets}})
     result = Imported(tmp_path, {"old.conf": text}, LAN)
     assert result.notes == []
     for relay, network in (("189.1", "189."), ("4.1", "4."), ("4.2", "5.")):
-        assert result.told(relay=f"172.16.{relay}")["address"].startswith(f"172.16.{network}")
-    assert not result.told()
+        assert result.offered_options(relay=f"172.16.{relay}")["address"].startswith(f"172.16.{network}")
+    assert not result.offered_options()
 
 
 def test_a_shared_network_is_on_the_interface_of_any_member(tmp_path: Path) -> None:
@@ -81,13 +81,13 @@ host a { hardware ethernet 02:00:5e:00:00:01; fixed-address 10.6.0.5; option hos
 """
     result = Imported(tmp_path, {"old.conf": text}, LAN, OTHER)
     assert result.document["client-interfaces"] == ["eth1"]
-    assert result.told({60: b"snom"}, interface="eth1")["address"].startswith("10.5.0.")
-    assert result.told(interface="eth1")["address"].startswith("10.6.0.")
-    assert result.told(mac="02:00:5e:00:00:01", interface="eth1")["address"] == "10.6.0.5"
+    assert result.offered_options({60: b"snom"}, interface="eth1")["address"].startswith("10.5.0.")
+    assert result.offered_options(interface="eth1")["address"].startswith("10.6.0.")
+    assert result.offered_options(mac="02:00:5e:00:00:01", interface="eth1")["address"] == "10.6.0.5"
 
 
 @pytest.mark.parametrize("line", ["interface=eth0", "except-interface=eth1", "listen-address=10.1.0.1"])
-def test_an_interface_that_was_not_served_stays_so(tmp_path: Path, line: str) -> None:
+def test_excluded_interfaces_stay_excluded(tmp_path: Path, line: str) -> None:
     result = Imported(tmp_path, {"old.conf": DNSMASQ % f"dhcp-range=192.168.7.9,192.168.7.99\n{line}"}, LAN, OTHER)
     assert result.document["client-interfaces"] == ["eth0"]
 
@@ -99,7 +99,11 @@ def test_an_include_applies_in_each_scope_that_names_it(tmp_path: Path) -> None:
         "more/ntp": "option ntp-servers pool.ntp.example;",
     }
     result = Imported(tmp_path, files, LAN, OTHER)
-    assert result.told()["ntp-servers"] == result.told(interface="eth1")["ntp-servers"] == "192.0.2.1, 192.0.2.2"
+    assert (
+        result.offered_options()["ntp-servers"]
+        == result.offered_options(interface="eth1")["ntp-servers"]
+        == "192.0.2.1, 192.0.2.2"
+    )
 
 
 def test_an_include_loop_is_reported(tmp_path: Path) -> None:
@@ -132,8 +136,8 @@ def test_kea_leases_saved_by_a_spreadsheet(tmp_path: Path, delimiter: str) -> No
     text = '\ufeffLeases|||\r\n"HWaddr"|"address"|client_id|valid_lifetime|expire\r\n'
     text += "02:00:5e:00:00:01|10.1.0.10||3600|%s\r\n||||\r\n"
     text = text.replace("|", delimiter)
-    findings, _, _ = findings_of(tmp_path, {"leases.csv": text % '"1,800,000,600"'})
-    assert [lease.ends_at for lease in findings.leases.values()] == [NOW + 600]
-    assert not findings.notes
+    model, _, _ = read_model(tmp_path, {"leases.csv": text % '"1,800,000,600"'})
+    assert [lease.ends_at for lease in model.leases.values()] == [NOW + 600]
+    assert not model.notes
     with pytest.raises(ImportFailed, match="csv:3: a spreadsheet has rounded expire"):
-        findings_of(tmp_path, {"leases.csv": text % "1.8E+09"})
+        read_model(tmp_path, {"leases.csv": text % "1.8E+09"})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from imported import NOW, findings_of, imported
+from imported import NOW, imported, read_model
 
 from ddhcp.migrate.model import ImportFailed
 
@@ -72,8 +72,8 @@ def test_a_configuration(tmp_path: Path) -> None:
 LAN = "subnet 10.2.0.0 netmask 255.255.255.0 { interface eth0; range 10.2.0.10 10.2.0.99; %s }"
 
 
-def test_what_depends_on_a_condition_becomes_classes(tmp_path: Path) -> None:
-    """Of which the last that fits counts, while in dhcpd.conf it is the first branch."""
+def test_conditionals_become_classes(tmp_path: Path) -> None:
+    """In dhcpd.conf the first matching branch wins; in ddhcp the last matching class does."""
     text = """
 option arch code 93 = unsigned integer 16;
 class "pxe" {
@@ -100,7 +100,7 @@ else if (option arch = 00:07) or (option arch = 00:09) {
 
 
 @pytest.mark.parametrize("statement", ["deny unknown-clients;", "boot-unknown-clients off;"])
-def test_addresses_for_some_clients(tmp_path: Path, statement: str) -> None:
+def test_pools_restricted_to_client_classes(tmp_path: Path, statement: str) -> None:
     text = """
 class "phones" { match if option vendor-class-identifier = "snom"; }
 subnet 10.2.0.0 netmask 255.255.255.0 {
@@ -128,7 +128,7 @@ subnet 10.2.1.0 netmask 255.255.255.0 { allow unknown-clients; range 10.2.1.10 1
     ]
 
 
-def test_whom_a_pool_is_for_in_other_words(tmp_path: Path) -> None:
+def test_pool_allow_and_deny_lists(tmp_path: Path) -> None:
     text = """
 class "phones" { match if option vendor-class-identifier = "snom"; }
 class "even" { match if (extract-int (suffix (hardware, 1), 8) % 2) = 0; }
@@ -151,8 +151,8 @@ subnet 10.2.0.0 netmask 255.255.255.0 {
     assert "10.2.0.224-10.2.0.239: the range is now open" in notes[1]
 
 
-def test_the_first_class_that_fits_counts(tmp_path: Path) -> None:
-    """As with dhcpd, though with ddhcp it is the last one."""
+def test_the_first_matching_class_wins(tmp_path: Path) -> None:
+    """ddhcp prefers the last matching class, so the import reverses their order."""
     text = """
 class "ipxe" { match if option user-class = "iPXE"; filename "menu"; }
 class "pxe" { match if substring (option vendor-class-identifier, 0, 9) = "PXEClient"; filename "ipxe.efi"; }
@@ -161,7 +161,7 @@ class "pxe" { match if substring (option vendor-class-identifier, 0, 9) = "PXECl
     assert [each["name"] for each in found["class"]] == ["pxe", "ipxe"]
 
 
-def test_two_hosts_with_one_address_are_a_machine_with_two_interfaces(tmp_path: Path) -> None:
+def test_hosts_with_the_same_address_are_merged(tmp_path: Path) -> None:
     text = """
 host cable { hardware ethernet 02:00:5e:00:00:01; fixed-address 10.2.0.5; option ntp-servers 10.2.0.7; }
 host wifi { hardware ethernet 02:00:5e:00:00:02; fixed-address 10.2.0.5; }
@@ -178,7 +178,7 @@ host dock { hardware ethernet 02:00:5e:00:00:03; fixed-address 10.2.0.5; option 
     ]
 
 
-def test_classes_told_by_their_subclasses(tmp_path: Path) -> None:
+def test_subclasses(tmp_path: Path) -> None:
     text = """
 class "phones" { match option vendor-class-identifier; option ntp-servers 10.2.0.5; }
 subclass "phones" "Yealink";
@@ -209,7 +209,7 @@ class "others" { match if option host-name != "x"; option ntp-servers 10.2.0.7; 
     ]
 
 
-def test_names_where_addresses_are_meant(tmp_path: Path) -> None:
+def test_host_names_are_resolved(tmp_path: Path) -> None:
     text = """option domain-name-servers ns.school.example, 10.2.0.9; option ntp-servers time.school.example;
 host printer { hardware ethernet 02:00:5e:00:00:01; fixed-address printer; }
 """
@@ -220,7 +220,7 @@ host printer { hardware ethernet 02:00:5e:00:00:01; fixed-address printer; }
     assert notes[1].startswith("time.school.example: the host name does not resolve")
 
 
-def test_what_pfsense_writes(tmp_path: Path) -> None:
+def test_pfsense_configuration(tmp_path: Path) -> None:
     """Each pool repeats options of its subnet, and denies classes that are not there."""
     text = """
 option domain-search-list code 119 = text;
@@ -234,7 +234,7 @@ subnet 10.2.0.0 netmask 255.255.255.0 {
     assert found["options"] == {"routers": "", "dns-servers": ["10.2.0.2"], "domain-search": "text:home.arpa"}
 
 
-def test_options_within_options(tmp_path: Path) -> None:
+def test_encapsulated_options(tmp_path: Path) -> None:
     text = """
 option space ubnt; option ubnt.unifi-address code 1 = ip-address;
 class "ubnt" { match if substring (option vendor-class-identifier, 0, 4) = "ubnt"; vendor-option-space ubnt; }
@@ -249,7 +249,7 @@ option ipxe.priority -1;
     ]
 
 
-def test_each_class_has_options_within_options_of_its_own(tmp_path: Path) -> None:
+def test_encapsulated_options_per_class(tmp_path: Path) -> None:
     text = """
 option space SUNW; option SUNW.path code 1 = text; option SUNW.server code 2 = ip-address;
 class "a" { match if option vendor-class-identifier = "a"; vendor-option-space SUNW; option SUNW.path "/a"; }
@@ -264,7 +264,7 @@ option space lost; option lost.x code 1 = text; option lost.x "y";
     assert notes == ["lost: no option encapsulates this space, so it is not sent"]
 
 
-def test_what_the_manual_of_pxelinux_has_people_write(tmp_path: Path) -> None:
+def test_pxelinux_site_option_space(tmp_path: Path) -> None:
     text = """
 option space pxelinux;
 option pxelinux.magic code 208 = string;
@@ -289,13 +289,13 @@ default-lease-time -1;
     assert notes == []
 
 
-def test_a_brace_that_is_never_closed_is_named(tmp_path: Path) -> None:
+def test_an_unclosed_brace_is_reported(tmp_path: Path) -> None:
     with pytest.raises(ImportFailed, match=r"dhcpd\.conf:2: the \{ of subnet"):
         imported(tmp_path, {"dhcpd.conf": "\nsubnet 10.2.0.0 netmask 255.255.255.0 {\n range 10.2.0.1 10.2.0.9;\n"})
 
 
-def test_hosts_that_were_declared_while_dhcpd_ran(tmp_path: Path) -> None:
-    """As Foreman does it: they stand among the leases."""
+def test_omapi_hosts_are_imported_from_the_lease_file(tmp_path: Path) -> None:
+    """Foreman adds its hosts this way."""
     hosts = """
 host a { dynamic; hardware ethernet 02:00:5e:00:00:01; fixed-address 10.2.0.5; supersede host-name = "old"; }
 host b { dynamic; hardware ethernet 02:00:5e:00:00:02; fixed-address 10.2.0.6; }
@@ -317,7 +317,7 @@ host a {
         found, notes = imported(tmp_path / str(len(files)), files)
         assert [note for note in notes if "no OMAPI" not in note] == []
         assert found["reservation"] == [{**reserved, **boot}]
-    alone, _, _ = findings_of(tmp_path / "alone", {"dhcpd.leases": f"lease 10.2.0.9 {{ }}\n{hosts}"})
+    alone, _, _ = read_model(tmp_path / "alone", {"dhcpd.leases": f"lease 10.2.0.9 {{ }}\n{hosts}"})
     assert "pass dhcpd.conf too" in next(iter(alone.notes)).text
 
 
@@ -343,8 +343,8 @@ lease 10.2.0.12 { ends epoch 1800000900; # Fri Jan 15 08:15:00 2027
 lease 10.2.0.13 { ends 5 2027/01/15 09:00:00; binding state abandoned; }
 lease 10.2.0.14 { ends 5 2027/01/
 """
-    findings, _, _ = findings_of(tmp_path, {"dhcpd.leases": text})
-    found = {str(address): lease for address, lease in findings.leases.items()}
+    model, _, _ = read_model(tmp_path, {"dhcpd.leases": text})
+    found = {str(address): lease for address, lease in model.leases.items()}
     assert list(found) == [f"10.2.0.{n}" for n in range(10, 14)]
     latest = found["10.2.0.10"]
     assert (latest.ends_at, latest.hostname, latest.client_id) == (NOW + 3600, b"new", b"\1\2\0^\0\0\1")

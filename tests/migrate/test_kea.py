@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 import pytest
-from imported import NOW, findings_of, imported
+from imported import NOW, imported, read_model
 
 from ddhcp.migrate.model import ImportFailed
 
@@ -19,7 +19,7 @@ def configuration(**settings: object) -> str:
     return json.dumps({"Dhcp4": {"subnet4": [subnet], "valid-lifetime": 3600, "reservations-global": True, **settings}})
 
 
-def test_comments_includes_and_commas_too_many(tmp_path: Path) -> None:
+def test_comments_includes_and_trailing_commas(tmp_path: Path) -> None:
     text = """// the office
 { /* everything
      is here */
@@ -71,7 +71,7 @@ def test_options_and_their_spellings(tmp_path: Path) -> None:
     assert "nonsense" in notes[0]
 
 
-def test_options_within_options(tmp_path: Path) -> None:
+def test_encapsulated_options(tmp_path: Path) -> None:
     definitions = [{"space": "vendor-339", "name": "vlan", "code": 2, "type": "uint16"}]
     data = [
         {"name": "vendor-encapsulated-options"},
@@ -91,8 +91,8 @@ def test_options_within_options(tmp_path: Path) -> None:
     }
 
 
-def test_one_of_two_servers(tmp_path: Path) -> None:
-    """What Kea needs to share clients out between them is not missed, but for the hook itself."""
+def test_high_availability_configuration(tmp_path: Path) -> None:
+    """The pools of both HA servers are imported, and only the hook library is reported."""
     pools = [{"pool": f"10.1.0.{n}0-10.1.0.{n}9", "client-class": f"HA_server{n}"} for n in (1, 2)]
     subnet = {"subnet": "10.1.0.0/24", "pools": pools}
     text = configuration(**{"subnet4": [subnet], "hooks-libraries": [{"library": "libdhcp_ha.so"}], "t1-percent": 0.5})
@@ -101,7 +101,7 @@ def test_one_of_two_servers(tmp_path: Path) -> None:
     assert notes == ["libdhcp_ha.so: replaced by ddhcp's own failover"]
 
 
-def test_a_host_has_what_its_classes_have(tmp_path: Path) -> None:
+def test_a_reservation_inherits_from_its_classes(tmp_path: Path) -> None:
     classes = [{"name": "lab", "next-server": "10.1.0.2", "boot-file-name": "lab"}]
     hosts = [{"hw-address": "02:00:5e:00:00:01", "client-classes": ["lab"], "boot-file-name": "own"}]
     found, notes = imported(
@@ -112,7 +112,7 @@ def test_a_host_has_what_its_classes_have(tmp_path: Path) -> None:
 
 
 def test_conditions_of_any_shape(tmp_path: Path) -> None:
-    """One that ddhcp has no single criterion for is made of several classes."""
+    """An expression that one ddhcp class cannot hold is split into several."""
     classes = [
         {"name": "phones", "test": "substring(option[60].hex,0,6) == 'Aastra' or option[93].hex == 0x0007"},
         {"name": "rest", "test": "not member('phones') and member('UNKNOWN')", "boot-file-name": "x"},
@@ -137,8 +137,8 @@ def test_conditions_of_any_shape(tmp_path: Path) -> None:
     assert [subnet.get("only") for subnet in found["subnet"]] == [None, ["known"]]
 
 
-def test_the_first_class_that_fits_counts(tmp_path: Path) -> None:
-    """As with Kea, though with ddhcp it is the last one: iPXE, loaded by a UEFI, is in both classes."""
+def test_the_first_matching_class_wins(tmp_path: Path) -> None:
+    """iPXE loaded by UEFI matches both classes. ddhcp prefers the last match, so the order is reversed."""
     classes = [
         {"name": "ipxe", "test": "substring(option[77].hex,0,4) == 'iPXE'", "boot-file-name": "http://10.1.0.2/menu"},
         {"name": "uefi", "test": "option[93].hex == 0x0007", "boot-file-name": "ipxe.efi", "next-server": "10.1.0.2"},
@@ -152,7 +152,7 @@ def test_the_first_class_that_fits_counts(tmp_path: Path) -> None:
     ]
 
 
-def test_options_of_a_subnet_go_before_those_of_classes(tmp_path: Path) -> None:
+def test_subnet_options_override_class_options(tmp_path: Path) -> None:
     """As with Kea: see Dhcpv4Srv::buildCfgOptionList."""
     time, dns = {"name": "ntp-servers", "data": "10.1.0.7"}, {"name": "domain-name-servers", "data": "10.1.0.8"}
     classes = [{"name": "phones", "test": "option[60].text == 'snom'", "option-data": [time, dns]}]
@@ -170,7 +170,7 @@ def test_options_of_a_subnet_go_before_those_of_classes(tmp_path: Path) -> None:
     assert found["class"][0]["subnets"] == ["10.1.0.0/24"]
 
 
-def test_options_within_options_that_have_the_code_0_or_that_kea_knows(tmp_path: Path) -> None:
+def test_suboption_zero_and_built_in_vendor_spaces(tmp_path: Path) -> None:
     space = "vendor-encapsulated-options-space"
     definition = {"name": "image-file-name", "code": 0, "space": space, "type": "string"}
     data = [{"name": "vendor-encapsulated-options", "always-send": True},
@@ -237,11 +237,11 @@ def test_unrelated_networks_are_imported_together_or_one_by_one(tmp_path: Path) 
 @pytest.mark.parametrize("text", ['{"Dhcp6": {}}', '{"Dhcp4": {', "{" * 100_000, '{"Dhcp4": []}', '{ "a": 1 } x'])
 def test_other_files_are_refused_with_a_reason(tmp_path: Path, text: str) -> None:
     with pytest.raises(ImportFailed, match=r"kea\.conf"):
-        findings_of(tmp_path, {"kea.conf": text})
+        read_model(tmp_path, {"kea.conf": text})
 
 
-def test_leases_with_those_that_were_put_away(tmp_path: Path) -> None:
-    """The latest line of an address counts, and the oldest lines are in other files."""
+def test_leases_include_files_from_lease_file_cleanup(tmp_path: Path) -> None:
+    """The last row for an address wins, and older rows are in the cleanup files."""
     end = int(NOW) + 600
     old = f"10.1.0.10,02:00:5e:00:00:01,,3600,{end},1,0,0,,0,\n10.1.0.11,02:00:5e:00:00:02,,3600,{end},1,0,0,,0,\n"
     new = (
@@ -253,14 +253,14 @@ def test_leases_with_those_that_were_put_away(tmp_path: Path) -> None:
         "10.1.0.16,02:00:5e"
     )
     (tmp_path / "leases.csv.2").write_text(HEADER + old)
-    findings, _, _ = findings_of(tmp_path, {"leases.csv": HEADER + new})
-    found = {str(address): lease for address, lease in findings.leases.items()}
+    model, _, _ = read_model(tmp_path, {"leases.csv": HEADER + new})
+    found = {str(address): lease for address, lease in model.leases.items()}
     assert sorted(found) == ["10.1.0.10", "10.1.0.12", "10.1.0.13", "10.1.0.14", "10.1.0.15"]
     assert (found["10.1.0.12"].hostname, found["10.1.0.12"].client_id) == (b"a,b", b"\1\2")
     assert found["10.1.0.13"].is_declined
     assert found["10.1.0.14"].ends_at is None
     assert found["10.1.0.15"].ends_at == NOW
-    assert len(findings.notes) == 1
+    assert len(model.notes) == 1
 
 
 def test_leases_dumped_from_a_database_by_older_versions(tmp_path: Path) -> None:
@@ -269,14 +269,14 @@ def test_leases_dumped_from_a_database_by_older_versions(tmp_path: Path) -> None
 10.1.0.11,02005E000002,,3600,2027-01-15 08:10:00+00,1,0,0,,declined
 """
     header = "address,hwaddr,client_id,valid_lifetime,expire,subnet_id,fqdn_fwd,fqdn_rev,hostname,state\n"
-    findings, _, _ = findings_of(tmp_path, {"dump.csv": header + rows})
-    first, second = findings.leases.values()
+    model, _, _ = read_model(tmp_path, {"dump.csv": header + rows})
+    first, second = model.leases.values()
     assert (first.hardware, first.ends_at, first.is_declined) == (bytes.fromhex("02005e000001"), NOW + 600, False)
     assert second.is_declined
 
 
 def test_the_answer_to_config_get(tmp_path: Path) -> None:
-    """Where settings are in a database, it has them all."""
+    """The response includes the settings from a configuration backend."""
     text = configuration()
     plain, _ = imported(tmp_path, {"kea.conf": text}, LAN)
     answer = '[ { "arguments": ' + text + ', "result": 0 } ]'

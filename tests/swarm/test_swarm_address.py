@@ -1,4 +1,4 @@
-"""Which of its two byte orders an address field is written in."""
+"""Byte order detection for the address in ddhcpd's lease messages."""
 
 from __future__ import annotations
 
@@ -12,16 +12,14 @@ LITTLE, BIG = AddressOrder.LITTLE, AddressOrder.BIG
 ADDRESS = 0x0A00A1A0  # 10.0.161.160
 
 
-def test_written_as_each_kind_of_machine_writes_it() -> None:
+def test_addresses_encode_in_both_byte_orders() -> None:
     assert write_address(ADDRESS, LITTLE) == bytes.fromhex("a0a1000a")
     assert write_address(ADDRESS, BIG) == bytes.fromhex("0a00a1a0")
 
 
 @pytest.mark.parametrize("known", [None, LITTLE, BIG])
 @pytest.mark.parametrize("order", [LITTLE, BIG])
-def test_the_reading_in_the_pool_is_meant_whatever_the_peer_did_before(
-    order: AddressOrder, known: AddressOrder | None
-) -> None:
+def test_an_unambiguous_address_overrides_the_known_byte_order(order: AddressOrder, known: AddressOrder | None) -> None:
     assert read_address(write_address(ADDRESS, order), 0x0A008000, 17, known) == (ADDRESS, order, True)
 
 
@@ -29,13 +27,13 @@ def test_the_reading_in_the_pool_is_meant_whatever_the_peer_did_before(
     ("known", "expected"),
     [(None, (0x0A02010A, LITTLE)), (LITTLE, (0x0A02010A, LITTLE)), (BIG, (0x0A01020A, BIG))],
 )
-def test_two_possible_readings_are_settled_by_habit_else_little_endian(
+def test_an_ambiguous_address_uses_the_known_order_or_little_endian(
     known: AddressOrder | None, expected: tuple[int, AddressOrder]
 ) -> None:
     assert read_address(bytes.fromhex("0a01020a"), 0x0A000000, 8, known) == (*expected, False)
 
 
-def test_a_palindrome_teaches_nothing_about_the_peer() -> None:
+def test_a_palindromic_address_is_ambiguous() -> None:
     assert read_address(bytes.fromhex("0a00000a"), 0x0A000000, 24, None) == (0x0A00000A, LITTLE, False)
     assert read_address(bytes.fromhex("0a00000a"), 0x0A000000, 24, BIG) == (0x0A00000A, BIG, False)
 

@@ -1,4 +1,4 @@
-"""Sealed messages: what was changed on the way, sent on to others or written without the key is refused."""
+"""Peer authentication rejects modified, redirected and forged messages."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def refusal(by: Sealer, data: bytes, source: bytes = A, destination: bytes = B) 
 
 
 @given(st.binary(max_size=1400))
-def test_what_is_opened_is_what_was_sealed(body: bytes) -> None:
+def test_authenticated_messages_round_trip(body: bytes) -> None:
     sender, message = sealer(KEY), CLAIM[:16] + body
     for number in (1, 2):
         sealed = sender.seal(message, A, B)
@@ -46,7 +46,7 @@ def test_what_is_opened_is_what_was_sealed(body: bytes) -> None:
         assert (opened.data, opened.epoch, opened.number) == (message, b"epoch001", number)
 
 
-def test_the_swarm_is_still_to_be_read_in_the_header() -> None:
+def test_authentication_preserves_the_swarm_header() -> None:
     sealed = sealer(KEY).seal(CLAIM, A, B)
     assert sealed[:14] == CLAIM[:14]
     assert is_sealed(sealed)
@@ -62,7 +62,7 @@ def test_every_flipped_bit_is_noticed() -> None:
             assert refusal(sealer(KEY), bytes(changed)) in {"bad-seal", "unknown-key", "unsealed"}
 
 
-def test_every_truncation_and_every_trailer_is_noticed() -> None:
+def test_truncation_and_trailing_bytes_are_rejected() -> None:
     sealed = sealer(KEY).seal(CLAIM, A, B)
     for size in range(len(sealed)):
         assert refusal(sealer(KEY), sealed[:size]) in {"bad-seal", "unsealed"}
@@ -70,19 +70,19 @@ def test_every_truncation_and_every_trailer_is_noticed() -> None:
 
 
 @pytest.mark.parametrize(("source", "destination"), [(B, B), (A, A), (B, A), (A, MULTICAST_GROUP)])
-def test_a_message_is_for_its_receiver_and_from_its_sender_only(source: bytes, destination: bytes) -> None:
+def test_the_tag_covers_source_and_destination(source: bytes, destination: bytes) -> None:
     sealed = sealer(KEY).seal(CLAIM, A, B)
     assert refusal(sealer(KEY), sealed, source, destination) == "bad-seal"
 
 
-def test_nobody_without_the_key_is_believed() -> None:
+def test_messages_without_the_right_key_are_rejected() -> None:
     assert refusal(sealer(KEY), sealer(OTHER).seal(CLAIM, A, B)) == "unknown-key"
     forged = Key(OTHER.secret, KEY.key_id)
     assert refusal(sealer(KEY), sealer(forged).seal(CLAIM, A, B)) == "bad-seal"
     assert refusal(sealer(KEY), CLAIM) == "unsealed"
 
 
-def test_a_seal_within_a_seal_is_refused() -> None:
+def test_nested_envelopes_are_rejected() -> None:
     twice = sealer(KEY).seal(sealer(KEY).seal(CLAIM, A, B), A, B)
     assert refusal(sealer(KEY), twice) == "bad-seal"
 
@@ -92,8 +92,8 @@ def test_any_bytes_are_refused(data: bytes) -> None:
     assert refusal(sealer(KEY), CLAIM[:14] + b"\x2b" + data) in {"bad-seal", "unknown-key", "unsealed"}
 
 
-def test_keys_are_renewed_without_a_gap() -> None:
-    """First everybody accepts the new key, then everybody signs with it, then the old one goes."""
+def test_keys_rotate_without_an_interruption() -> None:
+    """All nodes first accept the new key, then sign with it, then drop the old one."""
     old, both_old, both_new, new = sealer(KEY), sealer(KEY, OTHER), sealer(OTHER, KEY), sealer(OTHER)
     for sender, receiver in [(old, both_old), (both_old, old), (both_new, both_old), (new, both_new), (both_new, new)]:
         assert refusal(receiver, sender.seal(CLAIM, A, B)) is None
@@ -108,7 +108,7 @@ def test_nonces_differ() -> None:
     assert len(nonces) == 200
 
 
-def test_the_fullest_sealed_claim_passes_an_ethernet_link_unfragmented() -> None:
+def test_the_largest_authenticated_claim_fits_the_ethernet_mtu() -> None:
     full = CODEC.update_claim([(index, 60) for index in range(SEALED_CLAIMS_PER_PACKET)])
     size = len(sealer(KEY).seal(full, A, B))
     assert size <= 1500 - 40 - 8 < size + 7

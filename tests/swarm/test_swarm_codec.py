@@ -1,4 +1,4 @@
-"""The peer codec against what classic nodes sent, and against everything else that a datagram may hold."""
+"""The peer codec, checked against ddhcpd captures and malformed datagrams."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from ddhcp.swarm import (
     read_extension,
 )
 
-# What is said to all is read once and given to whoever reads the same bytes: nobody can change it.
+# Decoded multicast messages are cached and shared, so they must be immutable.
 SHARED = (
     UpdateClaim((Claim(1, 60), Claim(2, 0))),
     Inquire((1, 2)),
@@ -57,7 +57,7 @@ def captured_datagrams() -> list[bytes]:
 
 
 def reason_of_refusal(reader: Callable[[bytes], object], data: bytes) -> str | None:
-    """Why ``reader`` refuses ``data``, None if it does not; any other exception is the test's failure."""
+    """Return the reason why ``reader`` rejects ``data``, or None if it accepts it."""
     try:
         reader(data)
     except DecodeError as error:
@@ -102,11 +102,11 @@ class TestAgainstCaptures:
     def test_every_message_is_read_and_written_again_bit_for_bit(self, data: bytes) -> None:
         assert encode(*decode(data)) == data
 
-    def test_the_capture_holds_the_traffic_it_is_known_for(self) -> None:
+    def test_the_capture_has_the_expected_message_counts(self) -> None:
         commands = Counter(type(decode(data)[1]) for data in CAPTURED)
         assert commands == {UpdateClaim: 86, Inquire: 14, LeaseMessage: 10}
 
-    def test_what_classic_nodes_found_too_short_is_too_short(self) -> None:
+    def test_short_messages_are_rejected_as_by_ddhcpd(self) -> None:
         assert len(ONE_BYTE_SHORT) == 3
         for data in ONE_BYTE_SHORT:
             assert reason_of_refusal(decode, data) == "length-mismatch"
@@ -162,14 +162,14 @@ class TestRefusals:
         assert caught.value.reason == "unknown-command"
 
     @pytest.mark.parametrize("position", range(8, 14))
-    def test_another_swarm_is_refused_before_anything_else_is_looked_at(self, position: int) -> None:
+    def test_a_foreign_swarm_is_rejected_before_the_body_is_parsed(self, position: int) -> None:
         data = bytearray(CODEC.inquire([7]) + b"trailing")
         data[position] ^= 1
         with pytest.raises(DecodeError) as caught:
             CODEC.decode(bytes(data))
         assert caught.value.reason == "foreign-swarm"
 
-    def test_more_than_a_classic_node_reads_is_refused(self) -> None:
+    def test_oversized_datagrams_are_rejected(self) -> None:
         head = CODEC.extension(swarm.FIRST_EXTENSION, b"")
         longest = head + bytes(swarm.MAX_DATAGRAM - swarm.HEADER_SIZE)
         assert isinstance(CODEC.decode(longest)[1], Extension)
@@ -189,9 +189,7 @@ class TestRefusals:
             }
 
     @given(u8, u8, st.binary(max_size=64))
-    def test_whatever_follows_a_good_header_is_read_exactly_or_refused(
-        self, command: int, count: int, body: bytes
-    ) -> None:
+    def test_any_body_round_trips_or_is_rejected(self, command: int, count: int, body: bytes) -> None:
         data = CODEC.inquire([])[:14] + bytes([command, count]) + body
         reason = reason_of_refusal(decode, data)
         assert reason in {None, "unknown-command", "length-mismatch"}
@@ -225,7 +223,7 @@ class TestRoundTrips:
 
 
 class TestLimits:
-    def test_the_ancestors_reserved_byte_is_read(self) -> None:
+    def test_the_reserved_byte_of_a_claim_is_decoded(self) -> None:
         data = CODEC.update_claim([(5, 60)])[:-1] + b"\x03"
         assert CODEC.decode(data)[1] == UpdateClaim((Claim(5, 60, 3),))
 
@@ -241,7 +239,7 @@ class TestLimits:
         assert len(CODEC.inquire(range(swarm.MAX_INQUIRIES_PER_PACKET))) <= ethernet_udp_payload
         assert len(CODEC.extension(47, bytes(swarm.MAX_EXTENSION_PAYLOAD))) == ethernet_udp_payload
 
-    def test_what_does_not_fit_is_not_written(self) -> None:
+    def test_encoding_rejects_values_that_do_not_fit(self) -> None:
         with pytest.raises(ValueError, match="206 claims"):
             CODEC.update_claim([(0, 60)] * 206)
         with pytest.raises(ValueError, match="256 inquiries"):
@@ -269,7 +267,7 @@ def read(data: bytes) -> object:
 
 
 def parts(value: object) -> Iterator[object]:
-    """A message and whatever it consists of."""
+    """Yield a message and all its nested values."""
     yield value
     if isinstance(value, tuple):
         for part in value:
@@ -280,16 +278,16 @@ def parts(value: object) -> Iterator[object]:
 
 
 @pytest.mark.parametrize("message", SHARED, ids=lambda message: type(message).__name__)
-def test_what_several_nodes_of_one_process_are_given_cannot_be_changed(message: UpdateClaim) -> None:
+def test_cached_messages_are_shared_and_hashable(message: UpdateClaim) -> None:
     first, second = read(written(message)), read(written(message))
     assert first == second == message
     assert first is second
     for part in parts(first):
         assert isinstance(part, (int, str, bytes, tuple)) or dataclasses.is_dataclass(part)
-        hash(part)  # what the type checker lets anybody change has no hash
+        hash(part)  # mutable types are unhashable
 
 
-def test_refused_bytes_are_refused_each_time_they_come() -> None:
+def test_the_cache_never_accepts_a_rejected_datagram() -> None:
     torn = CODEC.update_claim([(1, 60)])[:-1]
     assert [reason_of_refusal(CODEC.decode, torn) for _ in range(3)] == ["length-mismatch"] * 3
     foreign = SwarmCodec(NODE_ID, PREFIX, PREFIX_LEN, 8)

@@ -1,4 +1,4 @@
-"""Messages of ours: they survive the trip, a part is never taken for the whole, what later versions add is skipped."""
+"""Extension messages: round trips, truncation and forward compatibility."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ messages: st.SearchStrategy[ExtensionMessage] = st.one_of(
 
 
 def refusal(extension: Extension) -> str | None:
-    """Why a message is refused, None if it is not; any other exception is the test's failure."""
+    """Return the reason why an extension message is rejected, or None if it is accepted."""
     try:
         read_extension(extension)
     except DecodeError as error:
@@ -49,13 +49,13 @@ def refusal(extension: Extension) -> str | None:
 
 
 @given(messages)
-def test_reading_undoes_writing(message: ExtensionMessage) -> None:
+def test_extension_messages_round_trip(message: ExtensionMessage) -> None:
     command, count, payload = write_extension(message)
     assert read_extension(Extension(command, count, payload)) == message
 
 
 @given(messages)
-def test_no_truncation_and_no_trailer_is_taken_for_the_whole(message: ExtensionMessage) -> None:
+def test_truncation_and_trailing_bytes_are_rejected(message: ExtensionMessage) -> None:
     command, count, payload = write_extension(message)
     for size in range(len(payload)):
         assert refusal(Extension(command, count, payload[:size])) == "extension-too-short"
@@ -70,7 +70,7 @@ def test_fields_of_a_later_version_are_skipped(message: ExtensionMessage, unknow
 
 
 @given(leases, st.binary(max_size=30))
-def test_what_a_later_version_adds_to_a_lease_is_skipped(lease: swarm.LeaseRecord, added: bytes) -> None:
+def test_unknown_trailing_bytes_in_a_lease_record_are_skipped(lease: swarm.LeaseRecord, added: bytes) -> None:
     message = swarm.HandoverMessage(7, 600, 0, 1, (lease,))
     command, count, payload = write_extension(message)
     size_at = len(payload) - swarm.record_size(lease) + 1
@@ -103,7 +103,7 @@ def test_any_corruption_of_a_message_is_read_or_refused(message: ExtensionMessag
 
 
 @given(leases)
-def test_the_size_of_a_lease_is_told_before_it_is_written(lease: swarm.LeaseRecord) -> None:
+def test_record_size_matches_the_encoding(lease: swarm.LeaseRecord) -> None:
     empty = write_extension(swarm.HandoverMessage(7, 600, 0, 1, ()))[2]
     assert len(write_extension(swarm.HandoverMessage(7, 600, 0, 1, (lease,)))[2]) == len(empty) + swarm.record_size(
         lease
@@ -114,7 +114,7 @@ def test_the_size_of_a_lease_is_told_before_it_is_written(lease: swarm.LeaseReco
 
 
 @given(clients)
-def test_the_size_of_a_wanted_client_is_told_before_it_is_written(client: swarm.WantedClient) -> None:
+def test_client_size_matches_the_encoding(client: swarm.WantedClient) -> None:
     empty = write_extension(swarm.Locate(()))[2]
     assert len(write_extension(swarm.Locate((client,)))[2]) == len(empty) + swarm.client_size(client)
 
@@ -135,20 +135,20 @@ def test_a_hello_byte_by_byte() -> None:
     assert write_extension(idle) == (32, 1, b"\x01\x04" + payload[2:])
 
 
-def test_a_hello_that_names_half_a_block_is_none() -> None:
+def test_a_hello_with_a_truncated_block_index_is_rejected() -> None:
     command, count, payload = write_extension(swarm.Hello(True, 0, bytes(8), blocks=(7,)))
     torn = payload.replace(b"\x09\0\x04\0\0\0\x07", b"\x09\0\x03\0\0\0")
     with pytest.raises(swarm.DecodeError, match="extension-malformed"):
         read_extension(Extension(command, count, torn))
 
 
-def test_a_plan_that_is_too_short_is_none() -> None:
+def test_a_short_address_plan_digest_is_rejected() -> None:
     command, count, payload = write_extension(swarm.Hello(True, 0, bytes(8), plan=b"short"))
     with pytest.raises(swarm.DecodeError, match="extension-malformed"):
         read_extension(Extension(command, count, payload))
 
 
-def test_what_people_will_read_is_made_printable() -> None:
+def test_peer_text_is_made_printable() -> None:
     command, count, payload = write_extension(swarm.Hello(False, 0, bytes(8), "ddhcp"))
     evil = payload.replace(b"ddhcp", b"\x1b[2J\xff")
     message = read_extension(Extension(command, count, evil))

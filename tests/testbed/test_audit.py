@@ -1,4 +1,4 @@
-"""The audit: that it finds what it is there to find, in every kind of record that clients keep."""
+"""Detection of duplicate addresses from client events and lease files."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from ddhcp.dhcp import constants as c
 from ddhcp.testbed.audit import (
     TOLERANCE_S,
     Holding,
-    Noted,
+    LeaseRecord,
     crowd_records,
     dhclient_file,
     dhcpcd_file,
     held_twice,
     holdings,
 )
-from ddhcp.testbed.dhcpclient import Change
+from ddhcp.testbed.dhcpclient import LeaseChange
 
 MINE, YOURS = "10.0.0.8", "10.0.0.9"
 
@@ -30,28 +30,30 @@ def boot_time() -> float:
 
 
 def spans(*records: tuple[float, str, str | None, int | None]) -> list[tuple[str, float, float]]:
-    return [(held.address, held.since, held.until) for held in holdings("a", [Noted(*record) for record in records])]
+    return [
+        (held.address, held.since, held.until) for held in holdings("a", [LeaseRecord(*record) for record in records])
+    ]
 
 
-def test_a_lease_runs_from_the_acknowledgement_to_its_end_and_is_prolonged_by_renewals() -> None:
+def test_renewals_extend_a_lease_period() -> None:
     assert spans((100, "BOUND", MINE, 20), (110, "RENEW", MINE, 20), (125, "REBIND", MINE, 20)) == [(MINE, 100, 145)]
 
 
-def test_after_its_end_it_begins_anew() -> None:
+def test_an_ack_after_expiry_starts_a_new_period() -> None:
     assert spans((100, "BOUND", MINE, 20), (130, "BOUND", MINE, 20)) == [(MINE, 100, 120), (MINE, 130, 150)]
 
 
 @pytest.mark.parametrize("reason", ["NAK", "RELEASE", "DECLINE"])
-def test_what_is_refused_or_given_back_is_held_no_longer(reason: str) -> None:
+def test_nak_release_and_decline_end_a_period(reason: str) -> None:
     assert spans((100, "BOUND", MINE, 20), (105, reason, None, None)) == [(MINE, 100, 105)]
 
 
 @pytest.mark.parametrize("reason", ["EXPIRE", "FAIL", "STOP", "DECONFIG"])
-def test_a_client_that_loses_its_carrier_or_its_patience_holds_its_lease_still(reason: str) -> None:
+def test_carrier_loss_and_timeouts_do_not_end_a_period(reason: str) -> None:
     assert spans((100, "BOUND", MINE, 20), (105, reason, None, None)) == [(MINE, 100, 120)]
 
 
-def test_another_address_ends_the_one_before() -> None:
+def test_a_new_address_ends_the_previous_period() -> None:
     assert spans((100, "BOUND", MINE, 20), (110, "BOUND", YOURS, 20)) == [(MINE, 100, 110), (YOURS, 110, 130)]
 
 
@@ -65,16 +67,16 @@ def test_an_address_with_two_clients_is_found_however_they_overlap() -> None:
     assert len(held_twice(middle)) == 2
 
 
-def test_one_after_the_other_one_client_twice_and_different_addresses_are_fine() -> None:
+def test_consecutive_or_unrelated_periods_are_not_duplicates() -> None:
     first = Holding("a", MINE, 100, 200)
     assert held_twice([first, Holding("b", MINE, 200, 300), Holding("b", YOURS, 100, 300)]) == []
     assert held_twice([first, Holding("a", MINE, 150, 250)]) == [], "its program and its lease file tell the same"
     assert held_twice([first, Holding("b", MINE, 200 - TOLERANCE_S / 2, 300)]) == []
 
 
-def test_the_records_of_a_crowd() -> None:
+def test_events_of_built_in_clients_are_converted() -> None:
     now = time.monotonic()
-    (held,) = holdings("a", crowd_records([Change(now, "BOUND", 0x0A000008, lease_s=20)]))
+    (held,) = holdings("a", crowd_records([LeaseChange(now, "BOUND", 0x0A000008, lease_s=20)]))
     assert held.address == MINE
     assert held.since == pytest.approx(boot_time(), abs=5)
     assert held.until - held.since == 20

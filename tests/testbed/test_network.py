@@ -1,4 +1,4 @@
-"""The test network: what it consists of, how it is built twice, killed half way, taken away, used without root."""
+"""The test network: layout, idempotent setup, crash recovery, removal and rootless use."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ def test_a_deleted_interface_is_made_again(net: Network, interface: str) -> None
 
 
 class Killed(BaseException):
-    """Stands for the end of the process: nothing may catch it."""
+    """Simulates a killed process; ``except Exception`` does not catch it."""
 
 
 STEPS = [
@@ -119,7 +119,7 @@ STEPS = [
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize(("owner", "step"), STEPS, ids=[name for _, name in STEPS])
 @pytest.mark.parametrize("rebuilt", [False, True], ids=["stopped", "rebuilt"])
-def test_a_run_killed_at_any_step_is_put_right(
+def test_setup_recovers_from_a_kill_at_any_step(
     net: Network, monkeypatch: pytest.MonkeyPatch, owner: object, step: str, after: bool, rebuilt: bool
 ) -> None:
     real = getattr(owner, step)
@@ -209,8 +209,8 @@ def test_a_client_moves_with_its_interface_and_address(net: Network) -> None:
     assert clients.address(client) == "10.0.0.77"
 
 
-def test_dhclient_has_its_lease_only_once_it_keeps_it(net: Network) -> None:
-    """It writes the lease after its hook has ended: one that is ended in between asks for an address anew."""
+def test_a_dhclient_lease_counts_only_once_persisted(net: Network) -> None:
+    """dhclient writes its lease file after the hook exits. If it is stopped in between, it forgets the lease."""
     net.ensure(1)
     clients = Clients(net)
     client = clients.add(0)
@@ -268,7 +268,7 @@ def test_a_node_is_stopped_by_its_realm(net: Network) -> None:
     assert net.realm(1).processes
 
 
-def test_a_node_is_told_its_own_runtime_directory(net: Network) -> None:
+def test_each_node_gets_its_own_runtime_directory(net: Network) -> None:
     net.ensure(2)
     told = [run("srv-start", str(realm), "sh", "-c", "stat -c '%a %n' $DDHCP_RUNTIME_DIR").stdout for realm in (0, 1)]
     assert all(line.startswith("700 /run/ddhcp-testbed/") for line in told)
@@ -291,7 +291,9 @@ def test_a_node_is_told_its_own_runtime_directory(net: Network) -> None:
         (("ctl", "5", "-b"), 1, "there is no realm 5"),
     ],
 )
-def test_mistakes_get_one_line(net: Network, arguments: tuple[str, ...], status: int, message: str) -> None:
+def test_invalid_arguments_get_a_one_line_error(
+    net: Network, arguments: tuple[str, ...], status: int, message: str
+) -> None:
     net.ensure(1)
     result = run(*arguments)
     assert result.returncode == status
@@ -300,7 +302,7 @@ def test_mistakes_get_one_line(net: Network, arguments: tuple[str, ...], status:
 
 
 def test_clients_without_a_server_are_started_and_stopped(net: Network, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(commands, "_LEASE_PATIENCE_S", 0.2)
+    monkeypatch.setattr(commands, "_LEASE_TIMEOUT_S", 0.2)
     net.ensure(1)
     assert main.main(["clt-start", "0", "2", "--client", "builtin"]) == 0
     clients = Clients(net)
@@ -351,7 +353,7 @@ def test_without_root_the_network_lives_between_commands(isolated: None, tmp_pat
 
 
 def test_a_process_in_a_chroot_can_be_isolated(isolated: None, tmp_path: Path) -> None:
-    """There "/" is no mount point, so it cannot be made private as a whole."""
+    """In a chroot "/" is not a mount point, so it cannot be made private recursively."""
     for name in ("proc", "run", "sys"):
         (tmp_path / name).mkdir()
     pid = os.fork()

@@ -1,4 +1,4 @@
-"""The soak run: that it notices what it is there to notice, and that a short one of it goes well."""
+"""The soak test's checks, and short runs of it."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.testbed.audit import Noted
-from ddhcp.testbed.soak.failures import Holders, Verdict
-from ddhcp.testbed.soak.nodes import GROWTH_BYTES, GROWTH_FILES, TROUBLE, Samples
+from ddhcp.testbed.audit import LeaseRecord
+from ddhcp.testbed.soak.failures import FailureLog, LeaseTracker
+from ddhcp.testbed.soak.nodes import GROWTH_BYTES, GROWTH_FILES, LOG_PROBLEM, ResourceSamples
 from ddhcp.testbed.soak.outages import lease_losses
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -21,112 +21,112 @@ MINE, YOURS = "10.0.0.8", "10.0.0.9"
 
 
 @pytest.fixture
-def verdict() -> Verdict:
-    return Verdict()
+def failure_log() -> FailureLog:
+    return FailureLog()
 
 
 @pytest.fixture
-def holders(verdict: Verdict) -> Holders:
-    holders = Holders(verdict)
-    holders.grant("a", MINE, lease_s=20, now=100)
-    return holders
+def tracker(failure_log: FailureLog) -> LeaseTracker:
+    tracker = LeaseTracker(failure_log)
+    tracker.grant("a", MINE, lease_s=20, now=100)
+    return tracker
 
 
-# -- who holds what -----------------------------------------------------------------------------------------
+# -- lease tracking --
 
 
-def test_a_renewed_lease_and_one_after_its_end_are_fine(holders: Holders, verdict: Verdict) -> None:
-    holders.grant("a", MINE, lease_s=20, now=110)
-    assert holders.promised("a", 129) == MINE
-    assert holders.promised("a", 130) is None
-    holders.grant("b", MINE, lease_s=20, now=130)
-    assert holders.promised("a", 131) is None
-    holders.grant("a", YOURS, lease_s=20, now=131)
-    assert verdict.failures == []
+def test_renewal_and_reuse_after_expiry_pass(tracker: LeaseTracker, failure_log: FailureLog) -> None:
+    tracker.grant("a", MINE, lease_s=20, now=110)
+    assert tracker.leased_address("a", 129) == MINE
+    assert tracker.leased_address("a", 130) is None
+    tracker.grant("b", MINE, lease_s=20, now=130)
+    assert tracker.leased_address("a", 131) is None
+    tracker.grant("a", YOURS, lease_s=20, now=131)
+    assert failure_log.failures == []
 
 
-def test_two_holders_of_an_address_are_a_failure(holders: Holders, verdict: Verdict) -> None:
-    holders.grant("b", MINE, lease_s=20, now=119)
-    assert len(verdict.failures) == 1
-    assert f"{MINE} went to b, but a holds it" in verdict.failures[0]
+def test_two_holders_of_an_address_are_a_failure(tracker: LeaseTracker, failure_log: FailureLog) -> None:
+    tracker.grant("b", MINE, lease_s=20, now=119)
+    assert len(failure_log.failures) == 1
+    assert f"{MINE} went to b, but a holds it" in failure_log.failures[0]
 
 
-def test_an_address_given_back_is_free(holders: Holders, verdict: Verdict) -> None:
-    holders.give_back("a")
-    holders.grant("b", MINE, lease_s=20, now=101)
-    holders.grant("a", YOURS, lease_s=20, now=101)
-    assert verdict.failures == []
+def test_a_released_address_may_be_reassigned(tracker: LeaseTracker, failure_log: FailureLog) -> None:
+    tracker.release("a")
+    tracker.grant("b", MINE, lease_s=20, now=101)
+    tracker.grant("a", YOURS, lease_s=20, now=101)
+    assert failure_log.failures == []
 
 
-def test_another_address_than_the_promised_one_is_a_failure(holders: Holders, verdict: Verdict) -> None:
-    holders.grant("a", YOURS, lease_s=20, now=110)
-    assert len(verdict.failures) == 1
-    assert f"a was promised {MINE} and got {YOURS}" in verdict.failures[0]
+def test_an_address_change_during_a_lease_fails(tracker: LeaseTracker, failure_log: FailureLog) -> None:
+    tracker.grant("a", YOURS, lease_s=20, now=110)
+    assert len(failure_log.failures) == 1
+    assert f"a had a lease on {MINE} and got {YOURS}" in failure_log.failures[0]
 
 
-def test_a_refusal_is_a_failure_while_the_promise_runs(holders: Holders, verdict: Verdict) -> None:
-    holders.grant("b", YOURS, lease_s=20, now=100)
-    holders.lose("a", "NAK", now=110)
-    assert len(verdict.failures) == 1
-    holders.lose("b", "NAK", now=121)
-    assert len(verdict.failures) == 1
-    assert "a was refused" in verdict.failures[0]
+def test_a_nak_fails_only_before_expiry(tracker: LeaseTracker, failure_log: FailureLog) -> None:
+    tracker.grant("b", YOURS, lease_s=20, now=100)
+    tracker.lose("a", "NAK", now=110)
+    assert len(failure_log.failures) == 1
+    tracker.lose("b", "NAK", now=121)
+    assert len(failure_log.failures) == 1
+    assert "a was refused" in failure_log.failures[0]
 
 
 def test_an_expired_lease_is_a_failure_unless_the_client_only_lost_its_carrier(
-    holders: Holders, verdict: Verdict
+    tracker: LeaseTracker, failure_log: FailureLog
 ) -> None:
-    holders.lose("a", "EXPIRE", now=105)
-    assert verdict.failures == []
-    assert holders.promised("a", 106) == MINE
-    holders.lose("a", "EXPIRE", now=120)
-    assert len(verdict.failures) == 1
-    assert f"a could not renew {MINE}" in verdict.failures[0]
+    tracker.lose("a", "EXPIRE", now=105)
+    assert failure_log.failures == []
+    assert tracker.leased_address("a", 106) == MINE
+    tracker.lose("a", "EXPIRE", now=120)
+    assert len(failure_log.failures) == 1
+    assert f"a could not renew {MINE}" in failure_log.failures[0]
 
 
-def test_while_something_fails_leases_may_be_lost_but_no_address_has_two_clients(
-    holders: Holders, verdict: Verdict
-) -> None:
-    verdict.is_disturbed = lambda: True
-    holders.lose("a", "NAK", now=110)
-    assert verdict.failures == []
-    assert verdict.excused == 1
-    holders.grant("a", MINE, lease_s=20, now=111)
-    holders.grant("b", MINE, lease_s=20, now=112)
-    assert len(verdict.failures) == 1
+def test_faults_excuse_lost_leases_but_not_duplicates(tracker: LeaseTracker, failure_log: FailureLog) -> None:
+    failure_log.is_fault_active = lambda: True
+    tracker.lose("a", "NAK", now=110)
+    assert failure_log.failures == []
+    assert failure_log.excused == 1
+    tracker.grant("a", MINE, lease_s=20, now=111)
+    tracker.grant("b", MINE, lease_s=20, now=112)
+    assert len(failure_log.failures) == 1
 
 
 # -- memory, files, logs ------------------------------------------------------------------------------------
 
 
-def samples(memory: list[int], files: list[int]) -> Samples:
-    return Samples(pid=0, from_at=0, memory=memory, files=files)
+def samples(memory: list[int], files: list[int]) -> ResourceSamples:
+    return ResourceSamples(pid=0, from_at=0, memory=memory, files=files)
 
 
-def test_flat_memory_with_noise_is_fine(verdict: Verdict) -> None:
+def test_flat_memory_with_noise_is_fine(failure_log: FailureLog) -> None:
     base = 40_000_000
     taken = samples([base + (number % 7) * 50_000 for number in range(100)], [18, 19] * 50)
-    assert "40." in taken.judge("node", verdict)
-    assert verdict.failures == []
+    assert "40." in taken.check_growth("node", failure_log)
+    assert failure_log.failures == []
 
 
-def test_growing_memory_and_leaked_files_are_failures(verdict: Verdict) -> None:
+def test_growing_memory_and_leaked_files_are_failures(failure_log: FailureLog) -> None:
     base = 40_000_000
     step = GROWTH_BYTES // 40
-    samples([base + number * step for number in range(100)], [18] * 100).judge("fat", verdict)
-    samples([base] * 100, [18 + number * GROWTH_FILES // 20 for number in range(100)]).judge("leaky", verdict)
-    assert len(verdict.failures) == 2
-    assert "fat grew" in verdict.failures[0]
-    assert "leaky had" in verdict.failures[1]
+    samples([base + number * step for number in range(100)], [18] * 100).check_growth("fat", failure_log)
+    samples([base] * 100, [18 + number * GROWTH_FILES // 20 for number in range(100)]).check_growth(
+        "leaky", failure_log
+    )
+    assert len(failure_log.failures) == 2
+    assert "fat grew" in failure_log.failures[0]
+    assert "leaky had" in failure_log.failures[1]
 
 
-def test_too_few_samples_are_not_judged(verdict: Verdict) -> None:
-    assert "too briefly" in samples([1, 10**9], [1, 1000]).judge("young", verdict)
-    assert verdict.failures == []
+def test_too_few_samples_are_not_judged(failure_log: FailureLog) -> None:
+    assert "too briefly" in samples([1, 10**9], [1, 1000]).check_growth("young", failure_log)
+    assert failure_log.failures == []
 
 
 def test_a_sample_counts_after_the_warm_up_only() -> None:
-    taken = Samples(pid=os.getpid(), from_at=time.monotonic() + 1000)
+    taken = ResourceSamples(pid=os.getpid(), from_at=time.monotonic() + 1000)
     taken.take()
     assert taken.memory == []
     taken.from_at = 0
@@ -146,8 +146,8 @@ def test_a_sample_counts_after_the_warm_up_only() -> None:
         ("2026-01-01T00:00:00.000 info lease-granted host=error", False),
     ],
 )
-def test_trouble_in_a_log_is_told_from_news(line: str, trouble: bool) -> None:
-    assert (TROUBLE.search(line) is not None) == trouble
+def test_log_warnings_and_errors_are_recognized(line: str, trouble: bool) -> None:
+    assert (LOG_PROBLEM.search(line) is not None) == trouble
 
 
 # -- the command --------------------------------------------------------------------------------------------
@@ -164,8 +164,11 @@ def test_a_short_soak_finds_no_failure_and_keeps_the_logs(tmp_path: Path) -> Non
     result = run("--minutes", "0.25", "--clients", "20", "--seed", "3", "--logs", str(tmp_path / "logs"))
     assert result.returncode == 0, result.stdout + result.stderr
     assert result.stdout.endswith("No failure.\n")
-    done = {deed: int(count) for count, deed in re.findall(r"(\d+) (\w+)", result.stdout.partition("crowd:")[2])}
-    assert min(done[deed] for deed in ("start", "renew", "roam", "release", "BOUND", "RENEW")) > 0
+    counts = {
+        action: int(count)
+        for count, action in re.findall(r"(\d+) (\w+)", result.stdout.partition("simulated clients:")[2])
+    }
+    assert min(counts[action] for action in ("start", "renew", "roam", "release", "BOUND", "RENEW")) > 0
     logs = {path.name for path in (tmp_path / "logs").iterdir()}
     assert {"node0.log", "node1.log", "node2.log", "client0-log"} <= logs
 
@@ -190,7 +193,10 @@ def test_wrong_arguments_are_refused(arguments: tuple[str, ...]) -> None:
 def test_a_pair_may_lose_a_lease_only_while_both_are_off(
     reason: str, address: str, blackouts: list[float], losses: int
 ) -> None:
-    assert len(lease_losses([Noted(0, "BOUND", MINE, 100), Noted(100, reason, address, 100)], blackouts)) == losses
+    assert (
+        len(lease_losses([LeaseRecord(0, "BOUND", MINE, 100), LeaseRecord(100, reason, address, 100)], blackouts))
+        == losses
+    )
 
 
 @pytest.mark.netns

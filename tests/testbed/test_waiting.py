@@ -17,7 +17,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> list[float]:
     return now
 
 
-def test_what_comes_about_while_the_machine_is_busy_counts(clock: list[float]) -> None:
+def test_the_condition_is_polled_once_more_after_the_deadline(clock: list[float]) -> None:
     """The process did not run for a minute after the first answer."""
     answers = iter((0, 7))
 
@@ -28,7 +28,7 @@ def test_what_comes_about_while_the_machine_is_busy_counts(clock: list[float]) -
     assert wait_until(condition, 10.0, "the answer") == 7
 
 
-def test_what_does_not_come_about_is_named(clock: list[float]) -> None:
+def test_a_timeout_names_the_condition(clock: list[float]) -> None:
     with pytest.raises(TimeoutError, match="the answer: not within 10 s"):
         wait_until(lambda: False, 10.0, "the answer")
     assert 10.0 < clock[0] < 10.1

@@ -43,13 +43,13 @@ def build_bootp_reply(
     server_name: bytes = b"",
 ) -> bytes:
     """Encode a BOOTP reply that assigns ``your_address`` permanently, with as many ``options`` as fit."""
-    room = _SIZE - HEADER_SIZE - 1  # reserve the End option
+    free_bytes = _SIZE - HEADER_SIZE - 1  # reserve the End option
     given = {}
     for code in _OPTIONS:
         size = 2 + len(options.get(code, b""))
-        if code in options and size <= room:
+        if code in options and size <= free_bytes:
             given[code] = options[code]
-            room -= size
+            free_bytes -= size
     return Message(
         op=c.BOOTREPLY, xid=request.xid, secs=request.secs, flags=request.flags, ciaddr=request.ciaddr,
         yiaddr=your_address, siaddr=next_server, giaddr=request.giaddr, chaddr=request.chaddr,

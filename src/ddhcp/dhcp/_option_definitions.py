@@ -124,7 +124,7 @@ _RFC_2132: tuple[tuple[int, str, Kind], ...] = (
     (75, "streettalk-servers", _K.ADDRESSES),
     (76, "streettalk-directory-assistance-servers", _K.ADDRESSES),
 )
-_LATER: tuple[tuple[int, str, Kind, str], ...] = (
+_LATER_RFCS: tuple[tuple[int, str, Kind, str], ...] = (
     (62, "netware-domain", _K.STRING, "RFC 2242"),
     (63, "netware-information", _K.SUBOPTIONS, "RFC 2242"),
     (77, "user-class", _K.BYTES, "RFC 3004"),
@@ -205,7 +205,7 @@ OPTIONS: Mapping[int, OptionInfo] = {
     for info in sorted(
         [
             *(OptionInfo(code, name, kind, "RFC 2132") for code, name, kind in _RFC_2132),
-            *(OptionInfo(*row) for row in _LATER),
+            *(OptionInfo(*row) for row in _LATER_RFCS),
         ],
         key=lambda info: info.code,
     )

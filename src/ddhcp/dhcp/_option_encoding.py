@@ -43,7 +43,7 @@ def _verbatim(value: object) -> bytes | None:
         return None
     what, _, rest = value.partition(":")
     if not rest.strip():
-        raise ValueError("nothing is given")
+        raise ValueError("a value is missing")
     return _encode_string(rest) if what == "text" else _encode_hex(rest)
 
 
@@ -60,7 +60,7 @@ def _items(value: object, *, between: str | None = ",") -> list[object]:
     else:
         items = [value]
     if not items or "" in items:
-        raise ValueError("nothing is given")
+        raise ValueError("a value is missing")
     return items
 
 
@@ -143,7 +143,7 @@ def _encode_flag(value: object) -> bytes:
 def _encode_string(value: object) -> bytes:
     text = _text(value)
     if not text or "\0" in text:
-        raise ValueError("it is empty" if not text else "it has a NUL character")
+        raise ValueError("the text is empty" if not text else "the text has a NUL character")
     return text.encode("utf-8", "surrogatepass")
 
 
@@ -200,19 +200,19 @@ def _tagged(value: object, high: int) -> list[tuple[int, bytes]]:
     return found
 
 
-def _whole(value: object) -> bytes | None:
+def _plain_hex(value: object) -> bytes | None:
     """Parse an encapsulating option written as one hexadecimal string; return None for any other syntax."""
     return _hex(value) if isinstance(value, str) and "=" not in value else None
 
 
 def encode_suboptions(value: object) -> bytes:
     """Encode sub-options as code, length and data."""
-    return _whole(value) or b"".join(bytes((tag, len(data))) + data for tag, data in _tagged(value, 255))
+    return _plain_hex(value) or b"".join(bytes((tag, len(data))) + data for tag, data in _tagged(value, 255))
 
 
 def encode_vendor(value: object) -> bytes:
     """Encode enterprise number, length and data for each vendor (RFC 3925)."""
-    return _whole(value) or b"".join(
+    return _plain_hex(value) or b"".join(
         tag.to_bytes(4, "big") + bytes((len(data),)) + data for tag, data in _tagged(value, 0xFFFFFFFF)
     )
 

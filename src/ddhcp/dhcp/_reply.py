@@ -38,7 +38,9 @@ _FILE, _SNAME = 1, 2  # the fields by their values in option 52
 _END: Final = b"\xff"
 
 # Sent first to a client without a parameter request list.
-_USUAL: Final = bytes((c.OPT_SUBNET_MASK, c.OPT_BROADCAST, c.OPT_ROUTER, c.OPT_DNS, c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME))
+_DEFAULT_REQUEST_LIST: Final = bytes(
+    (c.OPT_SUBNET_MASK, c.OPT_BROADCAST, c.OPT_ROUTER, c.OPT_DNS, c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME)
+)
 
 # Never taken from the configuration: options that the server sets itself or that only clients send (Table 3).
 _NOT_CONFIGURED: Final = frozenset(
@@ -49,15 +51,15 @@ _NOT_CONFIGURED: Final = frozenset(
     )
 )  # fmt: skip
 # Sent only if the client sent them: RFC 4039 4, RFC 4702 4, RFC 2563 3, RFC 3011 2.
-_REACTIONS: Final = (c.OPT_RAPID_COMMIT, c.OPT_FQDN, c.OPT_AUTO_CONFIGURE, c.OPT_SUBNET_SELECTION)
+_NEGOTIATED: Final = (c.OPT_RAPID_COMMIT, c.OPT_FQDN, c.OPT_AUTO_CONFIGURE, c.OPT_SUBNET_SELECTION)
 # Sent only on request, because it makes the client disable IPv4 (RFC 8925 3.3).
 _ONLY_REQUESTED: Final = frozenset((c.OPT_IPV6_ONLY,))
 _NOT_BY_DEFAULT: Final = frozenset((c.OPT_IPV6_ONLY, c.OPT_MS_CLASSLESS_ROUTES))  # option 249 duplicates 121
-_EXCEPTIONS: Final = _NOT_CONFIGURED.union(_REACTIONS)
+_NOT_REQUESTABLE: Final = _NOT_CONFIGURED.union(_NEGOTIATED)
 
 # Priorities for when the options do not all fit; the rest follow in the client's order.
-_RANKS: Final = {c.OPT_SUBNET_MASK: 0, c.OPT_MESSAGE: 1, c.OPT_ROUTER: 1, c.OPT_DNS: 2, c.OPT_CLASSLESS_ROUTES: 3}
-_OTHER_RANK: Final = 4
+_PRIORITIES: Final = {c.OPT_SUBNET_MASK: 0, c.OPT_MESSAGE: 1, c.OPT_ROUTER: 1, c.OPT_DNS: 2, c.OPT_CLASSLESS_ROUTES: 3}
+_LOWEST_PRIORITY: Final = 4
 
 _MAX_CACHED: Final = 256  # cached parameter request lists; a link has a few dozen distinct ones
 _MAX_CACHED_SIZE: Final = 255  # bytes; longer lists are not cached
@@ -78,7 +80,7 @@ class OptionSet(Mapping[int, bytes]):
         self._values = dict(_complete_routes(values))
         self._cache: dict[bytes | None, bytes] = {}
         self.forced = tuple(forced)
-        self.has_reactions = any(code in self._values for code in _REACTIONS)
+        self.has_reactions = any(code in self._values for code in _NEGOTIATED)
 
     def __getitem__(self, code: int) -> bytes:
         return self._values[code]
@@ -257,12 +259,12 @@ def _select(values: Mapping[int, bytes], request: Message, forced: Collection[in
     if c.OPT_SUBNET_MASK in values:  # must come before the routers (RFC 2132 3.3)
         chosen[c.OPT_SUBNET_MASK] = values[c.OPT_SUBNET_MASK]
     for code in request.options.get(c.OPT_PARAMETER_LIST) or _default_codes(values):
-        if code in values and code not in _EXCEPTIONS:
+        if code in values and code not in _NOT_REQUESTABLE:
             chosen[code] = values[code]
     for code in forced:
-        if code in values and code not in _EXCEPTIONS and code not in _ONLY_REQUESTED:
+        if code in values and code not in _NOT_REQUESTABLE and code not in _ONLY_REQUESTED:
             chosen[code] = values[code]
-    for code in _REACTIONS:
+    for code in _NEGOTIATED:
         if code in values and request.has(code):
             chosen[code] = values[code]
     return chosen
@@ -270,7 +272,7 @@ def _select(values: Mapping[int, bytes], request: Message, forced: Collection[in
 
 def _default_codes(values: Mapping[int, bytes]) -> bytes:
     """Return the option codes for a client without a parameter request list (RFC 2131 4.3.1)."""
-    return _USUAL + bytes(code for code in values if code not in _NOT_BY_DEFAULT)
+    return _DEFAULT_REQUEST_LIST + bytes(code for code in values if code not in _NOT_BY_DEFAULT)
 
 
 def _place_boot(
@@ -294,15 +296,15 @@ def _place_boot(
 class _Area:
     """A field that is being filled with options: the options field, file or sname."""
 
-    __slots__ = ("parts", "room")
+    __slots__ = ("free_bytes", "parts")
 
-    def __init__(self, room: int) -> None:
-        self.room = room
+    def __init__(self, free_bytes: int) -> None:
+        self.free_bytes = free_bytes
         self.parts: dict[int, bytes] = {}
 
     def put(self, code: int, encoded: bytes) -> None:
         self.parts[code] = encoded
-        self.room -= len(encoded)
+        self.free_bytes -= len(encoded)
 
     def content(self, order: Iterable[int]) -> bytes:
         return b"".join(self.parts[code] for code in order if code in self.parts)
@@ -322,22 +324,22 @@ def _fit_with_overload(
     option 82 must not go elsewhere (RFC 3046 2.2). ``free_fields``: the fields available for overload, as in option 52.
     """
     left_out = []
-    room = limit - len(head) - len(_END) - (_OVERLOAD.size if free_fields else 0)
+    free_bytes = limit - len(head) - len(_END) - (_OVERLOAD.size if free_fields else 0)
     tail = b""
     for echo in echoes:
-        if len(echo) <= room:
+        if len(echo) <= free_bytes:
             tail += echo
-            room -= len(echo)
+            free_bytes -= len(echo)
         else:
             left_out.append(echo[0])
     in_options, in_file, in_sname = areas = (
-        _Area(room),
+        _Area(free_bytes),
         _Area(c.FILE_SIZE - len(_END) if free_fields & _FILE else 0),
         _Area(c.SNAME_SIZE - len(_END) if free_fields & _SNAME else 0),
     )
-    for code in sorted(wanted, key=lambda code: _RANKS.get(code, _OTHER_RANK)):
+    for code in sorted(wanted, key=lambda code: _PRIORITIES.get(code, _LOWEST_PRIORITY)):
         encoded = pack_option(code, wanted[code])
-        area = next((area for area in areas if len(encoded) <= area.room), None)
+        area = next((area for area in areas if len(encoded) <= area.free_bytes), None)
         if area is None:
             left_out.append(code)
         else:

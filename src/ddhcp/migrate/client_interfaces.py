@@ -7,22 +7,22 @@ from fnmatch import fnmatchcase
 from ipaddress import IPv4Network
 
 from ..settings.schema import MAX_CLIENT_INTERFACES
-from .host_network import Machine
-from .model import Findings, Subnet
-from .report import Place, Severity
+from .host_network import HostNetwork
+from .model import ImportModel, Subnet
+from .report import Location, Severity
 from .toml_values import Table
 from .validation import is_servable
 
 _NAME = re.compile(r"\w[\w.@+-]{0,14}", re.ASCII)
 
 
-class Links:
+class ClientInterfaces:
     """Chooses the client interfaces of the generated configuration. ``wanted``, from ``-c``, overrides the choice."""
 
-    def __init__(self, findings: Findings, machine: Machine, subnets: list[Subnet], wanted: str) -> None:
-        self._findings, self._machine = findings, machine
+    def __init__(self, model: ImportModel, host_network: HostNetwork, subnets: list[Subnet], wanted: str) -> None:
+        self._model, self._host_network = model, host_network
         self._members: dict[str, list[Subnet]] = {}
-        for subnet in findings.subnets:
+        for subnet in model.subnets:
             self._members.setdefault(subnet.link, []).append(subnet)
         self._relay_links = {IPv4Network(relay): subnet.link for subnet in subnets for relay in subnet.relays}
         attached = {subnet: self._interface_of(subnet) for subnet in subnets}
@@ -30,54 +30,54 @@ class Links:
         for subnet, name in attached.items():
             if name and name not in self.interfaces and not wanted:
                 cause = "the subnet's interface is not in client-interfaces, so only relayed clients are served"
-                findings.note(subnet.place, f"{subnet.network} on {name}", cause, Severity.SERVICE)
+                model.note(subnet.location, f"{subnet.network} on {name}", cause, Severity.SERVICE)
         if not self.interfaces:
-            findings.note(Place(""), "", "no client interface is known; pass -c IFACE", Severity.SERVICE)
+            model.note(Location(""), "", "no client interface is known; pass -c IFACE", Severity.SERVICE)
 
     def _interface_of(self, subnet: Subnet) -> str:
-        if subnet.interface in self._machine.interfaces:
+        if subnet.interface in self._host_network.interfaces:
             return subnet.interface
-        names = (self._machine.interface_in(each.network) for each in (subnet, *self._members[subnet.link]))
+        names = (self._host_network.interface_in(each.network) for each in (subnet, *self._members[subnet.link]))
         return next(filter(None, names), subnet.interface)
 
     def _choose(self, attached: dict[Subnet, str]) -> list[str]:
-        findings, here = self._findings, self._machine.interfaces
-        listed = [name for name in here if _matches(name, findings.interfaces)]
+        model, here = self._model, self._host_network.interfaces
+        listed = [name for name in here if _matches(name, model.interfaces)]
         names = [name for name in attached.values() if name]
         if set(names) & set(listed):  # else the files are from a machine with other interface names
-            names = [name for name in names if _matches(name, findings.interfaces)]
+            names = [name for name in names if _matches(name, model.interfaces)]
         if not all(attached.values()):  # relayed requests may arrive wherever the old server listened
-            declared = [self._machine.interface_in(subnet.network) for subnet in findings.subnets]
-            absent = [name for name in findings.interfaces if "*" not in name] if listed or not names else []
+            declared = [self._host_network.interface_in(subnet.network) for subnet in model.subnets]
+            absent = [name for name in model.interfaces if "*" not in name] if listed or not names else []
             names += [*(listed or filter(None, declared)), *absent]
         chosen: list[str] = []
         for name in dict.fromkeys(name.partition(":")[0] for name in names):
             if not _NAME.fullmatch(name) or len(chosen) >= MAX_CLIENT_INTERFACES:
                 cause = f"not an interface name, or beyond the limit of {MAX_CLIENT_INTERFACES} interfaces"
-                findings.note(Place(""), name, cause, Severity.SERVICE)
-            elif not _matches(name, findings.excluded_interfaces):
+                model.note(Location(""), name, cause, Severity.SERVICE)
+            elif not _matches(name, model.excluded_interfaces):
                 chosen.append(name)
         return chosen
 
-    def unserved(self, served: list[Subnet]) -> list[IPv4Network]:
+    def unserved_networks(self, served: list[Subnet]) -> list[IPv4Network]:
         """Return the networks on client interfaces that the imported server did not serve."""
-        candidates = [network for name in self.interfaces for network in self._machine.networks_on(name)]
-        if unknown := [name for name in self.interfaces if not self._machine.networks_on(name)]:
+        candidates = [network for name in self.interfaces for network in self._host_network.networks_on(name)]
+        if unknown := [name for name in self.interfaces if not self._host_network.networks_on(name)]:
             step = (
                 f"Check the addresses of {', '.join(unknown)}: ddhcp serves the network of each client interface. To "
                 "prevent that, give the network a [[subnet]] with:"
             )
-            self._findings.next_steps[step] = ["reservations-only = true"]
+            self._model.next_steps[step] = ["reservations-only = true"]
         taken = dict.fromkeys(subnet.network for subnet in served)
         if unknown or not self.interfaces:
-            candidates += (subnet.network for subnet in self._findings.subnets)
+            candidates += (subnet.network for subnet in self._model.subnets)
         for network in candidates:
             is_new = network not in taken and not any(map(network.overlaps, taken))
             if is_new and is_servable(network):
                 taken[network] = None
         return list(taken)[len(served) :]
 
-    def keys_of(self, subnet: Subnet) -> Table:
+    def subnet_settings(self, subnet: Subnet) -> Table:
         """Return the ``relays`` and ``interface`` settings of an imported subnet.
 
         ISC dhcpd, Kea and dnsmasq accept any relay agent with an address on the link.
@@ -91,7 +91,7 @@ class Links:
         relays = [*(relay for each in members for relay in each.relays), *networks]
         table: Table = {"relays": list(dict.fromkeys(map(str, relays)))}
         name = self._interface_of(subnet)
-        if name in self.interfaces and name != self._machine.interface_in(subnet.network):
+        if name in self.interfaces and name != self._host_network.interface_in(subnet.network):
             table["interface"] = name
         return table
 

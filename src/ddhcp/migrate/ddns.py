@@ -6,20 +6,20 @@ import re
 import shlex
 
 from ..settings.names import MAX_SERVERS
-from .model import NO_EQUIVALENT, Findings, Zone
+from .model import NO_EQUIVALENT, ImportModel, Zone
 from .report import Severity
 from .toml_values import Table, duration
 
 _MAX_TTL_S = 7 * 86400  # the limit of ddns.ttl
 
 
-def convert(findings: Findings, key_file: str) -> tuple[Table, str]:
+def convert(model: ImportModel, key_file: str) -> tuple[Table, str]:
     """Return the [ddns] table and the content of the TSIG ``key_file``; both are empty where they do not apply."""
-    ddns = findings.ddns
+    ddns = model.ddns
     if ddns.enabled_at is None:
         return {}, ""
-    for place, statement in ddns.unsupported:
-        findings.note(place, statement, f"dynamic DNS: {NO_EQUIVALENT}", Severity.OPERATION)
+    for location, statement in ddns.unsupported:
+        model.note(location, statement, f"dynamic DNS: {NO_EQUIVALENT}", Severity.OPERATION)
     servers: dict[str, None] = {}
     key_name = next((zone.key for zone in ddns.zones if zone.key), "")
     for zone in ddns.zones:
@@ -27,10 +27,10 @@ def convert(findings: Findings, key_file: str) -> tuple[Table, str]:
             servers[_endpoint(zone)] = None
         if zone.key != key_name or _endpoint(zone) not in servers:
             cause = f"dynamic DNS uses one TSIG key and up to {MAX_SERVERS} servers; check that they cover this zone"
-            findings.note(zone.place, zone.name, cause, Severity.OPERATION)
+            model.note(zone.location, zone.name, cause, Severity.OPERATION)
     if not servers:
         cause = "dynamic DNS is off, as the files name no DNS server for it; set ddns.servers"
-        findings.note(ddns.enabled_at, "", cause, Severity.OPERATION)
+        model.note(ddns.enabled_at, "", cause, Severity.OPERATION)
         return {}, ""
     table: Table = {"servers": list(servers)} | {key: True for key, is_on in ddns.switches.items() if is_on}
     if ddns.ttl_s:
@@ -40,10 +40,10 @@ def convert(findings: Findings, key_file: str) -> tuple[Table, str]:
     algorithm, secret = ddns.keys.get(key_name, ("", ""))
     if secret:
         step = "The TSIG key goes into a file of its own. To let the service ddhcp@NAME read it:"
-        findings.next_steps[step] = [f"chgrp ddhcp {shlex.quote(key_file)}", f"chmod 640 {shlex.quote(key_file)}"]
+        model.next_steps[step] = [f"chgrp ddhcp {shlex.quote(key_file)}", f"chmod 640 {shlex.quote(key_file)}"]
         return table | {"key-file": key_file}, f"{algorithm.lower().partition('.')[0]}:{key_name}:{secret}\n"
     if key_name:
-        findings.note(ddns.enabled_at, key_name, "the TSIG key was not found; set ddns.key-file", Severity.OPERATION)
+        model.note(ddns.enabled_at, key_name, "the TSIG key was not found; set ddns.key-file", Severity.OPERATION)
     return table, ""
 
 

@@ -23,7 +23,7 @@ from .conditions import (
     constant,
     negate,
 )  # fmt: skip
-from .options import PARAMETER_LIST, VENDOR_CLASS, colon_bytes, is_address
+from .options import PARAMETER_LIST, VENDOR_CLASS, is_address, parse_hex
 
 MAX_NESTING = 40
 _TOKEN = re.compile(r"""'[^']*'|"[^"]*"|[!~=]\s*=|~~|[\w:.-]+|\S""")
@@ -95,7 +95,7 @@ class Dialect:
         if is_address(value):
             return IPv4Address(value).packed
         digits = value.lower().removeprefix("0x")
-        data = colon_bytes(digits if ":" in digits else "0" * (len(digits) % 2) + digits)
+        data = parse_hex(digits if ":" in digits else "0" * (len(digits) % 2) + digits)
         if data is None:
             raise ValueError(_UNSUPPORTED)
         return data
@@ -268,7 +268,7 @@ def _slice(field: Field, start: int, length: int | None) -> Field:
 def _field_equals(field: Field, data: bytes) -> Condition:
     if field.separator is not None:
         text, separator = data.decode("latin-1"), field.separator.decode("latin-1")
-        data = colon_bytes(text.replace(separator, ":") if separator else text) or b""
+        data = parse_hex(text.replace(separator, ":") if separator else text) or b""
         if separator.join(format(byte, field.digits) for byte in data) != text:
             return NEVER
     if field.length is not None and len(data) > field.length:

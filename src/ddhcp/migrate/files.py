@@ -11,20 +11,20 @@ from .model import ImportFailed
 
 MAX_FILE_BYTES = 256 << 20  # a million leases, each logged several times
 MAX_FILES = 10_000  # including nested includes
-_MARKS = (
+_BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF8, "utf-8-sig"), (codecs.BOM_UTF32_LE, "utf-32"), (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"), (codecs.BOM_UTF16_BE, "utf-16"),
 )  # fmt: skip
 _BACKUP_SUFFIXES = ("~", ".dpkg-dist", ".dpkg-old", ".dpkg-new")
-_PACKED = {b"\x1f\x8b": "gunzip", b"\xfd7zXZ": "unxz", b"BZh": "bunzip2", b"\x28\xb5\x2f\xfd": "unzstd"}
+_DECOMPRESSORS = {b"\x1f\x8b": "gunzip", b"\xfd7zXZ": "unxz", b"BZh": "bunzip2", b"\x28\xb5\x2f\xfd": "unzstd"}
 
 
 def decode(data: bytes, name: str) -> str:
     """Decode a file and normalise its line endings. Raises :class:`ImportFailed` if it is not text."""
-    for magic, program in _PACKED.items():
+    for magic, program in _DECOMPRESSORS.items():
         if data.startswith(magic):
             raise ImportFailed(f"{name} is compressed; unpack it first with {program}")
-    encoding = next((encoding for mark, encoding in _MARKS if data.startswith(mark)), "")
+    encoding = next((encoding for mark, encoding in _BYTE_ORDER_MARKS if data.startswith(mark)), "")
     if not encoding and b"\0" in data:
         encoding = "utf-16-le" if not any(data[1:40:2]) else "utf-16-be" if not any(data[:40:2]) else ""
         if not encoding:

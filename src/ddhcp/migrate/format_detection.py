@@ -29,7 +29,7 @@ class Format(enum.Enum):
 
 _COMMENTS = re.compile(r"(?:\s+|//[^\n]*|\#[^\n]*|/\*.*?\*/)*", re.DOTALL)
 _LINES = re.MULTILINE | re.ASCII
-_SIGNS = (
+_SIGNATURES = (
     (Format.ISC_LEASES, re.compile(r"^(lease\s+[0-9.]+\s*\{|authoring-byte-order\s)", _LINES)),
     (Format.OPENWRT, re.compile(r"^\s*config\s+['\"]?[\w-]+['\"]?(\s+['\"]?[\w-]+['\"]?)?\s*$", _LINES)),
     (Format.PIHOLE, re.compile(r"^\s*\[(dhcp|dns)\]\s*(#.*)?$", _LINES)),
@@ -64,7 +64,7 @@ def detect(text: str, name: str) -> Format:
         return Format.DNSMASQ_LEASES
     if _SETUP_VARIABLES.search(text):
         raise ImportFailed(f"{name} is not Pi-hole's DHCP configuration; pass /etc/dnsmasq.d/02-pihole-dhcp.conf")
-    for kind, sign in _SIGNS:
+    for kind, sign in _SIGNATURES:
         if sign.search(text):
             return kind
     raise ImportFailed(f"{name} has an unknown format; expected a file of dnsmasq, Pi-hole, OpenWrt, Kea or ISC dhcpd")

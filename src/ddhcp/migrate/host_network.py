@@ -15,7 +15,7 @@ from .options import DNS_SERVERS, ROUTERS
 _LONGEST_NETWORK = 30  # a longer prefix is a host address
 
 
-class Machine:
+class HostNetwork:
     """The interface addresses and DNS resolver of the imported DHCP server's host.
 
     Addresses from ``--address`` or the imported files override those of the local machine.
@@ -69,7 +69,7 @@ class Machine:
         return next((each for known, each in self._all if known == name), None)
 
 
-def this_machine() -> Machine:
+def local_host_network() -> HostNetwork:
     """Inspect the interfaces of this machine."""
     found, missing_roles = [], {}
     for _, name in socket.if_nameindex():
@@ -82,7 +82,7 @@ def this_machine() -> Machine:
                 found.append((name, address))
                 roles = {ROUTERS: around.forwards, DNS_SERVERS: int(address.ip) in around.answers_at}
                 missing_roles[address.ip] = {code for code, is_provided in roles.items() if not is_provided}
-    return Machine(found, missing_roles, _resolve)
+    return HostNetwork(found, missing_roles, _resolve)
 
 
 def _resolve(name: str) -> list[IPv4Address]:

@@ -22,7 +22,7 @@ _CHADDR_BYTES = 16
 
 
 @dataclass
-class Result:
+class LeaseCounts:
     """Lease import counts.
 
     ``running``: active leases. ``remembered``: expired or declined ones. ``kept``: skipped because the store has a
@@ -35,12 +35,12 @@ class Result:
     elsewhere: int = 0
 
 
-def hand_over(leases: Iterable[Lease], config: NodeConfig, path: Path) -> Result:
+def import_leases(leases: Iterable[Lease], config: NodeConfig, path: Path) -> LeaseCounts:
     """Write the imported leases to the store at ``path``, except where another client has a longer lease.
 
     Raises :class:`~ddhcp.errors.StartError` if a daemon has the store open, OSError or sqlite3.Error.
     """
-    result, now, to_boot = Result(), boot_time(), wall_minus_boot()
+    result, now, to_boot = LeaseCounts(), boot_time(), wall_minus_boot()
     store = SqliteStore(path, config.pool)
     try:
         known = {lease.address: lease for lease in store.load().leases if lease.expires_at > now}
@@ -63,7 +63,7 @@ def hand_over(leases: Iterable[Lease], config: NodeConfig, path: Path) -> Result
         store.commit(effects)
     finally:
         store.close()
-    _give_to_owner(path)
+    _chown_to_directory_owner(path)
     return result
 
 
@@ -87,7 +87,7 @@ def _claim_expiries(rows: list[StoredLease], config: NodeConfig) -> dict[int, fl
     return expiries
 
 
-def _give_to_owner(path: Path) -> None:
+def _chown_to_directory_owner(path: Path) -> None:
     """Change the owner of the lease store's files to that of their directory, as the daemon may run as that user."""
     owner = path.parent.stat()
     for each in path.parent.glob(f"{path.name}*"):

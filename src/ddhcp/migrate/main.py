@@ -20,9 +20,9 @@ from ..daemon.cli import default_store_path
 from ..daemon.core_config import node_config
 from ..errors import StartError
 from ..settings import Settings, dhcp, load, parse, schema
-from .host_network import this_machine
-from .lease_import import Result, hand_over
-from .model import Findings, ImportFailed
+from .host_network import local_host_network
+from .lease_import import LeaseCounts, import_leases
+from .model import ImportFailed, ImportModel
 from .reader_dispatch import read_all
 from .report import by_severity
 from .writer import Output, Overrides, summary, write
@@ -110,37 +110,41 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _run(given: argparse.Namespace, progress: output.Progress) -> None:
-    machine = this_machine()
+    host_network = local_host_network()
     for address in given.address:
-        machine.add("", address)
-    findings = Findings(progress=progress.update)
+        host_network.add("", address)
+    model = ImportModel(progress=progress.update)
     generated = Output("", "")
-    has_settings = read_all(list(map(Path, given.files)), findings, machine, time.time())
+    has_settings = read_all(list(map(Path, given.files)), model, host_network, time.time())
     overrides = Overrides(
-        given.client_interface, given.server_interface, given.network, _full(given.store), str(_key_path(given))
+        given.client_interface,
+        given.server_interface,
+        given.network,
+        _absolute_path(given.store),
+        str(_key_path(given)),
     )
     progress.update("checking the configuration")
     if has_settings:
-        generated = write(findings, machine, overrides)
+        generated = write(model, host_network, overrides)
         settings = parse(generated.configuration.encode(), str(given.output))
     elif given.output.exists():
         settings = load(given.output)
     else:
-        what = "only leases" if findings.leases else "neither a configuration nor leases"
+        what = "only leases" if model.leases else "neither a configuration nor leases"
         raise ImportFailed(f"the files have {what}, and {given.output} does not exist; pass the configuration too")
     config, result = _config(settings), None
     if has_settings:
         progress.clear()
         _save(given, generated)
-    if findings.leases and not given.dry_run:
+    if model.leases and not given.dry_run:
         path = _store_path(settings, config, given.output, overrides.store)
-        progress.update(f"writing {len(findings.leases)} leases")
-        result = hand_over(findings.leases.values(), config, path)
+        progress.update(f"writing {len(model.leases)} leases")
+        result = import_leases(model.leases.values(), config, path)
         progress.clear()
-        _print_result(given, findings, config, result, str(path), has_settings=has_settings)
+        _print_result(given, model, config, result, str(path), has_settings=has_settings)
     elif not (given.dry_run and has_settings):
         progress.clear()
-        _print_result(given, findings, config, result, "", has_settings=has_settings)
+        _print_result(given, model, config, result, "", has_settings=has_settings)
 
 
 def _open_private(path: str, flags: int) -> int:
@@ -149,7 +153,7 @@ def _open_private(path: str, flags: int) -> int:
     return descriptor
 
 
-def _full(path: str) -> str:
+def _absolute_path(path: str) -> str:
     return str(Path(path).absolute()) if path else ""
 
 
@@ -199,22 +203,22 @@ def _service_store(output: Path) -> Path:
 
 
 def _print_result(
-    given: argparse.Namespace, findings: Findings, config: NodeConfig, result: Result | None, store: str, *,
+    given: argparse.Namespace, model: ImportModel, config: NodeConfig, result: LeaseCounts | None, store: str, *,
     has_settings: bool,
 ) -> None:  # fmt: skip
     policy = config.policy
     if given.json:
         notes = [
-            {"place": str(note.place), "text": note.text, "severity": note.severity.name.lower()}
-            for note in by_severity(findings.notes)
+            {"place": str(note.location), "text": note.text, "severity": note.severity.name.lower()}
+            for note in by_severity(model.notes)
         ]
         document = {
-            "servers": list(dict.fromkeys(findings.servers)),
+            "servers": list(dict.fromkeys(model.servers)),
             "configuration": str(given.output) if has_settings else None,
             "network": str(config.pool), "reservations": len(policy.reservations), "classes": len(policy.classes),
             "store": store or None, "leases": asdict(result) if result is not None else None,
-            "notes": notes, "more_notes": findings.more_notes, "subnets": [str(x.network) for x in policy.subnets],
-            "next_steps": [{"text": text, "lines": lines} for text, lines in findings.next_steps.items()],
+            "notes": notes, "more_notes": model.more_notes, "subnets": [str(x.network) for x in policy.subnets],
+            "next_steps": [{"text": text, "lines": lines} for text, lines in model.next_steps.items()],
         }  # fmt: skip
         print(json.dumps(document))
         return
@@ -222,7 +226,7 @@ def _print_result(
         subnets, hosts = _count(len(policy.subnets), "subnet"), _count(len(policy.reservations), "reservation")
         print(f"{given.output}: {subnets}, {hosts}")
     elif result is None:
-        print(f"{_count(len(findings.leases), 'lease')} found, none imported")
+        print(f"{_count(len(model.leases), 'lease')} found, none imported")
     if result is not None:
         past = f", {_count(result.remembered, 'client')} remembered" if result.remembered else ""
         print(f"{store}: {_count(result.running, 'active lease')}{past}")
@@ -232,11 +236,11 @@ def _print_result(
             print(f"  {_count(result.kept, 'lease')} skipped: the store has a longer lease for another client")
         if result.elsewhere:
             print(f"  {_count(result.elsewhere, 'lease')} skipped: not in any configured subnet")
-    for line in summary(findings, all_places=False):
+    for line in summary(model, all_locations=False):
         print(line)
-    if result is None and findings.lease_file:
+    if result is None and model.lease_file:
         print("\nStop the old DHCP service, then import its leases:")
-        print(f"  ddhcp-import -o {given.output} {findings.lease_file}")
+        print(f"  ddhcp-import -o {given.output} {model.lease_file}")
 
 
 def _count(number: int, what: str) -> str:

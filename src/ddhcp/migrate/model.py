@@ -8,7 +8,7 @@ from ipaddress import IPv4Address, IPv4Network
 
 from .conditions import ALWAYS, CIRCUIT_ID, MAC, REMOTE_ID, Atom, Condition, Test, any_of
 from .options import CLIENT_ID, HOST_NAME
-from .report import MAX_STATEMENT, Note, Place, Severity
+from .report import MAX_STATEMENT, Location, Note, Severity
 from .rules import Parameters, Rule
 
 PROGRESS_LINES = 1000  # lines between two progress reports
@@ -25,7 +25,7 @@ class ImportFailed(Exception):
 class Pool:
     """An imported address pool: its ranges, and the match condition that clients must meet."""
 
-    place: Place
+    location: Location
     ranges: list[Range]
     condition: Condition = ALWAYS
 
@@ -34,7 +34,7 @@ class Pool:
 class Subnet:
     """A subnet of the imported DHCP server."""
 
-    place: Place
+    location: Location
     network: IPv4Network
     pools: list[Pool] = field(default_factory=list)
     scopes: list[list[Rule]] = field(default_factory=list)  # all rules that apply here, lowest precedence first
@@ -73,7 +73,7 @@ class SubnetIndex:
 class Host:
     """An imported host reservation, matched by any of its identifiers."""
 
-    place: Place
+    location: Location
     macs: list[bytes] = field(default_factory=list)
     client_ids: list[bytes] = field(default_factory=list)
     duids: list[bytes] = field(default_factory=list)
@@ -116,7 +116,7 @@ class Lease:
 class Zone:
     """A DNS zone, its primary server and the name of its TSIG key."""
 
-    place: Place
+    location: Location
     name: str
     server: str = ""
     key: str = ""
@@ -127,16 +127,16 @@ class Zone:
 class Ddns:
     """Dynamic DNS settings. ``enabled_at`` is the statement that switches updates on."""
 
-    enabled_at: Place | None = None
+    enabled_at: Location | None = None
     zones: list[Zone] = field(default_factory=list)
     keys: dict[str, tuple[str, str]] = field(default_factory=dict)  # algorithm and secret, by name
     ttl_s: int | None = None
     switches: dict[str, bool] = field(default_factory=dict)  # by their key in [ddns]
-    unsupported: list[tuple[Place, str]] = field(default_factory=list)  # reported only if updates are on
+    unsupported: list[tuple[Location, str]] = field(default_factory=list)  # reported only if updates are on
 
 
 @dataclass
-class Findings:
+class ImportModel:
     """The configuration and leases read from another DHCP server's files, and the notes for the import report."""
 
     servers: list[str] = field(default_factory=list)
@@ -158,19 +158,19 @@ class Findings:
     next_steps: dict[str, list[str]] = field(default_factory=dict)  # an instruction, and the lines to type for it
     progress: Callable[[str], None] = lambda text: None
 
-    def note(self, place: Place, statement: object, cause: object, severity: Severity = Severity.OPTIONS) -> None:
+    def note(self, location: Location, statement: object, cause: object, severity: Severity = Severity.OPTIONS) -> None:
         """Report a statement that was dropped or changed by the import."""
         quoted = str(statement)
         if len(quoted) > MAX_STATEMENT:
             quoted = f"{quoted[:MAX_STATEMENT]}..."
         if len(self.notes) < MAX_NOTES:
-            self.notes[Note(place, quoted, str(cause), severity)] = None
+            self.notes[Note(location, quoted, str(cause), severity)] = None
         else:
             self.more_notes += 1
 
-    def note_failover(self, place: Place, statement: str) -> None:
+    def note_failover(self, location: Location, statement: str) -> None:
         """Report a failover or high-availability section, and explain how to start the second node."""
-        self.note(place, statement, "replaced by ddhcp's own failover", Severity.OPERATION)
+        self.note(location, statement, "replaced by ddhcp's own failover", Severity.OPERATION)
         step = (
             "Failover: stop both old servers and import the leases on this one only. Copy this configuration to the "
             "second server, adjust its interface names and start ddhcp there; it receives the leases over "

@@ -9,7 +9,7 @@ from typing import Any
 
 from ..dhcp import default_gateway
 from .conditions import ALWAYS, KNOWN, MAC, NEVER, Atom, Condition, Test, all_of, any_of, constant, negate, substitute
-from .model import Findings, Host, Subnet
+from .model import Host, ImportModel, Subnet
 from .options import (
     BROADCAST_ADDRESS,
     DNS_SERVERS,
@@ -22,7 +22,7 @@ from .options import (
 )  # fmt: skip
 from .report import Severity
 from .rule_evaluation import derived_options, evaluate, resolve, specialise
-from .rules import DENY, DNS_DOMAIN, UNSET, Decisions, Incomplete, Key, Parameters, when_true
+from .rules import DENY, DNS_DOMAIN, UNSET, Decisions, IncompleteAddresses, Key, Parameters, when_true
 from .validation import is_name
 
 Profile = dict[Key, Any]
@@ -31,7 +31,7 @@ _PER_SUBNET = (SUBNET_MASK, BROADCAST_ADDRESS, ROUTERS, ROUTES, MICROSOFT_ROUTES
 
 
 @dataclass
-class Layer:
+class ClassSettings:
     """The match condition, subnets, options and lease times of a generated client class."""
 
     condition: Condition
@@ -46,16 +46,16 @@ class _HostResult:
     denials: set[Condition]  # the conditions under which the host's subnets deny it service
 
 
-class Layers:
+class InheritanceLevels:
     """Imported options and lease times, split into global, subnet, class and reservation settings.
 
     The constructor raises ValueError if the match conditions are too complex.
     """
 
-    def __init__(self, findings: Findings, subnets: list[Subnet], hosts: dict[Host, list[Subnet]]) -> None:
-        self._findings = findings
-        self.classes: list[Layer] = []
-        self._general = {subnet: evaluate(findings, subnet) for subnet in subnets}
+    def __init__(self, model: ImportModel, subnets: list[Subnet], hosts: dict[Host, list[Subnet]]) -> None:
+        self._model = model
+        self.classes: list[ClassSettings] = []
+        self._general = {subnet: evaluate(model, subnet) for subnet in subnets}
         self._inherited_scopes = {id(scope) for subnet in subnets for scope in subnet.scopes}
         self._results: dict[object, _HostResult] = {}
         denials = {subnet: when_true(each.pop(DENY, UNSET)) for subnet, each in self._general.items()}
@@ -64,7 +64,7 @@ class Layers:
         self.hosts = {host: self._host_profile(host, applies) for host, applies in hosts.items()}
         self._deny(denials)
         self._report_reserved_routers()
-        self.everyone = self._hoist()
+        self.global_settings = self._extract_global_settings()
 
     def _report_reserved_routers(self) -> None:
         profiles = (*self.subnets.values(), *(each.profile for each in self.classes), *self.hosts.values())
@@ -74,7 +74,7 @@ class Layers:
         for host in self.hosts:
             if host.address and host.address.packed in routers:
                 cause = "ddhcp does not lease the address of a router or relay agent; configure it statically"
-                self._findings.note(host.place, host.address, cause, Severity.SERVICE)
+                self._model.note(host.location, host.address, cause, Severity.SERVICE)
 
     def _subnet_profile(self, subnet: Subnet) -> Profile:
         parameters, derived = self._general[subnet], derived_options(subnet)
@@ -84,23 +84,23 @@ class Layers:
 
     def _check(self, parameters: Parameters, subnet: Subnet) -> None:
         """Report the imported values that ddhcp cannot reproduce."""
-        note, place = self._findings.note, subnet.place
-        if any(isinstance(value, Incomplete) for each in parameters.values() for _, value in each):
+        note, location = self._model.note, subnet.location
+        if any(isinstance(value, IncompleteAddresses) for each in parameters.values() for _, value in each):
             cause = (
                 "dnsmasq named itself (or the relay agent) as router, DNS server or boot server, and that address is "
                 "unknown; pass --address ADDRESS/LENGTH, or set the options"
             )
-            note(place, subnet.network, cause)
+            note(location, subnet.network, cause)
         routes = [value for code in (ROUTES, MICROSOFT_ROUTES) for _, value in parameters.get(code, ()) if value]
         if ROUTERS in parameters and not all(map(default_gateway, routes)):
-            note(place, subnet.network, "ddhcp adds the default route to the classless static routes (RFC 3442)")
+            note(location, subnet.network, "ddhcp adds the default route to the classless static routes (RFC 3442)")
         domains = [
             {(value or b"").strip(b".").lower() for _, value in decisions}
             for decisions in (parameters.pop(DNS_DOMAIN, UNSET), parameters.get(DOMAIN_NAME, UNSET))
         ]
-        if self._findings.ddns.enabled_at and domains[0] != domains[1]:
+        if self._model.ddns.enabled_at and domains[0] != domains[1]:
             cause = "ddhcp registers names under the option domain-name, which differs from the DDNS domain here"
-            note(place, subnet.network, cause, Severity.OPERATION)
+            note(location, subnet.network, cause, Severity.OPERATION)
 
     def _add_classes(self, conditional: dict[Subnet, Parameters], guard: Condition) -> None:
         """Generate client classes for options that depend on the request. Subnets with equal values share a class."""
@@ -108,7 +108,7 @@ class Layers:
         for subnet, parameters in conditional.items():
             for item in parameters.items():
                 sharing.setdefault(item, []).append(subnet)
-        layers: list[Layer] = []
+        layers: list[ClassSettings] = []
         for (key, decisions), subnets in sharing.items():
             start = 0  # each entry must come after the one before it
             for condition, value in decisions:
@@ -116,7 +116,7 @@ class Layers:
                 same = (at for at in range(start, len(layers)) if (layers[at].condition, layers[at].subnets) == wanted)
                 start = next(same, len(layers))
                 if start == len(layers):
-                    layers.append(Layer(*wanted))
+                    layers.append(ClassSettings(*wanted))
                 layers[start].profile[key] = value
         self.classes += layers
 
@@ -130,7 +130,7 @@ class Layers:
 
     def _host_profile(self, host: Host, subnets: list[Subnet]) -> Profile:
         _extract_hostname(host)
-        pool = tuple(self._findings.pools_of_reserved(subnets[0], host.address)) if host.address else "dynamic"
+        pool = tuple(self._model.pools_of_reserved(subnets[0], host.address)) if host.address else "dynamic"
         scopes = tuple(id(each) if id(each) in self._inherited_scopes else tuple(each) for each in host.scopes)
         signature = tuple(subnets), pool, frozenset(host.tags), scopes  # most hosts are configured alike
         if signature not in self._results:
@@ -140,13 +140,13 @@ class Layers:
         denials = {substitute(each, lambda atom: _for_mac(atom, host)) for each in result.denials}
         if denials not in ({ALWAYS}, {NEVER}):
             cause = "a host with a reservation is served even if its class or subnet is denied"
-            self._findings.note(host.place, host.address or "", cause, Severity.SERVICE)
+            self._model.note(host.location, host.address or "", cause, Severity.SERVICE)
         return result.profile | ({DENY: True} if denials == {ALWAYS} else {})
 
     def _evaluate_host(self, host: Host, subnets: list[Subnet]) -> _HostResult:
         """Compute the settings in which a reservation differs from its subnets and classes."""
         result = _HostResult({}, f"hosts {len(self._results) + 1}", set())
-        own = {subnet: evaluate(self._findings, subnet, host) for subnet in subnets}
+        own = {subnet: evaluate(self._model, subnet, host) for subnet in subnets}
         differences: dict[Subnet, Parameters] = {subnet: {} for subnet in subnets}
         for subnet, parameters in own.items():
             self._check(parameters, subnet)
@@ -163,9 +163,9 @@ class Layers:
         self._add_classes(differences, Atom(Test.TAG, result.tag))
         return result
 
-    def _hoist(self) -> Profile:
+    def _extract_global_settings(self) -> Profile:
         """Move options and lease times that most subnets share to the global level, and return the global settings."""
-        profiles, everyone = list(self.subnets.values()), Profile()
+        profiles, global_settings = list(self.subnets.values()), Profile()
         local = set(_PER_SUBNET)
         if all(
             each[ROUTERS] == profiles[0][ROUTERS] and _is_on_link(each[ROUTERS], x) for x, each in self.subnets.items()
@@ -173,12 +173,12 @@ class Layers:
             local.remove(ROUTERS)
         for key in [key for key in profiles[0] if key not in local and all(key in each for each in profiles)]:
             value, count = Counter(each[key] for each in profiles).most_common(1)[0]
-            if count > len(profiles) // 2 and not any(isinstance(each[key], Incomplete) for each in profiles):
-                everyone[key] = value
+            if count > len(profiles) // 2 and not any(isinstance(each[key], IncompleteAddresses) for each in profiles):
+                global_settings[key] = value
                 for profile in profiles:
                     if profile[key] == value:
                         del profile[key]
-        return everyone
+        return global_settings
 
 
 def _is_on_link(routers: bytes | None, subnet: Subnet) -> bool:

@@ -108,7 +108,7 @@ def _routes_of_bytes(octets: list[int]) -> list[str]:
     return found
 
 
-def typed(kind: str, value: str) -> bytes:
+def encode_typed(kind: str, value: str) -> bytes:
     """Encode a value of a declared type, such as "uint16" or "unsigned integer 16". Raises ValueError."""
     if (width := _WIDTH.search(kind)) is not None:
         number, bits = int(value, 16 if value.lower().startswith("0x") else 10), int(width[1])
@@ -143,7 +143,7 @@ def is_address(text: str) -> bool:
     return True
 
 
-def colon_bytes(text: str) -> bytes | None:
+def parse_hex(text: str) -> bytes | None:
     """Parse hexadecimal bytes with colons, dashes or no separator; None if the text is something else."""
     if _PAIRS.fullmatch(text):
         return bytes.fromhex(text.replace(":", ""))
@@ -160,7 +160,7 @@ def colon_bytes(text: str) -> bytes | None:
 
 def hardware(text: str) -> bytes | None:
     """Parse a MAC address such as 00:11:22:33:44:55, 0:11:22:33:44:55, 00-11-... or 0011.2233.4455."""
-    data = colon_bytes(text.replace(".", "")) if text.count(".") == 2 else colon_bytes(text)
+    data = parse_hex(text.replace(".", "")) if text.count(".") == 2 else parse_hex(text)
     return data if data is not None and len(data) == 6 else None
 
 

@@ -11,14 +11,14 @@ from .dnsmasq.config import Dnsmasq
 from .dnsmasq.openwrt import OpenWrt
 from .files import Files, in_directory
 from .format_detection import Format, detect
-from .host_network import Machine
+from .host_network import HostNetwork
 from .isc import leases as isc_leases
 from .isc.config import LEASE_FILE as ISC_LEASE_FILE
 from .isc.config import Isc, interfaces_of
 from .kea import leases as kea_leases
 from .kea.config import Kea
-from .model import Findings, ImportFailed
-from .report import Place, Severity
+from .model import ImportFailed, ImportModel
+from .report import Location, Severity
 
 _SERVERS = {
     Format.KEA: "Kea", Format.ISC: "ISC dhcpd", Format.DNSMASQ: "dnsmasq", Format.OPENWRT: "OpenWrt",
@@ -28,9 +28,9 @@ _DNSMASQ_FAMILY = {Format.DNSMASQ, Format.OPENWRT, Format.PIHOLE}
 _ISC_CONFIG, _ISC_DEFAULTS = Path("/etc/dhcp/dhcpd.conf"), Path("/etc/default/isc-dhcp-server")
 
 
-def read_all(paths: Sequence[Path], findings: Findings, machine: Machine, now: float) -> bool:
+def read_all(paths: Sequence[Path], model: ImportModel, host_network: HostNetwork, now: float) -> bool:
     """Read all input files into ``model``; return whether any was a configuration. Raises :class:`ImportFailed`."""
-    readers = _Readers(findings, machine, now)
+    readers = _Readers(model, host_network, now)
     for given in paths:
         files = _files_of(given)
         for path in files:
@@ -39,18 +39,18 @@ def read_all(paths: Sequence[Path], findings: Findings, machine: Machine, now: f
         readers.finish()
     except ValueError as error:
         raise ImportFailed(f"{error}; simplify the classes") from None
-    return bool(findings.servers)
+    return bool(model.servers)
 
 
 class _Readers:
-    def __init__(self, findings: Findings, machine: Machine, now: float) -> None:
-        self._findings, self._now, self._files = findings, now, Files()
-        self._dnsmasq = Dnsmasq(findings, machine, self._files)
+    def __init__(self, model: ImportModel, host_network: HostNetwork, now: float) -> None:
+        self._model, self._now, self._files = model, now, Files()
+        self._dnsmasq = Dnsmasq(model, host_network, self._files)
         self._openwrt = OpenWrt(self._dnsmasq)
-        self._isc = Isc(findings, machine, self._files)
-        self._kea = Kea(findings, self._files)
+        self._isc = Isc(model, host_network, self._files)
+        self._kea = Kea(model, self._files)
         self._formats = set[Format]()
-        self._omapi_hosts: Place | None = None
+        self._omapi_hosts: Location | None = None
 
     def read(self, path: Path, *, is_named: bool) -> None:
         text, name = self._files.read(path), str(path)
@@ -70,39 +70,39 @@ class _Readers:
             case Format.ISC:
                 self._isc.read(text, name)
             case Format.ISC_DEFAULTS:
-                self._findings.interfaces += interfaces_of(text)
+                self._model.interfaces += interfaces_of(text)
             case _:
-                before = dict(self._findings.leases)
+                before = dict(self._model.leases)
                 self._read_leases(kind, text, path)
-                if is_named and self._findings.leases == before and path.suffix != ".conf":
+                if is_named and self._model.leases == before and path.suffix != ".conf":
                     cause = "the file adds no leases; if the old server has clients, find the file that it writes"
-                    self._findings.note(Place(name), "", cause, Severity.SERVICE)
+                    self._model.note(Location(name), "", cause, Severity.SERVICE)
 
     def _read_leases(self, kind: Format, text: str, path: Path) -> None:
-        findings, name, now = self._findings, str(path), self._now
+        model, name, now = self._model, str(path), self._now
         match kind:
             case Format.DNSMASQ_LEASES:
-                dnsmasq_leases.read(text, name, findings, now)
+                dnsmasq_leases.read(text, name, model, now)
             case Format.ODHCPD_LEASES:
-                odhcpd_leases.read(text, findings)
+                odhcpd_leases.read(text, model)
             case Format.ISC_LEASES:
-                if hosts := isc_leases.read(text, name, findings, now):
-                    self._omapi_hosts = Place(name, hosts[0].line)
+                if hosts := isc_leases.read(text, name, model, now):
+                    self._omapi_hosts = Location(name, hosts[0].line)
                     self._isc.read_statements(hosts, name)
             case Format.KEA_LEASES:
                 for older in kea_leases.older(path):
                     if earlier := self._files.read(older):
-                        kea_leases.read(earlier, str(older), findings, now)
-                kea_leases.read(text, name, findings, now)
+                        kea_leases.read(earlier, str(older), model, now)
+                kea_leases.read(text, name, model, now)
 
     def finish(self) -> None:
-        findings, formats = self._findings, self._formats
-        findings.servers += (server for kind, server in _SERVERS.items() if kind in formats)
+        model, formats = self._model, self._formats
+        model.servers += (server for kind, server in _SERVERS.items() if kind in formats)
         if sum(bool(formats & family) for family in ({Format.KEA}, {Format.ISC}, _DNSMASQ_FAMILY)) > 1:
-            raise ImportFailed(f"the files configure {' and '.join(findings.servers)}; import one server at a time")
-        path = Path(findings.lease_file or ISC_LEASE_FILE)
+            raise ImportFailed(f"the files configure {' and '.join(model.servers)}; import one server at a time")
+        path = Path(model.lease_file or ISC_LEASE_FILE)
         if self._isc.uses_omapi and path.exists() and (text := self._files.read(path)):
-            self._isc.read_statements(isc_leases.read(text, str(path), Findings(), self._now), str(path))
+            self._isc.read_statements(isc_leases.read(text, str(path), ImportModel(), self._now), str(path))
         if Format.OPENWRT in formats:
             self._openwrt.finish()
         if formats & _DNSMASQ_FAMILY:
@@ -111,7 +111,7 @@ class _Readers:
             self._isc.finish()
         elif self._omapi_hosts:
             cause = "the lease file declares hosts; pass dhcpd.conf too to import them"
-            findings.note(self._omapi_hosts, "", cause, Severity.SERVICE)
+            model.note(self._omapi_hosts, "", cause, Severity.SERVICE)
 
 
 def _files_of(given: Path) -> list[Path]:

@@ -13,7 +13,7 @@ EXAMPLES = 3  # statements quoted per cause
 
 
 @dataclass(frozen=True)
-class Place:
+class Location:
     """A location in an imported file. ``line`` counts from 1; 0 means the whole file."""
 
     file: str
@@ -35,7 +35,7 @@ class Severity(enum.Enum):
 class Note:
     """An entry in the import report: a dropped or changed statement, with its location and the reason."""
 
-    place: Place
+    location: Location
     statement: str
     cause: str
     severity: Severity
@@ -51,10 +51,10 @@ def by_severity(notes: Iterable[Note]) -> list[Note]:
     return sorted(notes, key=lambda note: list(Severity).index(note.severity))
 
 
-def report(notes: Iterable[Note], *, all_places: bool) -> Iterator[str]:
+def report(notes: Iterable[Note], *, all_locations: bool) -> Iterator[str]:
     """Format import notes as lines.
 
-    Beyond a few examples per cause, list line numbers (``all_places``) or only a count.
+    Beyond a few examples per cause, list line numbers (``all_locations``) or only a count.
     """
     groups: dict[Severity, dict[str, list[Note]]] = {}
     for note in by_severity(notes):
@@ -64,16 +64,18 @@ def report(notes: Iterable[Note], *, all_places: bool) -> Iterator[str]:
         for cause, alike in causes.items():
             yield from wrap(cause, "  ")
             for note in alike[:EXAMPLES]:
-                if example := ": ".join(filter(None, (str(note.place), note.statement))):
+                if example := ": ".join(filter(None, (str(note.location), note.statement))):
                     yield printable(f"    {example}")
             if rest := alike[EXAMPLES:]:
-                yield from wrap(f"and {len(rest)} more" + (f": {_places(rest)}" if all_places else ""), "    ")
+                yield from wrap(
+                    f"and {len(rest)} more" + (f": {_format_locations(rest)}" if all_locations else ""), "    "
+                )
 
 
-def _places(notes: list[Note]) -> str:
+def _format_locations(notes: list[Note]) -> str:
     lines: dict[str, dict[str, None]] = {}
     for note in notes:
-        lines.setdefault(note.place.file, {})[str(note.place.line)] = None
+        lines.setdefault(note.location.file, {})[str(note.location.line)] = None
     return "; ".join(f"{file}:{', '.join(numbers)}" for file, numbers in lines.items())
 
 

@@ -7,21 +7,21 @@ from itertools import combinations
 
 from ..core.policy import OWN_OPTIONS
 from .conditions import ALWAYS, NEVER, Atom, Condition, Test, all_of, constant, excludes, substitute
-from .model import Findings, Host, Subnet
+from .model import Host, ImportModel, Subnet
 from .options import BROADCAST_ADDRESS, SUBNET_MASK
 from .rules import (
     BOOT_FILE,
     DNS_DOMAIN,
     NEXT_SERVER,
     UNSET,
+    AlwaysSend,
     Decisions,
-    Forced,
-    Incomplete,
+    IncompleteAddresses,
     Key,
     Parameters,
     Suboption,
     collect,
-    fall_back,
+    first_set,
     prune,
 )  # fmt: skip
 
@@ -49,22 +49,22 @@ def derived_options(subnet: Subnet) -> dict[Key, bytes]:
     return {SUBNET_MASK: subnet.network.netmask.packed, BROADCAST_ADDRESS: subnet.network[-1].packed}
 
 
-def evaluate(findings: Findings, subnet: Subnet, host: Host | None = None) -> Parameters:
+def evaluate(model: ImportModel, subnet: Subnet, host: Host | None = None) -> Parameters:
     """Return the options and lease times of an imported subnet, or of one reservation in it. Raises ValueError."""
     # ddhcp tries the ranges of classes before those of the subnet.
     pools = sorted(((at, x.condition) for at, x in enumerate(subnet.pools) if x.ranges), key=lambda x: x[1] == ALWAYS)
     reserved = host.address if host and host.address else None if pools else subnet.network[0]
     if reserved:
-        pools = findings.pools_of_reserved(subnet, reserved)
+        pools = model.pools_of_reserved(subnet, reserved)
     usable = [(at, condition) for at, each in pools if (condition := resolve(each, host)) != NEVER]
     if not usable:
-        return _in_pool(findings, subnet, host, None)
-    results = {at: _in_pool(findings, subnet, host, at) for at, _ in usable}
+        return _in_pool(model, subnet, host, None)
+    results = {at: _in_pool(model, subnet, host, at) for at, _ in usable}
     for (one, first), (other, second) in () if reserved else combinations(usable, 2):
         if results[one] != results[other] and not excludes(first, second):
             pool = subnet.pools[other]
             cause = "a client that may also use another range gets the options and lease time of that range"
-            findings.note(pool.place, "-".join(map(str, pool.ranges[0])), cause)
+            model.note(pool.location, "-".join(map(str, pool.ranges[0])), cause)
     usable[-1] = usable[-1][0], ALWAYS  # other clients get no address
     found: Parameters = {}
     for key in dict.fromkeys(key for each in results.values() for key in each):
@@ -75,18 +75,18 @@ def evaluate(findings: Findings, subnet: Subnet, host: Host | None = None) -> Pa
     return found
 
 
-def _in_pool(findings: Findings, subnet: Subnet, host: Host | None, pool: int | None) -> Parameters:
+def _in_pool(model: ImportModel, subnet: Subnet, host: Host | None, pool: int | None) -> Parameters:
     applied = set(map(id, subnet.scopes))
     scopes = [*subnet.scopes, *(scope for scope in (host.scopes if host else ()) if id(scope) not in applied)]
     simplify = partial(resolve, host=host, pool=pool)
     parameters = collect((rule for scope in scopes for rule in scope), simplify)
-    findings.derive(parameters)
+    model.derive(parameters)
     defaults: dict[Key, object] = {**derived_options(subnet)}
     if parameters.get(BOOT_FILE, UNSET) != UNSET:  # otherwise ddhcp would put its own address into siaddr
-        defaults[NEXT_SERVER] = subnet.default_next_server or Incomplete()
+        defaults[NEXT_SERVER] = subnet.default_next_server or IncompleteAddresses()
     for key, value in defaults.items():
-        parameters[key] = fall_back(parameters.get(key, UNSET), ((ALWAYS, value),))
-    if not findings.ddns.enabled_at:
+        parameters[key] = first_set(parameters.get(key, UNSET), ((ALWAYS, value),))
+    if not model.ddns.enabled_at:
         parameters.pop(DNS_DOMAIN, None)
     found = {key: specialise(decisions, host) for key, decisions in parameters.items() if _is_sent(key, parameters)}
     return {key: decisions for key, decisions in found.items() if decisions != UNSET}
@@ -98,6 +98,6 @@ def specialise(decisions: Decisions, host: Host | None) -> Decisions:
 
 
 def _is_sent(key: Key, parameters: Parameters) -> bool:
-    if isinstance(key, Forced):
+    if isinstance(key, AlwaysSend):
         return _is_sent(key.code, parameters) and parameters.get(key.code, UNSET) != UNSET
     return not isinstance(key, Suboption) and key not in OWN_OPTIONS

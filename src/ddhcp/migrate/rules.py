@@ -26,17 +26,17 @@ class Suboption(NamedTuple):
     code: int
 
 
-class Forced(NamedTuple):
+class AlwaysSend(NamedTuple):
     """Identifies the flag that sends option ``code`` even if unrequested (Kea's always-send)."""
 
     code: int
 
 
-class Incomplete(bytes):
+class IncompleteAddresses(bytes):
     """An option's address list from which dnsmasq's own address is missing, because the import cannot determine it."""
 
 
-class Times(NamedTuple):
+class LeaseTimes(NamedTuple):
     """A lease time, the bounds for a time that the client requests, and T1 and T2 (None: the default)."""
 
     lease_s: int
@@ -46,7 +46,7 @@ class Times(NamedTuple):
     rebind_s: int | None = None
 
 
-Key = int | str | Suboption | Forced  # an int is an option code
+Key = int | str | Suboption | AlwaysSend  # an int is an option code
 Decisions = tuple[tuple[Condition, Any], ...]  # begins with ALWAYS; the value None means "not set"
 Parameters = dict[Key, Decisions]
 UNSET: Decisions = ((ALWAYS, None),)
@@ -123,7 +123,7 @@ def combine(function: Callable[..., Any], *inputs: Decisions) -> Decisions:
     return prune([(condition, function(*values)) for condition, values in found])
 
 
-def fall_back(*inputs: Decisions) -> Decisions:
+def first_set(*inputs: Decisions) -> Decisions:
     """Merge client-dependent parameters so that each client gets the first of their values that is not None."""
     return combine(lambda *values: next((each for each in values if each is not None), None), *inputs)
 
@@ -163,7 +163,7 @@ def add_vendor(existing: Decisions, enterprise: int, options: Decisions) -> Deci
     return combine(append, existing, options)
 
 
-def with_timers(times: Times, renew_s: int | None, rebind_s: int | None) -> Times:
+def with_timers(times: LeaseTimes, renew_s: int | None, rebind_s: int | None) -> LeaseTimes:
     """Add T1 and T2 to a lease time, omitting any that violates T1 < T2 < lease time, as the imported servers do."""
     rebind_s = rebind_s if rebind_s and 0 < rebind_s < times.lease_s else None
     renew_s = renew_s if renew_s and 0 < renew_s < (rebind_s or times.lease_s) else None

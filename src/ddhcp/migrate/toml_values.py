@@ -18,10 +18,10 @@ from .rules import (
     NEXT_SERVER,
     SERVER_NAME,
     TIMES,
-    Forced,
-    Incomplete,
+    AlwaysSend,
+    IncompleteAddresses,
     Key,
-    Times,
+    LeaseTimes,
 )
 
 _UNITS = (("w", 604800), ("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
@@ -40,9 +40,11 @@ def duration(seconds: int) -> str:
     return text or "0s"
 
 
-def profile_table(profile: Mapping[Key, Any], inherited: Collection[Times], note: Callable[[str, str], None]) -> Table:
+def profile_table(
+    profile: Mapping[Key, Any], inherited: Collection[LeaseTimes], note: Callable[[str, str], None]
+) -> Table:
     """Convert options and lease times to a TOML table. ``inherited``: the lease times that the table may inherit."""
-    given = {key: value for key, value in profile.items() if value or not isinstance(value, Incomplete)}
+    given = {key: value for key, value in profile.items() if value or not isinstance(value, IncompleteAddresses)}
     table = _times(given[TIMES], inherited) if TIMES in given else {}
     if NEXT_SERVER in given:
         table[NEXT_SERVER] = str(given[NEXT_SERVER] or "0.0.0.0")
@@ -57,14 +59,14 @@ def profile_table(profile: Mapping[Key, Any], inherited: Collection[Times], note
         table[BROADCAST] = "always" if given[BROADCAST] else "as-asked"
     if given.get(DENY):
         table[DENY] = True
-    if forced := sorted(key.code for key, value in given.items() if isinstance(key, Forced) and value):
+    if forced := sorted(key.code for key, value in given.items() if isinstance(key, AlwaysSend) and value):
         table["force-options"] = [option_name(code) if code in OPTIONS else code for code in forced]
     if codes := sorted(key for key in given if isinstance(key, int)):
         table["options"] = {option_key(code): option_value(code, given[code] or b"") for code in codes}
     return table
 
 
-def _times(times: Times, inherited: Collection[Times]) -> Table:
+def _times(times: LeaseTimes, inherited: Collection[LeaseTimes]) -> Table:
     """Convert lease time, minimum, maximum, T1 and T2 to TOML, omitting those that are inherited correctly."""
     lease_s, min_s, max_s, renew_s, rebind_s = times
     table = {"lease-time": lease_s}

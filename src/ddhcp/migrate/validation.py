@@ -8,10 +8,10 @@ from ipaddress import IPv4Address, IPv4Network
 from ..core.pool import MAX_PREFIX_LEN, MIN_PREFIX_LEN, is_host_address
 from ..settings.dhcp import MAX_RESERVATIONS, MAX_SUBNETS
 from .conditions import NEVER, UNSUPPORTED, all_of, any_of, assume, atoms
-from .model import Findings, Host, ImportFailed, Range, Subnet, SubnetIndex
+from .model import Host, ImportFailed, ImportModel, Range, Subnet, SubnetIndex
 from .report import Severity, printable
 
-_NOTES_IN_REFUSAL = 5  # notes quoted if no subnet is left; they usually show why
+_NOTES_IN_ERROR = 5  # notes quoted if no subnet is left; they usually show why
 _IDENTIFIERS = ("macs", "client_ids", "duids", "called", "circuit_ids", "remote_ids")
 # The default of the other servers, and that of ddhcp.
 _SWITCH_DEFAULTS = {
@@ -22,32 +22,32 @@ _SWITCH_DEFAULTS = {
 }
 
 
-def select_subnets(findings: Findings, within: IPv4Network | None) -> list[Subnet]:
+def select_subnets(model: ImportModel, within: IPv4Network | None) -> list[Subnet]:
     """Return the subnets that have addresses to assign, in file order. Raises :class:`ImportFailed`."""
-    index = SubnetIndex(findings.subnets)
-    with_hosts = {index.find(host.address) for host in findings.hosts if host.address}
+    index = SubnetIndex(model.subnets)
+    with_hosts = {index.find(host.address) for host in model.hosts if host.address}
     chosen: list[Subnet] = []
-    for subnet in sorted(findings.subnets, key=lambda each: each.network):
+    for subnet in sorted(model.subnets, key=lambda each: each.network):
         network = subnet.network
         if within is not None and not network.subnet_of(within):
             continue
-        _check_pools(subnet, findings)
+        _check_pools(subnet, model)
         if subnet not in with_hosts and not any(pool.ranges for pool in subnet.pools):
             continue
         if not is_servable(network):
-            findings.note(subnet.place, network, "not served; a subnet is a unicast /8 to /30", Severity.SERVICE)
+            model.note(subnet.location, network, "not served; a subnet is a unicast /8 to /30", Severity.SERVICE)
         elif chosen and network.subnet_of(chosen[-1].network):
-            findings.note(subnet.place, network, f"not served; it overlaps {chosen[-1].network}", Severity.SERVICE)
+            model.note(subnet.location, network, f"not served; it overlaps {chosen[-1].network}", Severity.SERVICE)
         elif len(chosen) >= MAX_SUBNETS:
-            findings.note(subnet.place, network, f"not served; the limit is {MAX_SUBNETS} subnets", Severity.SERVICE)
+            model.note(subnet.location, network, f"not served; the limit is {MAX_SUBNETS} subnets", Severity.SERVICE)
         else:
             chosen.append(subnet)
     if not chosen:
-        notes = [note for note in findings.notes if note.severity is Severity.SERVICE] or list(findings.notes)
-        causes = [printable(f"{note.place}: {note.text}") for note in notes[:_NOTES_IN_REFUSAL]]
+        notes = [note for note in model.notes if note.severity is Severity.SERVICE] or list(model.notes)
+        causes = [printable(f"{note.location}: {note.text}") for note in notes[:_NOTES_IN_ERROR]]
         where = f" in {within}" if within else ""
         raise ImportFailed("\n".join([f"the files define no subnet{where} with a range or a reservation", *causes]))
-    return list(filter(set(chosen).__contains__, findings.subnets))
+    return list(filter(set(chosen).__contains__, model.subnets))
 
 
 def is_servable(network: IPv4Network) -> bool:
@@ -55,7 +55,7 @@ def is_servable(network: IPv4Network) -> bool:
     return MIN_PREFIX_LEN <= network.prefixlen <= MAX_PREFIX_LEN and is_host_address(int(network[0]))
 
 
-def _check_pools(subnet: Subnet, findings: Findings) -> None:
+def _check_pools(subnet: Subnet, model: ImportModel) -> None:
     taken: list[Range] = []
     for pool in subnet.pools:
         given, pool.ranges = pool.ranges, []
@@ -76,7 +76,7 @@ def _check_pools(subnet: Subnet, findings: Findings) -> None:
                 elif UNSUPPORTED in atoms(condition):
                     cause = "the range is now open to more clients, as ddhcp cannot evaluate its class"
             if cause:
-                findings.note(pool.place, f"{first}-{last}", cause, Severity.SERVICE)
+                model.note(pool.location, f"{first}-{last}", cause, Severity.SERVICE)
 
 
 def _without(wanted: Range, taken: list[Range]) -> list[Range]:
@@ -87,55 +87,55 @@ def _without(wanted: Range, taken: list[Range]) -> list[Range]:
     return free
 
 
-def select_hosts(findings: Findings, subnets: list[Subnet], within: IPv4Network | None) -> dict[Host, list[Subnet]]:
+def select_hosts(model: ImportModel, subnets: list[Subnet], within: IPv4Network | None) -> dict[Host, list[Subnet]]:
     """Return the valid reservations, each with the subnets in which it applies."""
     index, served = SubnetIndex(subnets), set(subnets)
     found: dict[Host, list[Subnet]] = {}
     links = Counter(subnet.link for subnet in subnets)
     claimed = set[tuple[str, object, str]]()
-    for host in reversed(findings.hosts) if findings.last_host_wins else findings.hosts:
+    for host in reversed(model.hosts) if model.last_host_wins else model.hosts:
         if host.address and within and host.address not in within:
             continue
         home = index.find(host.address) if host.address else None
         if host.address and (home is None or host.address in (home.network[0], home.network[-1])):
-            findings.note(host.place, host.address, "the reserved address is in no served subnet", Severity.SERVICE)
+            model.note(host.location, host.address, "the reserved address is in no served subnet", Severity.SERVICE)
             continue
         applies = [home] if home else subnets if host.subnets is None else [x for x in host.subnets if x in served]
         if applies:
             is_local = home or host.subnets is not None or len(applies) == 1
-            _claim_identifiers(host, applies[0].link if is_local else "", claimed, findings)
+            _validate_identifiers(host, applies[0].link if is_local else "", claimed, model)
         if len(found) >= MAX_RESERVATIONS:
-            findings.note(host.place, "", f"the limit is {MAX_RESERVATIONS} reservations", Severity.SERVICE)
+            model.note(host.location, "", f"the limit is {MAX_RESERVATIONS} reservations", Severity.SERVICE)
         elif applies and host.identity != NEVER:
             found[host] = applies
             if not home and any(
                 count < links[link] for link, count in Counter(x.link for x in applies if x.shared_network).items()
             ):
-                findings.note(host.place, host.hostname, "the reservation may now apply in the whole shared network")
-    return {host: found[host] for host in _merge_by_address([x for x in findings.hosts if x in found], findings)}
+                model.note(host.location, host.hostname, "the reservation may now apply in the whole shared network")
+    return {host: found[host] for host in _merge_by_address([x for x in model.hosts if x in found], model)}
 
 
-def _claim_identifiers(host: Host, link: str, claimed: set[tuple[str, object, str]], findings: Findings) -> None:
+def _validate_identifiers(host: Host, link: str, claimed: set[tuple[str, object, str]], model: ImportModel) -> None:
     """Remove and report a reservation's invalid or duplicate client identifiers. A ``link`` of "" means all links."""
     if host.identity == NEVER:
-        findings.note(
-            host.place, host.address or "", "the host has no identifier that ddhcp can match", Severity.SERVICE
+        model.note(
+            host.location, host.address or "", "the host has no identifier that ddhcp can match", Severity.SERVICE
         )
     for kind in _IDENTIFIERS:
         kept = []
         for value in dict.fromkeys(getattr(host, kind)):
             text = value.lower() if isinstance(value, str) else value.hex(":")
             if not (is_name(value) if kind == "called" else _is_mac(value) if kind == "macs" else 0 < len(value) < 256):
-                findings.note(host.place, text, "not a valid identifier for a host", Severity.SERVICE)
-            elif (kind, text, link) in claimed or (findings.last_host_wins and (kind, text, "") in claimed):
-                findings.note(host.place, text, "dropped; another reservation has this identifier", Severity.SERVICE)
+                model.note(host.location, text, "not a valid identifier for a host", Severity.SERVICE)
+            elif (kind, text, link) in claimed or (model.last_host_wins and (kind, text, "") in claimed):
+                model.note(host.location, text, "dropped; another reservation has this identifier", Severity.SERVICE)
             else:
                 claimed.add((kind, text, link))
                 kept.append(value)
         setattr(host, kind, kept)
 
 
-def _merge_by_address(hosts: list[Host], findings: Findings) -> list[Host]:
+def _merge_by_address(hosts: list[Host], model: ImportModel) -> list[Host]:
     """Merge hosts that share an address, such as the wired and wireless interfaces of a laptop."""
     kept, owners = [], dict[IPv4Address, Host]()
     for host in hosts:
@@ -146,18 +146,18 @@ def _merge_by_address(hosts: list[Host], findings: Findings) -> list[Host]:
         for kind in _IDENTIFIERS:
             getattr(owner, kind).extend(getattr(host, kind))
         if (host.hostname, host.scopes, host.tags) != (owner.hostname, owner.scopes, owner.tags):
-            findings.note(host.place, host.address, "the host now has the settings of the first one with its address")
+            model.note(host.location, host.address, "the host now has the settings of the first one with its address")
     return kept
 
 
-def select_switches(findings: Findings, subnets: list[Subnet]) -> dict[str, bool]:
+def select_switches(model: ImportModel, subnets: list[Subnet]) -> dict[str, bool]:
     """Return the imported Boolean [dhcp] settings that differ from ddhcp's defaults, by majority of the subnets."""
     found = {}
     for key, (theirs, ours) in _SWITCH_DEFAULTS.items():
         value = Counter(subnet.switches.get(key, theirs) for subnet in subnets).most_common(1)[0][0]
         for subnet in subnets:
             if subnet.switches.get(key, theirs) != value:
-                findings.note(subnet.place, subnet.network, f"{key} is now {str(value).lower()} for all subnets")
+                model.note(subnet.location, subnet.network, f"{key} is now {str(value).lower()} for all subnets")
         if value != ours:
             found[key] = value
     return found

@@ -25,10 +25,10 @@ _TAG_SIZE = 16
 _ID_SIZE = 4
 _COMMAND_AT = 14  # offset in the header
 _COUNT_AT = 15
-_SEAL: Final = struct.Struct("!BB4s8sQ16s")  # version, timestamp (low byte), key ID, epoch, sequence number, tag
-_TAG_AT = c.HEADER_SIZE + _SEAL.size - _TAG_SIZE
-_INSIDE_AT = c.HEADER_SIZE + _SEAL.size
-SEAL_OVERHEAD = _SEAL.size + 2
+_ENVELOPE: Final = struct.Struct("!BB4s8sQ16s")  # version, timestamp (low byte), key ID, epoch, sequence number, tag
+_TAG_AT = c.HEADER_SIZE + _ENVELOPE.size - _TAG_SIZE
+_INNER_AT = c.HEADER_SIZE + _ENVELOPE.size
+SEAL_OVERHEAD = _ENVELOPE.size + 2
 MAX_STAMP = 0xFFFF
 
 
@@ -102,10 +102,10 @@ class Sealer:
         """Wrap a datagram in an authenticated envelope. For a multicast, ``destination`` is the group address."""
         self.number += 1
         key = self.ring.signing
-        untagged = _SEAL.pack(VERSION, self.stamp & 0xFF, key.key_id, self.epoch, self.number, b"")[:-_TAG_SIZE]
+        untagged = _ENVELOPE.pack(VERSION, self.stamp & 0xFF, key.key_id, self.epoch, self.number, b"")[:-_TAG_SIZE]
         head = data[:_COMMAND_AT] + bytes((c.SEALED, self.stamp >> 8)) + untagged
-        inside = data[_COMMAND_AT:]
-        return head + _tag(key, sender, destination, head, inside) + inside
+        inner = data[_COMMAND_AT:]
+        return head + _tag(key, sender, destination, head, inner) + inner
 
     def open(self, data: bytes, source: bytes, destination: bytes) -> Opened:
         """Verify and unwrap an authenticated datagram.
@@ -114,18 +114,18 @@ class Sealer:
         """
         if not is_sealed(data):
             raise DecodeError("unsealed")
-        if len(data) < _INSIDE_AT + 2 or len(data) > c.MAX_DATAGRAM or data[c.HEADER_SIZE] > VERSION:
+        if len(data) < _INNER_AT + 2 or len(data) > c.MAX_DATAGRAM or data[c.HEADER_SIZE] > VERSION:
             raise DecodeError("bad-seal")
-        _, stamp, key_id, epoch, number, tag = _SEAL.unpack_from(data, c.HEADER_SIZE)
+        _, stamp, key_id, epoch, number, tag = _ENVELOPE.unpack_from(data, c.HEADER_SIZE)
         key = self._by_id.get(key_id)
         if key is None:
             raise DecodeError("unknown-key")
-        head, inside = data[:_TAG_AT], data[_INSIDE_AT:]
-        if not compare_digest(tag, _tag(key, source, destination, head, inside)):
+        head, inner = data[:_TAG_AT], data[_INNER_AT:]
+        if not compare_digest(tag, _tag(key, source, destination, head, inner)):
             raise DecodeError("bad-seal")
-        if inside[0] == c.SEALED:
+        if inner[0] == c.SEALED:
             raise DecodeError("bad-seal")
-        return Opened(data[:_COMMAND_AT] + inside, epoch, number, data[_COUNT_AT] << 8 | stamp)
+        return Opened(data[:_COMMAND_AT] + inner, epoch, number, data[_COUNT_AT] << 8 | stamp)
 
     def nonce(self) -> bytes:
         """Return a unique 16-byte nonce that cannot be predicted without the peer authentication key."""
@@ -144,10 +144,10 @@ def is_sealed(data: bytes) -> bool:
     return command_of(data) == c.SEALED
 
 
-def _tag(key: Key, source: bytes, destination: bytes, head: bytes, inside: bytes) -> bytes:
+def _tag(key: Key, source: bytes, destination: bytes, head: bytes, inner: bytes) -> bytes:
     # The addresses and the head have fixed lengths, so the concatenation is unambiguous.
     mac = blake2b(source, digest_size=_TAG_SIZE, key=key.secret, person=b"ddhcp-seal")
     mac.update(destination)
     mac.update(head)
-    mac.update(inside)
+    mac.update(inner)
     return mac.digest()

@@ -9,7 +9,7 @@ from typing import Final
 
 from . import constants as c
 from ._errors import DecodeError
-from ._extension_codec import REMEMBERED, write_extension
+from ._extension_codec import DECODE_CACHE_SIZE, write_extension
 from ._extensions import ExtensionMessage
 from ._messages import Claim, Extension, Header, Inquire, LeaseMessage, UpdateClaim
 
@@ -20,7 +20,7 @@ _CLAIM: Final = struct.Struct("!IHB")
 _INDEX_SIZE = 4
 _LEASE: Final = struct.Struct("!4sII16s")
 _LEASE_COMMANDS = (c.RENEWLEASE, c.LEASEACK, c.LEASENAK, c.RELEASE)
-_SAID_TO_ALL: Final = (c.UPDATECLAIM, c.INQUIRE, c.HELLO, c.LOCATE)
+_MULTICAST_COMMANDS: Final = (c.UPDATECLAIM, c.INQUIRE, c.HELLO, c.LOCATE)
 
 Message = UpdateClaim | Inquire | LeaseMessage | Extension
 
@@ -80,8 +80,8 @@ class SwarmCodec:
         _check_size(data)
         if data[8:14] != self._swarm:
             raise DecodeError("foreign-swarm")
-        if data[14] in _SAID_TO_ALL:
-            return _read_again(data)
+        if data[14] in _MULTICAST_COMMANDS:
+            return _read_cached(data)
         return _read(data)
 
 
@@ -136,8 +136,8 @@ def _read(data: bytes) -> tuple[bytes, Message]:
     return data[: c.NODE_ID_SIZE], _decode_body(data[14], data[15], data[c.HEADER_SIZE :])
 
 
-@lru_cache(maxsize=REMEMBERED)
-def _read_again(data: bytes) -> tuple[bytes, Message]:
+@lru_cache(maxsize=DECODE_CACHE_SIZE)
+def _read_cached(data: bytes) -> tuple[bytes, Message]:
     """Decode a multicast message through a cache, as these repeat often. Callers must not modify the result."""
     return _read(data)
 

@@ -51,7 +51,7 @@ from ._messages import Extension
 from ._subnets import SUBNETS_FIXED, Subnets, read_subnets, write_subnets
 from .sync import SYNC_HEAD, Sync, read_block_section, write_block_section
 
-REMEMBERED: Final = 64  # cached multicast messages, of at most 1.4 kB each
+DECODE_CACHE_SIZE: Final = 64  # cached multicast messages, of at most 1.4 kB each
 _ADDRESS_SIZE = 16
 
 # Field types.
@@ -101,12 +101,12 @@ def write_extension(message: ExtensionMessage) -> tuple[int, int, bytes]:
 def read_extension(extension: Extension) -> ExtensionMessage:
     """Decode the payload of a ddhcp-only peer message. Raises :class:`DecodeError`."""
     if extension.command == c.LOCATE or extension.command == c.HELLO:
-        return _read_again(extension.command, extension.count, extension.payload)
+        return _read_cached(extension.command, extension.count, extension.payload)
     return _read(extension.command, extension.count, extension.payload)
 
 
-@lru_cache(maxsize=REMEMBERED)
-def _read_again(command: int, count: int, payload: bytes) -> ExtensionMessage:
+@lru_cache(maxsize=DECODE_CACHE_SIZE)
+def _read_cached(command: int, count: int, payload: bytes) -> ExtensionMessage:
     """Decode a multicast extension message through a cache that simulated nodes share. The results are immutable."""
     return _read(command, count, payload)
 

@@ -19,7 +19,7 @@ from ddhcp.core.pool import dotted
 from ddhcp.dhcp import DecodeError, Message
 
 from .clients import Clients
-from .dhcpclient import Change
+from .dhcpclient import LeaseChange
 from .mesh import GRANTED
 
 ENDED = ("NAK", "RELEASE", "DECLINE")
@@ -41,7 +41,7 @@ class Record(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Noted:
+class LeaseRecord:
     """A lease event from a built-in client or a client's lease file. ``at``: seconds since boot."""
 
     at: float
@@ -94,17 +94,17 @@ def held_twice(held: Iterable[Holding], tolerance_s: float = TOLERANCE_S) -> lis
             for other in several[number + 1 :]:
                 shared_s = min(one.until, other.until) - other.since
                 if one.client != other.client and shared_s > tolerance_s:
-                    found.append(f"{one}, and {other}: {shared_s:.1f} s together")
+                    found.append(f"{one}, and {other}: {shared_s:.1f} s of overlap")
     return found
 
 
 # --- sources of lease events ---
 
 
-def crowd_records(changes: Iterable[Change]) -> list[Noted]:
+def crowd_records(changes: Iterable[LeaseChange]) -> list[LeaseRecord]:
     """Convert a built-in client's events from monotonic time to boot time."""
     monotonic_to_boot_s = time.clock_gettime(time.CLOCK_BOOTTIME) - time.monotonic()
-    return [Noted(c.at + monotonic_to_boot_s, c.reason, dotted(c.address), c.lease_s) for c in changes]
+    return [LeaseRecord(c.at + monotonic_to_boot_s, c.reason, dotted(c.address), c.lease_s) for c in changes]
 
 
 def client_holdings(clients: Clients) -> list[Holding]:
@@ -135,7 +135,7 @@ def dhclient_file(client: str, path: Path) -> list[Holding]:
     for lease in _DHCLIENT_LEASE.finditer(path.read_text()):
         ends_at = datetime.strptime(lease["expire"], "%Y/%m/%d %H:%M:%S").replace(tzinfo=UTC).timestamp()
         lease_s = int(lease["lease_s"])
-        records.append(Noted(ends_at + wall_to_boot_s - lease_s, "BOUND", lease["address"], lease_s))
+        records.append(LeaseRecord(ends_at + wall_to_boot_s - lease_s, "BOUND", lease["address"], lease_s))
     return holdings(client, records)
 
 
@@ -147,4 +147,6 @@ def dhcpcd_file(client: str, path: Path) -> list[Holding]:
     except (FileNotFoundError, DecodeError):
         return []
     wall_to_boot_s = time.clock_gettime(time.CLOCK_BOOTTIME) - time.time()
-    return holdings(client, [Noted(written_at + wall_to_boot_s, "BOUND", dotted(message.yiaddr), message.lease_time_s)])
+    return holdings(
+        client, [LeaseRecord(written_at + wall_to_boot_s, "BOUND", dotted(message.yiaddr), message.lease_time_s)]
+    )

@@ -80,7 +80,7 @@ class Clients:
         """The path of the client's network namespace. Raises :class:`TestbedError` if there is no such client."""
         path = self._network.namespaces.path(layout.client_namespace(client))
         if kernel.namespace_inode(path) is None:
-            raise TestbedError(f"there is no client {client}; `./network-test status` lists those there are")
+            raise TestbedError(f"there is no client {client}; `./network-test status` lists the clients")
         return path
 
     def get(self, client: int) -> Client:
@@ -135,7 +135,7 @@ class Clients:
             number = next(n for n in range(layout.MAX_CLIENTS) if n not in taken)
             name = layout.client_namespace(number)
             if self._network.namespaces.is_foreign(name) or name in main.links():
-                raise TestbedError(f"something called {name} exists that network-test did not make")
+                raise TestbedError(f"a namespace or interface {name} exists that network-test did not make")
             namespace = self._network.namespaces.ensure(name)
             prepare_namespace(namespace)
             self.directory(number).mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -189,7 +189,7 @@ class Clients:
         """Make a test client renew its lease. Raises :class:`TestbedError` if its DHCP program cannot be triggered."""
         for program, process in self._running(client):
             if program.renew_signal is None:
-                raise TestbedError(f"{program.name} renews by its own clock only")
+                raise TestbedError(f"{program.name} cannot be made to renew before T1")
             os.kill(process.pid, program.renew_signal)
 
     def notice_move(self, client: int) -> None:
@@ -234,7 +234,7 @@ class Clients:
         """Count the carrier losses reported to the DHCP client's hook script."""
         return sum(event.reason == "NOCARRIER" for event in self.events(client))
 
-    def _followers(self, client: int) -> int:
+    def _carrier_monitors(self, client: int) -> int:
         """Count the running DHCP programs of a test client that react to carrier changes."""
         return sum(program.follows_carrier for program, _ in self._running(client))
 
@@ -250,7 +250,7 @@ class Clients:
             links = main.links()
             port, bridge = links.get(layout.client_namespace(client)), links.get(layout.realm_bridge(realm))
             if port is None or bridge is None:
-                raise TestbedError(f"the cable of client {client} or the Ethernet of realm {realm} is gone")
+                raise TestbedError(f"the veth of client {client} or the bridge of realm {realm} is missing")
 
             def carrier() -> bool:
                 return inside.links()[layout.HOST_INTERFACE].running
@@ -258,7 +258,7 @@ class Clients:
             main.set_down(port.index)
             wait_until(lambda: not carrier(), _CARRIER_DEADLINE_S, "carrier loss")
             wait_until(
-                lambda: self._carrier_losses(client) >= losses + self._followers(client),
+                lambda: self._carrier_losses(client) >= losses + self._carrier_monitors(client),
                 _CARRIER_DEADLINE_S,
                 "the client to notice carrier loss",
             )

@@ -20,7 +20,7 @@ from .clients import Client, Clients
 from .network import Network, TestbedError
 from .waiting import wait_until
 
-_LEASE_PATIENCE_S = 10.0
+_LEASE_TIMEOUT_S = 10.0
 
 
 def execute(arguments: argparse.Namespace) -> int:
@@ -50,7 +50,7 @@ def _without_root(arguments: argparse.Namespace) -> int:
     return status
 
 
-def _become(words: Sequence[str], environment: dict[str, str]) -> int:
+def _exec_command(words: Sequence[str], environment: dict[str, str]) -> int:
     """Replace this process with the command; return only on failure."""
     if not words:
         raise TestbedError("name the command to run")
@@ -84,7 +84,7 @@ def _srv_start(arguments: argparse.Namespace) -> int:
     namespace = network.require_realm(arguments.realm)
     environment = network.node_environment(arguments.realm)
     kernel.join(namespace)
-    return _become(arguments.words, environment)
+    return _exec_command(arguments.words, environment)
 
 
 def _srv_stop(arguments: argparse.Namespace) -> int:
@@ -101,11 +101,11 @@ def _ctl(arguments: argparse.Namespace) -> int:
     network.require_realm(arguments.realm)
     program = "from ddhcp.ctl.main import main; raise SystemExit(main())"
     environment = {**network.node_environment(arguments.realm), "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
-    return _become([sys.executable, "-P", "-c", program, *arguments.words], environment)
+    return _exec_command([sys.executable, "-P", "-c", program, *arguments.words], environment)
 
 
 def _exec(arguments: argparse.Namespace) -> int:
-    return _become(arguments.words, {**os.environ, processes.MARK: "exec"})
+    return _exec_command(arguments.words, {**os.environ, processes.MARK: "exec"})
 
 
 def _clt_start(arguments: argparse.Namespace) -> int:
@@ -130,9 +130,9 @@ def _clt_start(arguments: argparse.Namespace) -> int:
         return not waiting
 
     with contextlib.suppress(TimeoutError):
-        wait_until(all_have_a_lease, _LEASE_PATIENCE_S, "leases")
+        wait_until(all_have_a_lease, _LEASE_TIMEOUT_S, "leases")
     for number in sorted(waiting):
-        print(f"client {number}  {layout.client_mac(number)}  {program.name}  no lease yet, it goes on trying")
+        print(f"client {number}  {layout.client_mac(number)}  {program.name}  no lease yet, still retrying")
     return 0
 
 
@@ -156,9 +156,9 @@ def _roam(arguments: argparse.Namespace) -> int:
     clients.notice_move(number)
 
     try:
-        now_has = wait_until(lambda: clients.leased(number, before), _LEASE_PATIENCE_S, "an answer")
+        now_has = wait_until(lambda: clients.leased(number, before), _LEASE_TIMEOUT_S, "an answer")
     except TimeoutError:
-        print(f"no node has confirmed {address} there yet; it goes on trying")
+        print(f"no node has confirmed {address} there yet; the client is still retrying")
     else:
         print(f"it keeps {address}" if now_has == address else f"it had {address}, now it has {now_has}")
     return 0
@@ -182,7 +182,7 @@ def _status(arguments: argparse.Namespace) -> int:
     if not network.realm_numbers():
         console.print("There is no test network; `./network-test net-init 3` makes one.")
         return 0
-    realms = Table("realm", "namespace", "server0", "state", "running there")
+    realms = Table("realm", "namespace", "server0", "state", "processes")
     for number in network.realm_numbers():
         realm = network.realm(number)
         running = "\n".join(f"{p.pid} {_as_typed(p.command)}" for p in realm.processes)

@@ -29,9 +29,9 @@ LEASE_S = 20  # renewal after 10 s keeps the demo short
 TENTATIVE_S = 2
 NODE_ARGUMENTS = ("-L", "-t", str(TENTATIVE_S), "-b", "3", "-o", f"51:4:0.0.0.{LEASE_S}")
 
-_BLOCK_PATIENCE_S = TENTATIVE_S + 8.0
-_LEASE_PATIENCE_S = 10.0
-_RENEW_PATIENCE_S = LEASE_S + 5.0
+_BLOCK_TIMEOUT_S = TENTATIVE_S + 8.0
+_LEASE_TIMEOUT_S = 10.0
+_RENEW_TIMEOUT_S = LEASE_S + 5.0
 _SHOWN_LOG_LINES = 15
 
 
@@ -50,20 +50,20 @@ def run(program: Program | None = None) -> int:
         return 1
     with Netlink() as main:
         main.set_up(main.links()["lo"].index)
-    story = Story(console, program)
+    demo = Demo(console, program)
     try:
-        story.tell()
+        demo.run_steps()
     except (DemoFailed, TestbedError) as error:
         console.print(f"\n[bold red]The demo failed:[/] {escape(str(error))}")
-        story.show_logs()
+        demo.show_logs()
         return 1
     finally:
-        story.clean_up()
+        demo.clean_up()
     console.print(f"\n[bold green]The demo succeeded[/] in {time.monotonic() - started_at:.0f} seconds.")
     return 0
 
 
-class Story:
+class Demo:
     """The steps of the demo."""
 
     def __init__(self, console: Console, program: Program | None) -> None:
@@ -77,7 +77,7 @@ class Story:
             # dhcpcd drops privileges to a user that a single-user namespace does not map.
             self._program = programs.BUILTIN
 
-    def tell(self) -> None:
+    def run_steps(self) -> None:
         """Run all steps of the demo. Raises :class:`DemoFailed` at the first failure."""
         self._make_mesh()
         self._start_nodes()
@@ -102,25 +102,25 @@ class Story:
                 for line in path.read_text(errors="replace").splitlines()[-_SHOWN_LOG_LINES:]:
                     self._console.print(f"    {escape(line)}")
 
-    def _say(self, text: str) -> None:
+    def _heading(self, text: str) -> None:
         self._console.print(f"\n[bold]{text}[/]")
 
     def _note(self, text: str) -> None:
         self._console.print(Padding(text, (0, 0, 0, 2)))
 
-    def _wait(self, what: str, condition: Callable[[], bool], patience_s: float) -> float:
+    def _wait(self, what: str, condition: Callable[[], bool], timeout_s: float) -> float:
         """Wait for the condition and return the elapsed seconds. Raises :class:`DemoFailed` on timeout."""
         started_at = time.monotonic()
 
         def check() -> bool:
             for node in self._nodes:
                 if not node.running:
-                    raise DemoFailed(f"the node of realm {node.realm} ended with status {node.process.returncode}")
+                    raise DemoFailed(f"the node of realm {node.realm} exited with status {node.process.returncode}")
             return condition()
 
         with self._console.status(f"Waiting for {what}"):
             try:
-                wait_until(check, patience_s, what)
+                wait_until(check, timeout_s, what)
             except TimeoutError as error:
                 raise DemoFailed(str(error)) from None
         return time.monotonic() - started_at
@@ -128,7 +128,7 @@ class Story:
     # -- the steps --------------------------------------------------------------------------------------
 
     def _make_mesh(self) -> None:
-        self._say(f"A mesh of {REALMS} realms, in network namespaces on this machine.")
+        self._heading(f"A mesh of {REALMS} realms, in network namespaces on this machine.")
         self._network.ensure(REALMS)
         table = Table("realm", "node namespace", "server interface", "client interface")
         for number in range(REALMS):
@@ -145,11 +145,11 @@ class Story:
         self._note(f"Every realm has the same gateway address, {layout.GATEWAY}, and no realm sees another's clients.")
 
     def _start_nodes(self) -> None:
-        self._say("A node starts in each realm. The nodes divide the pool without a leader.")
+        self._heading("A node starts in each realm. The nodes divide the pool without a leader.")
         self._note(f"$ ddhcp {' '.join(NODE_ARGUMENTS)}")
         self._nodes += [Node(self._network, realm, NODE_ARGUMENTS) for realm in range(REALMS)]
         took_s = self._wait(
-            "a block for every node", lambda: all(node.blocks() for node in self._nodes), _BLOCK_PATIENCE_S
+            "a block for every node", lambda: all(node.blocks() for node in self._nodes), _BLOCK_TIMEOUT_S
         )
         owned = {node.realm: sorted(node.blocks()) for node in self._nodes}
         blocks = [block for mine in owned.values() for block in mine]
@@ -161,12 +161,12 @@ class Story:
 
     def _first_lease(self) -> str:
         if self._program is programs.BUILTIN:
-            self._say("A client in realm 0. (No usable DHCP client is installed, so it runs the testbed's own.)")
+            self._heading("A client in realm 0. (No usable DHCP client is installed, so it runs the testbed's own.)")
         else:
-            self._say(f"A client in realm 0. It runs {self._program.name}, unmodified ({self._program.path()}).")
+            self._heading(f"A client in realm 0. It runs {self._program.name}, unmodified ({self._program.path()}).")
         self._client = client = self._clients.add(0)
         self._clients.start(client, self._program, tied=True)
-        took_s = self._wait("lease", lambda: self._lease() is not None, _LEASE_PATIENCE_S)
+        took_s = self._wait("lease", lambda: self._lease() is not None, _LEASE_TIMEOUT_S)
         event, address = self._lease(), self._clients.address(client)
         if event is None or address is None or event.address != address:
             raise DemoFailed("the client's interface does not have the address that its DHCP program announced")
@@ -186,7 +186,7 @@ class Story:
     def _move(self, realm: int, address: str, headline: str) -> None:
         client = self._client
         assert client is not None
-        self._say(headline)
+        self._heading(headline)
         before = len(self._clients.events(client))
         acknowledged = self._nodes[realm].statistics().get("dhcp.send_ack", 0)
         self._clients.roam(client, realm)
@@ -199,7 +199,7 @@ class Story:
                 self._lease(before) is not None
                 and self._nodes[realm].statistics().get("dhcp.send_ack", 0) > acknowledged
             ),
-            _RENEW_PATIENCE_S,
+            _RENEW_TIMEOUT_S,
         )
         lost = [event for event in self._clients.events(client)[before:] if event.reason in ("NAK", "FAIL")]
         event = self._lease(before)
@@ -211,7 +211,7 @@ class Story:
         )
 
     def _show_tables(self, address: str) -> None:
-        self._say("What the nodes say about it.")
+        self._heading("The nodes' leases and address blocks.")
         for realm, *command in ((REALMS - 1, "leases"), (0, "blocks"), (0, "explain", address)):
             self._console.print()
             self._note(f"$ ddhcpctl {' '.join(command)}        (realm {realm})")
@@ -220,11 +220,11 @@ class Story:
             raise DemoFailed(f"the lease of {address} was not replicated to both other nodes")
 
     def _check_cleanup(self) -> None:
-        self._say("Cleaning up.")
+        self._heading("Cleaning up.")
         for node in self._nodes:
             status = node.stop()
             if status != 0:
-                raise DemoFailed(f"the node of realm {node.realm} ended with status {status} when asked to stop")
+                raise DemoFailed(f"the node of realm {node.realm} exited with status {status} when asked to stop")
         left = self._network.stop()
         with Netlink() as main:
             links = set(main.links())

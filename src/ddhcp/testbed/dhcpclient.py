@@ -30,7 +30,7 @@ from .links import Netlink
 
 _FIRST_RETRY_S = 1.0
 _MAX_RETRY_S = 8.0
-_LEAST_MESSAGE = 300  # bytes; some relays and servers drop shorter messages (RFC 1542 2.1)
+_MIN_MESSAGE_BYTES = 300  # bytes; some relays and servers drop shorter messages (RFC 1542 2.1)
 _FRAME_SIZE = 65536
 _MAX_IDLE_S = 3600.0
 _ETH_P_ALL = 3
@@ -48,7 +48,7 @@ _PARAMETERS = bytes((c.OPT_SUBNET_MASK, c.OPT_ROUTER, c.OPT_DNS, c.OPT_BROADCAST
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class LeaseChange:
     """A lease event of the built-in DHCP client. ``reason`` uses dhclient's names, such as BOUND or EXPIRE."""
 
     at: float
@@ -59,14 +59,14 @@ class Change:
     server: int = 0
 
 
-class Answer(NamedTuple):
+class ServerReply(NamedTuple):
     """A server's reply and its source MAC address."""
 
     message: Message
     mac: bytes
 
 
-class DhcpClient(LeaseClient[Answer]):
+class DhcpClient(LeaseClient[ServerReply]):
     """A DHCP client that queues frames in ``outbox`` and records lease events in ``changes``.
 
     It retransmits sooner than RFC 2131 4.1 specifies, to keep tests short.
@@ -79,7 +79,7 @@ class DhcpClient(LeaseClient[Answer]):
         self.mac = mac
         self.wants_broadcasts = broadcast
         self.outbox: list[bytes] = []
-        self.changes: list[Change] = []
+        self.changes: list[LeaseChange] = []
         self._hostname = hostname
         self._server_mac = c.BROADCAST_MAC
         self._wake_at = math.inf
@@ -106,7 +106,7 @@ class DhcpClient(LeaseClient[Answer]):
         address = self.address
         super().release(now)
         if address and not self.address:
-            self.changes.append(Change(now, "RELEASE", address))
+            self.changes.append(LeaseChange(now, "RELEASE", address))
 
     def deadline(self) -> float | None:
         """Return the time of the DHCP client's next timer, or None."""
@@ -138,29 +138,29 @@ class DhcpClient(LeaseClient[Answer]):
                 self.server_id if is_unicast else c.BROADCAST_ADDRESS,
                 c.CLIENT_PORT,
                 c.SERVER_PORT,
-                message.encode().ljust(_LEAST_MESSAGE, b"\0"),
+                message.encode().ljust(_MIN_MESSAGE_BYTES, b"\0"),
             )
         )
 
     def handle(self, message: Message, source_mac: bytes, now: float) -> None:
         """Process a message addressed to this client."""
         if message.op == c.BOOTREPLY:
-            self.receive(message, now, Answer(message, source_mac))
+            self.receive(message, now, ServerReply(message, source_mac))
 
-    def offered(self, source: Answer) -> None:
+    def offered(self, source: ServerReply) -> None:
         self._server_mac = source.mac
 
-    def bound(self, was: ClientState, now: float, source: Answer) -> None:
+    def bound(self, was: ClientState, now: float, source: ServerReply) -> None:
         self._server_mac = source.mac
         netmask = int.from_bytes(source.message.options.get(c.OPT_SUBNET_MASK, b""), "big")
         lease_s = source.message.lease_time_s or 0
-        self.changes.append(Change(now, _REASONS[was], self.address, netmask, lease_s, self.server_id))
+        self.changes.append(LeaseChange(now, _REASONS[was], self.address, netmask, lease_s, self.server_id))
 
-    def refused(self, now: float, source: Answer) -> None:
-        self.changes.append(Change(now, "NAK", self.address))
+    def refused(self, now: float, source: ServerReply) -> None:
+        self.changes.append(LeaseChange(now, "NAK", self.address))
 
     def expired(self, now: float) -> None:
-        self.changes.append(Change(now, "EXPIRE", self.address))
+        self.changes.append(LeaseChange(now, "EXPIRE", self.address))
 
 
 class Crowd:
@@ -255,7 +255,7 @@ class Crowd:
                 self._socket.send(_ARP.pack(asker_mac, owner.mac, _ETHERTYPE_ARP, *reply))
 
 
-def _run_hook(hook: str, interface: str, change: Change) -> None:
+def _run_hook(hook: str, interface: str, change: LeaseChange) -> None:
     environment = {"reason": change.reason, "interface": interface}
     if change.lease_s:
         environment |= {

@@ -24,7 +24,7 @@ _MULTICAST = "ether daddr & 01:00:00:00:00:00 == 01:00:00:00:00:00"
 
 
 @contextlib.contextmanager
-def _at_the_bridge(rules: Iterable[str]) -> Iterator[None]:
+def _bridge_filter(rules: Iterable[str]) -> Iterator[None]:
     """Apply nftables rules to forwarded frames. A flooded frame is filtered separately for each port."""
     table = f"bridge ddhcp_fault{next(_TABLES)}"
     chain = "{ type filter hook forward priority 0; }"
@@ -45,16 +45,16 @@ def _nft(script: str) -> None:
 
 def one_way(senders: Iterable[int], receivers: Iterable[int]) -> contextlib.AbstractContextManager[None]:
     """Drop frames from ``senders`` to ``receivers``, but not in the other direction."""
-    return _at_the_bridge(_deaf(senders, tuple(receivers)))
+    return _bridge_filter(_drop_rules(senders, tuple(receivers)))
 
 
 def partition(side: Iterable[int], other: Iterable[int]) -> contextlib.AbstractContextManager[None]:
     """Drop all frames between two groups of realms (per-node client networks)."""
     one, two = tuple(side), tuple(other)
-    return _at_the_bridge([*_deaf(one, two), *_deaf(two, one)])
+    return _bridge_filter([*_drop_rules(one, two), *_drop_rules(two, one)])
 
 
-def _deaf(senders: Iterable[int], receivers: tuple[int, ...]) -> list[str]:
+def _drop_rules(senders: Iterable[int], receivers: tuple[int, ...]) -> list[str]:
     return [
         f'iifname "{layout.server_port(sender)}" oifname "{layout.server_port(receiver)}" drop'
         for sender in senders
@@ -64,7 +64,7 @@ def _deaf(senders: Iterable[int], receivers: tuple[int, ...]) -> list[str]:
 
 def multicast_loss(percent: int) -> contextlib.AbstractContextManager[None]:
     """Drop a percentage of multicasts, independently for each receiver."""
-    return _at_the_bridge([f'oifname "{_ANY_PORT}" {_MULTICAST} numgen random mod 100 < {percent} drop'])
+    return _bridge_filter([f'oifname "{_ANY_PORT}" {_MULTICAST} numgen random mod 100 < {percent} drop'])
 
 
 @contextlib.contextmanager

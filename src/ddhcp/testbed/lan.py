@@ -66,18 +66,18 @@ class Lan:
             self.crowd.clients[client.mac] = client
             client.start(time.monotonic())
 
-    def lease(self, clients: Iterable[DhcpClient], patience_s: float = 30) -> None:
+    def lease(self, clients: Iterable[DhcpClient], timeout_s: float = 30) -> None:
         """Start DHCP clients and wait until each has a lease. Raises :class:`TimeoutError`."""
         clients = list(clients)
         self.switch_on(clients)
-        self.wait(clients, patience_s)
+        self.wait(clients, timeout_s)
 
-    def wait(self, clients: Iterable[DhcpClient], patience_s: float = 30) -> None:
+    def wait(self, clients: Iterable[DhcpClient], timeout_s: float = 30) -> None:
         """Wait until all clients are BOUND. Raises :class:`TimeoutError`."""
         clients = list(clients)
-        if not self.crowd.run(lambda: all(client.state == "BOUND" for client in clients), patience_s):
+        if not self.crowd.run(lambda: all(client.state == "BOUND" for client in clients), timeout_s):
             states = sorted({client.state for client in clients})
-            raise TimeoutError(f"a lease for each client: not within {patience_s:g} s; some are {', '.join(states)}")
+            raise TimeoutError(f"a lease for each client: not within {timeout_s:g} s; some are {', '.join(states)}")
 
     def ask_everybody(self, clients: Iterable[DhcpClient]) -> None:
         """Make the clients rebind now."""

@@ -1,4 +1,4 @@
-"""Names and addresses of the test network: what hangs where.
+"""The topology, interface names and addresses of the test network.
 
 ::
 
@@ -13,15 +13,12 @@
                                   |                    namespace ddhcpc4 (one for each client)
                                   +--------------------|-- eth0   a real DHCP client runs here
 
-``cltX`` is a bridge, the realm's Ethernet: a DHCP client may run on it in the main namespace, while clients of
-their own hang on it as ports. So a client moves as in real life, by its cable: the far end of its link changes the
-bridge, and the client sees its carrier go and come, with interface, MAC address and running programs
-untouched. (With macvlan interfaces on a plain pair the client's interface would have to be deleted and made anew, which
-no moving client does.)
+The bridge ``cltX`` is the client network (realm) of node X. A client roams when its veth moves to another bridge.
+It sees only a carrier loss, and keeps its interface and MAC address. A macvlan interface would have to be recreated.
+A DHCP client may also run on the bridge itself.
 
-Hardware addresses are fixed and locally administered, so two runs look the same in a capture. ``client0`` has one and
-the same in all realms: every node is the gateway 10.0.0.1, and a client that moved still has that address in its ARP
-cache; its unicast renewal only arrives if the hardware address is right in the new realm as well.
+MAC addresses are fixed and locally administered, so captures are reproducible. ``client0`` has the same MAC address in
+all realms, because a roamed client sends its unicast renewal to the cached MAC address of the gateway 10.0.0.1.
 """
 
 from __future__ import annotations

@@ -43,7 +43,7 @@ _FILTER = (
 
 
 @dataclass(frozen=True, slots=True)
-class Sent:
+class CapturedPacket:
     """A captured peer packet: monotonic time, sender's realm (one node's client network) and frame size."""
 
     at: float
@@ -52,7 +52,7 @@ class Sent:
 
 
 @dataclass(frozen=True, slots=True)
-class LifeCycle:
+class IdleTraffic:
     """Peer traffic and CPU statistics of idle nodes.
 
     ``peak``: the most packets in any ``WINDOW_S``. ``cpu_share`` and ``wakeups_per_s`` are per node.
@@ -73,7 +73,7 @@ class LifeCycle:
     classic_per_s: float | None = None
 
 
-class Tap:
+class PeerCapture:
     """Captures the nodes' packets at their bridge ports."""
 
     def __init__(self, realms: Sequence[int]) -> None:
@@ -87,7 +87,7 @@ class Tap:
         self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
         self._socket.settimeout(_POLL_S)
 
-    def listen(self, seconds: float, progress: Callable[[float], None] = lambda left_s: None) -> list[Sent]:
+    def listen(self, seconds: float, progress: Callable[[float], None] = lambda left_s: None) -> list[CapturedPacket]:
         """Capture peer traffic for ``seconds`` and return the packets."""
         sent = []
         end = time.monotonic() + seconds
@@ -97,7 +97,7 @@ class Tap:
                 data, source = self._socket.recvfrom(65536)
                 interface, kind = source[0], source[2]
                 if kind != socket.PACKET_OUTGOING and interface in self._realms:
-                    sent.append(Sent(time.monotonic(), self._realms[interface], len(data)))
+                    sent.append(CapturedPacket(time.monotonic(), self._realms[interface], len(data)))
         return sent
 
     def close(self) -> None:
@@ -125,25 +125,25 @@ def usage(pids: Iterable[int]) -> Usage:
     return Usage(cpu_ns / 1e9, sleeps)
 
 
-def measure(network: Network, seconds: float, progress: Callable[[float], None] = lambda left_s: None) -> LifeCycle:
+def measure(network: Network, seconds: float, progress: Callable[[float], None] = lambda left_s: None) -> IdleTraffic:
     """Measure peer traffic for ``seconds``. Raises :class:`TestbedError` if no node is running."""
     running = {realm: network.realm(realm).processes for realm in network.realm_numbers()}
     pids = {realm: [process.pid for process in found] for realm, found in running.items() if found}
     if not pids:
         raise TestbedError("no node is running; `./network-test srv-start N ./ddhcp` starts one")
     every_pid = [pid for found in pids.values() for pid in found]
-    with contextlib.closing(Tap(list(pids))) as tap:
+    with contextlib.closing(PeerCapture(list(pids))) as tap:
         before, began_at = usage(every_pid), time.monotonic()
         sent = tap.listen(seconds, progress)
         after, taken_s = usage(every_pid), time.monotonic() - began_at
-    told = [found for realm in pids if (found := _predictions(network.runtime_directory(realm) / SOCKET_NAME))]
-    whole = len(told) == len(pids)
+    predictions = [found for realm in pids if (found := _predictions(network.runtime_directory(realm) / SOCKET_NAME))]
+    whole = len(predictions) == len(pids)
     return replace(
         summarise(sent, len(pids), taken_s),
         cpu_share=(after.cpu_s - before.cpu_s) / taken_s / len(pids),
         wakeups_per_s=(after.sleeps - before.sleeps) / taken_s / len(pids),
-        predicted_per_s=sum(ours for ours, _ in told) / len(told) if whole else None,
-        classic_per_s=sum(classic for _, classic in told) / len(told) if whole else None,
+        predicted_per_s=sum(ours for ours, _ in predictions) / len(predictions) if whole else None,
+        classic_per_s=sum(classic for _, classic in predictions) / len(predictions) if whole else None,
     )
 
 
@@ -165,10 +165,10 @@ def _predictions(socket_path: Path) -> tuple[float, float] | None:
     return predicted_per_s(timeout_s, lease_time_s, len(ours), crowded=crowded), classic_per_s(timeout_s, len(ours))
 
 
-def summarise(sent: Sequence[Sent], nodes: int, seconds: float) -> LifeCycle:
+def summarise(sent: Sequence[CapturedPacket], nodes: int, seconds: float) -> IdleTraffic:
     """Compute the statistics of a capture of peer traffic."""
     size = sum(packet.size for packet in sent)
-    return LifeCycle(
+    return IdleTraffic(
         nodes=nodes,
         seconds=round(seconds, 3),
         packets=len(sent),
@@ -209,7 +209,7 @@ def classic_per_s(block_timeout_s: int, blocks: int) -> float:
     return -(-blocks // CLASSIC_CLAIMS_PER_PACKET) * CLASSIC_PERIODS_IN_T / block_timeout_s
 
 
-def describe(found: LifeCycle) -> str:
+def describe(found: IdleTraffic) -> str:
     """Format the idle traffic measurement for the terminal."""
     lines = [
         f"{found.nodes} nodes in {found.seconds:.1f} s: {found.packets} packets, {found.bytes} bytes, "

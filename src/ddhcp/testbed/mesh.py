@@ -58,7 +58,7 @@ class Mesh:
         def all_own_one() -> bool:
             for node in nodes:
                 if not node.running:
-                    raise TestbedError(f"the node of realm {node.realm} ended with status {node.process.returncode}")
+                    raise TestbedError(f"the node of realm {node.realm} exited with status {node.process.returncode}")
             return all(node.blocks() for node in nodes)
 
         wait_until(all_own_one, timeout_s, "a block for every node")

@@ -162,7 +162,7 @@ class Network:
                     progress(f"realm {realm} removed")
             self._ensure_bridge(main, layout.SWARM_BRIDGE, layout.SWARM_BRIDGE_MAC)
             for realm in range(count):
-                progress(f"realm {realm} " + ("made" if self._ensure_realm(main, realm) else "was there"))
+                progress(f"realm {realm} " + ("created" if self._ensure_realm(main, realm) else "already exists"))
 
     def _refuse_foreign(self, main: Netlink, count: int) -> None:
         links = main.links()

@@ -11,8 +11,8 @@ from ...dhcp import Kind
 from .. import hosts_file
 from ..conditions import ALWAYS, CIRCUIT_ID, KNOWN, MAC, NEVER, REMOTE_ID, Atom, Condition, Test, all_of, any_of, negate
 from ..files import Files, in_directory, locate
-from ..host_network import Machine
-from ..model import NO_EQUIVALENT, Findings, Host, ImportFailed, SubnetIndex
+from ..host_network import HostNetwork
+from ..model import NO_EQUIVALENT, Host, ImportFailed, ImportModel, SubnetIndex
 from ..options import (
     DOMAIN_NAME,
     HOST_NAME,
@@ -22,13 +22,13 @@ from ..options import (
     VENDOR_IDENTIFYING,
     VENDOR_SPECIFIC,
     code_of,
-    colon_bytes,
     hardware,
     is_address,
     option_rule,
+    parse_hex,
 )  # fmt: skip
-from ..report import Place, Severity
-from ..rules import BOOT_FILE, BROADCAST, DENY, NEXT_SERVER, SERVER_NAME, Forced, Rule, restrict
+from ..report import Location, Severity
+from ..rules import BOOT_FILE, BROADCAST, DENY, NEXT_SERVER, SERVER_NAME, AlwaysSend, Rule, restrict
 from . import keywords, tags
 from .options import value_of
 from .subnets import DEFAULT_DOMAIN, DEFAULT_LEASE_S, Range, Service, SubnetBuilder
@@ -49,13 +49,13 @@ _EVERYWHERE = IPv4Network("0.0.0.0/0")
 class Dnsmasq:
     """Reads a dnsmasq configuration. Call :meth:`finish` after the last file."""
 
-    def __init__(self, findings: Findings, machine: Machine, files: Files) -> None:
-        self.findings, self.machine, self._files = findings, machine, files
+    def __init__(self, model: ImportModel, host_network: HostNetwork, files: Files) -> None:
+        self.model, self.host_network, self._files = model, host_network, files
         self.names = hosts_file.HostNames()
         self.disabling: list[str] = []  # a front end's commands that switch DHCPv4 off
         self._service = Service()
-        self._hosts_files = [(Place(""), hosts_file.HOSTS)]
-        self._boots: list[tuple[Place, list[str]]] = []
+        self._hosts_files = [(Location(""), hosts_file.HOSTS)]
+        self._boots: list[tuple[Location, list[str]]] = []
         self._range_lines: list[str] = []
         self._other_services: set[str] = set()
 
@@ -63,35 +63,35 @@ class Dnsmasq:
         """Read a dnsmasq configuration file, or with a ``prefix`` such as "dhcp-host=" a file of values."""
         for number, line in enumerate(text.split("\n"), 1):
             if line.partition("#")[0].strip():
-                self.read_line(Place(name, number), prefix + line.removeprefix(prefix))
+                self.read_line(Location(name, number), prefix + line.removeprefix(prefix))
 
-    def read_line(self, place: Place, line: str) -> None:
+    def read_line(self, location: Location, line: str) -> None:
         """Read one dnsmasq setting, or report it as not imported."""
         key = ""
         try:
             key, values = fields_of(line)
             if key in _HANDLERS:
-                _HANDLERS[key](self, place, values or [""])
+                _HANDLERS[key](self, location, values or [""])
             elif key in _SWITCHES:
                 self._service.switches[_SWITCHES[key]] = True
             elif key in ("enable-tftp", "enable-ra"):
                 self._other_services.add("TFTP" if key == "enable-tftp" else "IPv6")
             elif (key or values) and not keywords.has_no_effect(key):
-                self.findings.note(place, line.strip(), *keywords.CAUSES.get(key, (NO_EQUIVALENT, Severity.OPTIONS)))
+                self.model.note(location, line.strip(), *keywords.CAUSES.get(key, (NO_EQUIVALENT, Severity.OPTIONS)))
         except (ValueError, ImportFailed, OSError) as error:
             is_service = key.startswith(("dhcp-range", "dhcp-host", "conf-"))
-            self.findings.note(place, line.strip(), error, Severity.SERVICE if is_service else Severity.OPTIONS)
+            self.model.note(location, line.strip(), error, Severity.SERVICE if is_service else Severity.OPTIONS)
 
     # --- files ---
 
-    def _include(self, place: Place, values: list[str], prefix: str = "") -> None:
+    def _include(self, location: Location, values: list[str], prefix: str = "") -> None:
         """Read an included dnsmasq file or directory.
 
         Values after the path filter by file suffix: "*.conf" includes, ".bak" excludes.
         """
         wanted = tuple(value[1:] for value in values[1:] if value[:1] == "*")
         unwanted = tuple(value for value in values[1:] if value[:1] not in ("", "*"))
-        path = locate(values[0], place.file)
+        path = locate(values[0], location.file)
         if not values[0] or path.name == "trust-anchors.conf":
             return
         for each in in_directory(path) if path.is_dir() else [path]:
@@ -100,17 +100,17 @@ class Dnsmasq:
             else:
                 self._files.skip(each)
 
-    def _ethers(self, place: Place, values: list[str]) -> None:
+    def _ethers(self, location: Location, values: list[str]) -> None:
         if ETHERS.exists():  # it is optional, and OpenWrt always enables it
             lines = (self._files.read(ETHERS) or "").split("\n")
             self.read("\n".join(",".join(line.partition("#")[0].split()) for line in lines), str(ETHERS), "dhcp-host=")
 
-    def _lease_file(self, place: Place, values: list[str]) -> None:
-        self.findings.lease_file = values[0]
+    def _lease_file(self, location: Location, values: list[str]) -> None:
+        self.model.lease_file = values[0]
 
     # --- networks ---
 
-    def _range(self, place: Place, values: list[str]) -> None:
+    def _range(self, location: Location, values: list[str]) -> None:
         sets, requires, rest = list[str](), list[str](), list(values)
         while starts_with_tag(rest):
             tag = rest.pop(0)
@@ -128,58 +128,58 @@ class Dnsmasq:
         ends = sorted(map(IPv4Address, (first, first if last == "static" else last)))
         network = IPv4Network(f"{first}/{addresses[0]}", strict=False) if addresses else None
         if network and addresses[1:] not in ([], [str(network[-1])]):
-            self.findings.note(place, addresses[1], "the broadcast address now follows from the subnet mask")
+            self.model.note(location, addresses[1], "the broadcast address now follows from the subnet mask")
         self._service.ranges.append(
-            Range(place, sets, requires, ends[0], None if last == "static" else ends[1], network, lease_s)
+            Range(location, sets, requires, ends[0], None if last == "static" else ends[1], network, lease_s)
         )
-        self._range_lines.append(f"{place}: dhcp-range={','.join(values)}")
+        self._range_lines.append(f"{location}: dhcp-range={','.join(values)}")
 
-    def _domain(self, place: Place, values: list[str]) -> None:
+    def _domain(self, location: Location, values: list[str]) -> None:
         name, *where = values
         if name == "#":
             raise ValueError("the domain in resolv.conf is not imported; set the option domain-name")
-        interface = self.machine.of_interface(where[0]) if where else None
+        interface = self.host_network.of_interface(where[0]) if where else None
         network = interface.network if interface else IPv4Network(where[0], strict=False) if where else _EVERYWHERE
         last = IPv4Address(where[1]) if where[1:] and is_address(where[1]) else network[-1]
         domains = self._service.domains
-        domains.append((place, option_rule(DOMAIN_NAME, name.rstrip(".").encode()).value or b"", network[0], last))
+        domains.append((location, option_rule(DOMAIN_NAME, name.rstrip(".").encode()).value or b"", network[0], last))
         domains.sort(key=lambda each: each[2] != _EVERYWHERE[0])
 
-    def _interface(self, place: Place, values: list[str]) -> None:
-        self.findings.interfaces += [value for value in values if value not in ("", "lo")]
+    def _interface(self, location: Location, values: list[str]) -> None:
+        self.model.interfaces += [value for value in values if value not in ("", "lo")]
 
-    def _no_interface(self, place: Place, values: list[str]) -> None:
-        self.findings.excluded_interfaces += values
+    def _no_interface(self, location: Location, values: list[str]) -> None:
+        self.model.excluded_interfaces += values
 
-    def _listen(self, place: Place, values: list[str]) -> None:
+    def _listen(self, location: Location, values: list[str]) -> None:
         for address in map(IPv4Interface, filter(is_address, values)):
             if not address.is_loopback:
-                self._interface(place, [self.machine.interface_in(address.network)])
-                self.machine.add("", address)
+                self._interface(location, [self.host_network.interface_in(address.network)])
+                self.host_network.add("", address)
 
-    def _port(self, place: Place, values: list[str]) -> None:
+    def _port(self, location: Location, values: list[str]) -> None:
         self._service.has_dns = values == ["53"]
         self._other_services |= {"DNS"} if values != ["0"] else set()
 
     # --- hosts ---
 
-    def _add_hosts_file(self, place: Place, values: list[str]) -> None:
-        self._hosts_files.append((place, locate(values[0], place.file)))
+    def _add_hosts_file(self, location: Location, values: list[str]) -> None:
+        self._hosts_files.append((location, locate(values[0], location.file)))
 
-    def _no_hosts(self, place: Place, values: list[str]) -> None:
+    def _no_hosts(self, location: Location, values: list[str]) -> None:
         self._hosts_files = [each for each in self._hosts_files if each[0].file]
 
-    def _host_record(self, place: Place, values: list[str]) -> None:
+    def _host_record(self, location: Location, values: list[str]) -> None:
         for address in filter(is_address, values):
             self.names.learn(address, [value for value in values if not is_address(value)])
 
-    def _host(self, place: Place, values: list[str]) -> None:
-        host, patterns = Host(place, scopes=[[]]), list[Condition]()
+    def _host(self, location: Location, values: list[str]) -> None:
+        host, patterns = Host(location, scopes=[[]]), list[Condition]()
         for value in filter(None, values):
             if value.startswith(("set:", "net:")):
                 host.tags.add(tag_of(value))
             elif value.startswith("tag:"):
-                self.findings.note(place, value, "the reservation now applies without this tag too", Severity.SERVICE)
+                self.model.note(location, value, "the reservation now applies without this tag too", Severity.SERVICE)
             elif value.lower().startswith("id:"):
                 host.client_ids += [octets(value[3:])] if value[3:] != "*" else []
             elif "*" in value:
@@ -191,7 +191,7 @@ class Dnsmasq:
         if host.identity == NEVER and host.hostname:
             host.called, host.hostname = [host.hostname], ""
         if host.identity != NEVER or not patterns:
-            self.findings.hosts.append(host)
+            self.model.hosts.append(host)
             for tag in host.tags:
                 self._service.tags.set(tag, Atom(Test.TAG, tag))
 
@@ -200,20 +200,20 @@ class Dnsmasq:
             raise ValueError("hosts that match a wildcard cannot share an address or name")
         for tag in (*host.tags, "known"):
             self._service.tags.set(tag, condition)
-        self._service.flags.append(Tagged(host.place, [], restrict(host.scopes[0], condition)))
+        self._service.flags.append(Tagged(host.location, [], restrict(host.scopes[0], condition)))
 
     # --- tags ---
 
-    def _class(self, place: Place, values: list[str], code: int) -> None:
+    def _class(self, location: Location, values: list[str], code: int) -> None:
         self._service.tags.set(tag_of(values[0]), _contains(code, _value(values).encode()))
 
-    def _agent(self, place: Place, values: list[str], field: str) -> None:
+    def _agent(self, location: Location, values: list[str], field: str) -> None:
         self._service.tags.set(tag_of(values[0]), Atom(Test.EQUALS, field, octets(_value(values))))
 
-    def _mac(self, place: Place, values: list[str]) -> None:
+    def _mac(self, location: Location, values: list[str]) -> None:
         self._service.tags.set(tag_of(values[0]), _mac_pattern(_value(values)))
 
-    def _match(self, place: Place, values: list[str]) -> None:
+    def _match(self, location: Location, values: list[str]) -> None:
         code = code_of("".join(values[1:2]).removeprefix("option:"))
         if ":*" in _value(values) or "*:" in _value(values):
             raise ValueError("wildcards in option values are not supported")
@@ -221,7 +221,7 @@ class Dnsmasq:
         test = Atom(Test.STARTS if kind is Kind.BYTES else Test.EQUALS, code, data)
         self._service.tags.set(tag_of(values[0]), _contains(code, data) if kind is Kind.STRING else test)
 
-    def _name_match(self, place: Place, values: list[str]) -> None:
+    def _name_match(self, location: Location, values: list[str]) -> None:
         name = _value(values)
         test = Test.STARTS if name.endswith("*") else Test.EQUALS
         spellings = (name, name.lower(), name.upper(), name.capitalize())  # dnsmasq ignores case, ddhcp does not
@@ -229,17 +229,19 @@ class Dnsmasq:
             tag_of(values[0]), any_of(Atom(test, HOST_NAME, x.rstrip("*").encode()) for x in spellings)
         )
 
-    def _tag_if(self, place: Place, values: list[str]) -> None:
+    def _tag_if(self, location: Location, values: list[str]) -> None:
         added = [tag_of(value) for value in values if value.startswith("set:")]
         self._service.tags.derived.append(([tag_of(value) for value in values if not value.startswith("set:")], added))
 
-    def _flag(self, place: Place, values: list[str], key: str) -> None:
+    def _flag(self, location: Location, values: list[str], key: str) -> None:
         if any(values) or key == BROADCAST:
-            self._service.flags.append(Tagged(place, [tag_of(value) for value in values if value], [Rule(key, True)]))
+            self._service.flags.append(
+                Tagged(location, [tag_of(value) for value in values if value], [Rule(key, True)])
+            )
 
     # --- options ---
 
-    def _option(self, place: Place, values: list[str], *, is_forced: bool = False) -> None:
+    def _option(self, location: Location, values: list[str], *, is_forced: bool = False) -> None:
         required, space, (name, *given) = _option_fields(values)
         if name.startswith("option6:"):
             return
@@ -250,51 +252,51 @@ class Dnsmasq:
         elif code == _SIADDR:
             rules = [Rule(NEXT_SERVER, IPv4Address(data))]
         else:
-            rules = [option_rule(code, data), *([Rule(Forced(code), True)] if is_forced else [])]
-        self._service.options.append(Tagged(place, required, rules, kind is Kind.ADDRESSES and not space))
+            rules = [option_rule(code, data), *([Rule(AlwaysSend(code), True)] if is_forced else [])]
+        self._service.options.append(Tagged(location, required, rules, kind is Kind.ADDRESSES and not space))
 
-    def _boot(self, place: Place, values: list[str]) -> None:
-        self._boots.append((place, values))
+    def _boot(self, location: Location, values: list[str]) -> None:
+        self._boots.append((location, values))
 
     # --- after the last file ---
 
     def finish(self) -> None:
         """Resolve dnsmasq's names, tags and ranges into subnets and hosts."""
-        findings = self.findings
-        findings.lease_file = findings.lease_file or LEASE_FILE
+        model = self.model
+        model.lease_file = model.lease_file or LEASE_FILE
         self._read_hosts_files()
-        for place, values in self._boots:
-            self._resolve_boot(place, *tags.split(values))
-        SubnetBuilder(self._service, findings, self.machine).build()
-        findings.interfaces = findings.interfaces or ["*"]
+        for location, values in self._boots:
+            self._resolve_boot(location, *tags.split(values))
+        SubnetBuilder(self._service, model, self.host_network).build()
+        model.interfaces = model.interfaces or ["*"]
         self._complete_hosts()
         if services := sorted(self._other_services | ({"DNS"} if self._service.has_dns else set())):
             how = "run" if self.disabling else "remove these lines and restart it"
             step = f"The old server also provides {', '.join(services)}. To switch off only its DHCPv4, {how}:"
-            findings.next_steps[step] = self.disabling or self._range_lines
+            model.next_steps[step] = self.disabling or self._range_lines
 
     def _read_hosts_files(self) -> None:
-        needs_address = any(host.address is None and (host.hostname or host.called) for host in self.findings.hosts)
-        for place, path in self._hosts_files if self._service.has_dns else ():
+        needs_address = any(host.address is None and (host.hostname or host.called) for host in self.model.hosts)
+        for location, path in self._hosts_files if self._service.has_dns else ():
             try:
                 for each in in_directory(path) if path.is_dir() else [path]:
                     self.names.read(self._files.include(each) if needs_address or self._boots else "")
             except (ImportFailed, OSError) as error:
                 if needs_address:
-                    self.findings.note(place, "hosts file", error, Severity.SERVICE)
+                    self.model.note(location, "hosts file", error, Severity.SERVICE)
 
-    def _resolve_boot(self, place: Place, required: list[str], values: list[str]) -> None:
+    def _resolve_boot(self, location: Location, required: list[str], values: list[str]) -> None:
         file, name, server = [*values, "", "", ""][:3]
         address = IPv4Address(server) if is_address(server) else self.names.address_of(server)
         if server and address is None:
-            self.findings.note(place, server, "the boot server is in no hosts file; set next-server")
+            self.model.note(location, server, "the boot server is in no hosts file; set next-server")
         rules = [Rule(BOOT_FILE, file.encode() or None), Rule(SERVER_NAME, name.encode() or None)]
         rules.append(Rule(NEXT_SERVER, address if address and int(address) else None))
-        self._service.boots.append(Tagged(place, required, rules))
+        self._service.boots.append(Tagged(location, required, rules))
 
     def _complete_hosts(self) -> None:
         """Give named hosts their address from the hosts files, as dnsmasq does."""
-        hosts, index = self.findings.hosts, SubnetIndex(self.findings.subnets)
+        hosts, index = self.model.hosts, SubnetIndex(self.model.subnets)
         reserved = {host.address for host in hosts}
         domain = "".join(each[1].decode() for each in self._service.domains[:1])
         for host in hosts:
@@ -325,7 +327,7 @@ def _host_field(host: Host, value: str) -> None:
 
 
 def _mac_pattern(text: str) -> Condition:
-    prefix = colon_bytes(text.rstrip("*:-")) if text.strip("*:-") else b""
+    prefix = parse_hex(text.rstrip("*:-")) if text.strip("*:-") else b""
     if prefix is None or len(prefix) > 6:
         raise ValueError("only the last bytes of a MAC address may be wildcards")
     return Atom(Test.STARTS, MAC, prefix) if prefix else ALWAYS
@@ -358,7 +360,7 @@ def _suboption(space: str, code: int, data: bytes, *, is_forced: bool) -> list[R
         raise ValueError(f"option {outer} has no sub-options")
     rules = [
         option_rule(code, data, kind if kind == "vendor" else space),
-        *([Rule(Forced(outer), True)] if is_forced else []),
+        *([Rule(AlwaysSend(outer), True)] if is_forced else []),
     ]
     return restrict(rules, _contains(VENDOR_CLASS, name.encode())) if kind == "vendor" and name else rules
 
@@ -370,7 +372,7 @@ def _value(values: list[str]) -> str:
     return text
 
 
-_HANDLERS: dict[str, Callable[[Dnsmasq, Place, list[str]], None]] = {
+_HANDLERS: dict[str, Callable[[Dnsmasq, Location, list[str]], None]] = {
     **dict.fromkeys(("conf-file", "conf-dir"), Dnsmasq._include),
     **dict.fromkeys(("dhcp-hostsfile", "dhcp-hostsdir"), partial(Dnsmasq._include, prefix="dhcp-host=")),
     **dict.fromkeys(("dhcp-optsfile", "dhcp-optsdir"), partial(Dnsmasq._include, prefix="dhcp-option=")),

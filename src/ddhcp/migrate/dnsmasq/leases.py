@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address
 
-from ..model import PROGRESS_LINES, Findings, Lease
-from ..options import colon_bytes, is_address
-from ..report import Place, Severity
+from ..model import PROGRESS_LINES, ImportModel, Lease
+from ..options import is_address, parse_hex
+from ..report import Location, Severity
 from ..rules import INFINITE_S
 
 _ETHERNET = 1
@@ -20,7 +20,7 @@ def is_lease(line: str) -> bool:
     return words[:1] == ["duid"] or (4 <= len(words) <= 5 and words[0].isdecimal() and is_address(words[2]))
 
 
-def read(text: str, name: str, findings: Findings, now: float) -> None:
+def read(text: str, name: str, model: ImportModel, now: float) -> None:
     """Read dnsmasq's lease file. ``now`` is wall-clock time."""
     for number, line in enumerate(text.split("\n"), 1):
         words = line.split()
@@ -29,12 +29,12 @@ def read(text: str, name: str, findings: Findings, now: float) -> None:
         if not words:
             continue
         if number % PROGRESS_LINES == 0:
-            findings.progress(f"{name}: line {number}")
+            model.progress(f"{name}: line {number}")
         lease = _lease(words, now)
         if lease is None:
-            findings.note(Place(name, number), "", "malformed lease, skipped", Severity.SERVICE)
+            model.note(Location(name, number), "", "malformed lease, skipped", Severity.SERVICE)
         else:
-            findings.leases[lease.address] = lease
+            model.leases[lease.address] = lease
 
 
 def _lease(words: list[str], now: float) -> Lease | None:
@@ -43,9 +43,9 @@ def _lease(words: list[str], now: float) -> Lease | None:
     end, hardware, address, hostname = words[:4]
     client_id = words[4] if len(words) == 5 else _NOTHING
     kind, dash, rest = hardware.rpartition("-")  # a type, in hexadecimal, only where it is not Ethernet
-    octets = colon_bytes(rest) if rest else b""
-    identifier = colon_bytes(client_id) if client_id != _NOTHING else b""
-    if octets is None or identifier is None or len(octets) > 16 or (dash and colon_bytes(kind) is None):
+    octets = parse_hex(rest) if rest else b""
+    identifier = parse_hex(client_id) if client_id != _NOTHING else b""
+    if octets is None or identifier is None or len(octets) > 16 or (dash and parse_hex(kind) is None):
         return None
     seconds = int(end)
     ends_at: float | None = seconds

@@ -51,42 +51,42 @@ class OpenWrt:
 
     def read(self, text: str, name: str) -> None:
         """Read an OpenWrt UCI configuration file."""
-        sections = parse(text, name, self.dnsmasq.findings)
+        sections = parse(text, name, self.dnsmasq.model)
         interfaces = {each.name: each for each in sections if each.kind == "interface"}
         self._interfaces |= interfaces
         self._sections += [each for each in sections if each.kind in _SECTIONS or not interfaces]
 
     def finish(self) -> None:
         """Translate all UCI sections to dnsmasq settings, and report the options that were not used."""
-        findings = self.dnsmasq.findings
+        model = self.dnsmasq.model
         servers = [each for each in self._sections if each.kind == "dnsmasq"]
         disabled = {each.name for each in servers if each.is_on("disabled")} - {""}
         for extra in [each for each in servers if not each.is_on("disabled")][1:]:
-            findings.note(extra.place, "config dnsmasq", "the settings of several instances are merged")
+            model.note(extra.location, "config dnsmasq", "the settings of several instances are merged")
         order = {kind: at for at, kind in enumerate(_SECTIONS)}
         for section in sorted(self._sections, key=lambda each: order.get(each.kind, 0)):
             is_off = section.is_on("disabled") or section.is_on("ignore") or not section.is_on("enable", "1")
             if not (is_off or section.get("instance") in disabled or section.kind in _NO_EFFECT_SECTIONS):
                 self._translate(section)
-        findings.lease_file = findings.lease_file or LEASE_FILE
+        model.lease_file = model.lease_file or LEASE_FILE
         self.dnsmasq.disabling += ["uci commit dhcp", "reload_config"]
 
     def _translate(self, section: Section) -> None:
-        note, title = self.dnsmasq.findings.note, f"config {section.kind} {section.name}".strip()
+        note, title = self.dnsmasq.model.note, f"config {section.kind} {section.name}".strip()
         if section.kind not in _SECTIONS:
-            note(section.place, title, NO_EQUIVALENT)
+            note(section.location, title, NO_EQUIVALENT)
             return
         try:
             _SECTIONS[section.kind](self, section)
         except ValueError as error:
-            note(section.place, title, error, Severity.SERVICE)
+            note(section.location, title, error, Severity.SERVICE)
             return
-        for key, place in section.places.items():
+        for key, location in section.locations.items():
             if key not in section.read and key not in _NO_EFFECT and not key.startswith(_NO_EFFECT_PREFIXES):
-                note(place, f"option {key}", NO_EQUIVALENT)
+                note(location, f"option {key}", NO_EQUIVALENT)
 
     def _emit(self, section: Section, key: str, *values: str, option: str = "") -> None:
-        self.dnsmasq.read_line(section.places.get(option, section.place), f"{key}={','.join(values)}")
+        self.dnsmasq.read_line(section.locations.get(option, section.location), f"{key}={','.join(values)}")
 
     def _server(self, section: Section) -> None:
         for option, key in _VALUES.items():
@@ -102,9 +102,9 @@ class OpenWrt:
 
     def _odhcpd(self, section: Section) -> None:
         if section.is_on("maindhcp"):  # it then serves DHCPv4 from the same sections
-            self.dnsmasq.findings.lease_file = section.get("leasefile")
+            self.dnsmasq.model.lease_file = section.get("leasefile")
             cause = "read as settings of dnsmasq; odhcpd's dns, domain and ntp lists are not imported"
-            self.dnsmasq.findings.note(section.place, "option maindhcp", cause)
+            self.dnsmasq.model.note(section.location, "option maindhcp", cause)
 
     def _is_served(self, name: str) -> bool:
         servers = [each for each in self._sections if each.kind == "dnsmasq"]
@@ -116,9 +116,9 @@ class OpenWrt:
         """Return the device and address of an OpenWrt logical interface."""
         section = self._interfaces.get(name)
         if section is None or not section.words("ipaddr"):
-            found = self.dnsmasq.machine.of_interface(f"br-{name}")
+            found = self.dnsmasq.host_network.of_interface(f"br-{name}")
             if found is None and name == "lan":
-                found = self.dnsmasq.machine.of_interface("")  # from --address
+                found = self.dnsmasq.host_network.of_interface("")  # from --address
             if found is None:
                 raise ValueError("the interface has no known address; pass /etc/config/network too")
             return f"br-{name}", found
@@ -134,8 +134,8 @@ class OpenWrt:
             section.read.update(section.options)
             return
         device, address = self._interface(name)
-        self.dnsmasq.machine.add(device, address)
-        self.dnsmasq.findings.interfaces += [device] if device else []
+        self.dnsmasq.host_network.add(device, address)
+        self.dnsmasq.model.interfaces += [device] if device else []
         network = IPv4Network(f"{address.ip}/{section.get('netmask', str(address.netmask))}", strict=False)
         high = network.num_addresses - 2
         first = min(max(1, _offset(section.get("start", _DEFAULT_START)) % network.num_addresses), high)

@@ -6,7 +6,7 @@ import re
 from ipaddress import IPv4Address
 
 from ...dhcp import Kind
-from ..options import DOMAIN_SEARCH, REBINDING_TIME, RENEWAL_TIME, SIP_SERVERS, colon_bytes, encode, is_address, kind_of
+from ..options import DOMAIN_SEARCH, REBINDING_TIME, RENEWAL_TIME, SIP_SERVERS, encode, is_address, kind_of, parse_hex
 from .syntax import Quoted, duration_s
 
 _TEXTS = frozenset((12, 15, 17, 18, 40, 64, 66, 67, 100, 101, 114))
@@ -26,7 +26,7 @@ def value_of(code: int, values: list[str]) -> tuple[bytes, Kind]:
     if code in (RENEWAL_TIME, REBINDING_TIME) and (seconds := duration_s(text)) is not None:
         return seconds.to_bytes(4, "big"), Kind.U32
     if not is_text and _HEX.fullmatch(text):
-        return b"".join(colon_bytes(part) or b"" for part in text.split(":")), Kind.BYTES
+        return b"".join(parse_hex(part) or b"" for part in text.split(":")), Kind.BYTES
     if not is_text and (found := _NUMBER.fullmatch(text)):
         number = int(found[1]) & 0xFFFFFFFF
         size = _SUFFIXES.get(found[2]) or _SIZES.get(code) or (4 if number >> 16 else 2 if number >> 8 else 1)

@@ -7,7 +7,7 @@ import tomllib
 from typing import Any
 
 from ..model import NO_EQUIVALENT, ImportFailed
-from ..report import Place, Severity
+from ..report import Location, Severity
 from .config import Dnsmasq
 
 LEASE_FILE = "/etc/pihole/dhcp.leases"
@@ -27,7 +27,7 @@ def read(text: str, name: str, dnsmasq: Dnsmasq) -> None:
     dhcp, dns, misc = (_table(document, key) for key in ("dhcp", "dns", "misc"))
     if dhcp.pop("active", True) is False:
         cause = "Pi-hole's DHCP server is switched off"
-        dnsmasq.findings.note(_place(text, name, "dhcp.active"), "active = false", cause, Severity.SERVICE)
+        dnsmasq.model.note(_location(text, name, "dhcp.active"), "active = false", cause, Severity.SERVICE)
     for entry in _strings(dns.get("hosts")):
         dnsmasq.names.read(entry)
     lines = _dhcp_lines(dhcp, dns)
@@ -37,9 +37,9 @@ def read(text: str, name: str, dnsmasq: Dnsmasq) -> None:
         lines.append(("misc.etc_dnsmasq_d", "conf-dir=/etc/dnsmasq.d"))
     lines += (("misc.dnsmasq_lines", line) for line in _strings(misc.get("dnsmasq_lines")))
     for key, line in lines:
-        dnsmasq.read_line(_place(text, name, key), line)
+        dnsmasq.read_line(_location(text, name, key), line)
     for key in sorted(dhcp.keys() - NO_EFFECT):
-        dnsmasq.findings.note(_place(text, name, f"dhcp.{key}"), key, NO_EQUIVALENT)
+        dnsmasq.model.note(_location(text, name, f"dhcp.{key}"), key, NO_EQUIVALENT)
     dnsmasq.disabling = ["pihole-FTL --config dhcp.active false"]
 
 
@@ -70,7 +70,7 @@ def _strings(value: object) -> list[str]:
     return list(map(str, value)) if isinstance(value, list) else [str(value)] if value else []
 
 
-def _place(text: str, name: str, path: str) -> Place:
+def _location(text: str, name: str, path: str) -> Location:
     table, _, key = path.partition(".")
     found = re.search(rf"^[ \t]*\[{table}\b.*?^[ \t]*{re.escape(key)} *=", text, re.MULTILINE | re.DOTALL)
-    return Place(name, text.count("\n", 0, found.end()) + 1 if found else 0)
+    return Location(name, text.count("\n", 0, found.end()) + 1 if found else 0)

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, IPv4Network
 
 from ..conditions import ALWAYS, Atom, Condition, Test
-from ..host_network import Machine
-from ..model import Findings, Pool, Subnet
+from ..host_network import HostNetwork
+from ..model import ImportModel, Pool, Subnet
 from ..options import (
     BOOT_FILE_NAME,
     DNS_SERVERS,
@@ -19,20 +19,20 @@ from ..options import (
     VENDOR_IDENTIFYING,
     VENDOR_SPECIFIC,
 )  # fmt: skip
-from ..report import Place, Severity
+from ..report import Location, Severity
 from ..rules import (
     BOOT_FILE,
     INFINITE_S,
     TIMES,
     UNSET,
-    Incomplete,
+    IncompleteAddresses,
+    LeaseTimes,
     Parameters,
     Rule,
-    Times,
     add_vendor,
     combine,
     encapsulate,
-    fall_back,
+    first_set,
     spaces_of,
     with_timers,
 )  # fmt: skip
@@ -47,7 +47,7 @@ DEFAULT_DOMAIN = "default-domain"  # the value of option 15 unless a dhcp-option
 class Range:
     """A dnsmasq dhcp-range. ``last`` is None for a static one."""
 
-    place: Place
+    location: Location
     sets: list[str]
     requires: list[str]
     first: IPv4Address
@@ -65,7 +65,7 @@ class Service:
     options: list[Tagged] = field(default_factory=list)
     boots: list[Tagged] = field(default_factory=list)
     flags: list[Tagged] = field(default_factory=list)  # evaluated before a range is chosen
-    domains: list[tuple[Place, bytes, IPv4Address, IPv4Address]] = field(default_factory=list)  # the last match wins
+    domains: list[tuple[Location, bytes, IPv4Address, IPv4Address]] = field(default_factory=list)  # the last match wins
     switches: dict[str, bool] = field(default_factory=dict)
     has_dns: bool = True
 
@@ -73,38 +73,38 @@ class Service:
 class SubnetBuilder:
     """Adds the subnets of a dnsmasq configuration to the import result."""
 
-    def __init__(self, service: Service, findings: Findings, machine: Machine) -> None:
-        self._service, self._findings, self._machine = service, findings, machine
+    def __init__(self, service: Service, model: ImportModel, host_network: HostNetwork) -> None:
+        self._service, self._model, self._host_network = service, model, host_network
         self._set_tags = {*service.tags.evaluate(()), *(tag for each in service.ranges for tag in each.sets)}
 
     def build(self) -> None:
         """Group dnsmasq's ranges by network and evaluate the settings for each."""
-        service, findings = self._service, self._findings
-        findings.derive, findings.pools_of_reserved, findings.last_host_wins = _derive, _ranges_of_reserved, True
-        findings.class_names |= {condition: tag for tag, condition in reversed(list(service.tags.evaluate(()).items()))}
+        service, model = self._service, self._model
+        model.derive, model.pools_of_reserved, model.last_host_wins = _derive, _ranges_of_reserved, True
+        model.class_names |= {condition: tag for tag, condition in reversed(list(service.tags.evaluate(()).items()))}
         networks: dict[IPv4Network, list[Range]] = {}
         for each in service.ranges:
             networks.setdefault(self._network_of(each), []).append(each)
         interfaces = {network: self._interface_of(network, ranges) for network, ranges in networks.items()}
-        findings.subnets += (self._subnet(network, ranges, interfaces[network]) for network, ranges in networks.items())
+        model.subnets += (self._subnet(network, ranges, interfaces[network]) for network, ranges in networks.items())
         for setting in (*service.options, *service.boots, *service.flags):
             for tag in sorted({tag.lstrip("!") for tag in setting.tags} - self._set_tags - set(interfaces.values())):
                 cause = "nothing sets this tag; if it names an interface, import on the old server"
                 severity = Severity.OPERATION if all(interfaces.values()) else Severity.OPTIONS
-                findings.note(setting.place, f"tag:{tag}", cause, severity)
+                model.note(setting.location, f"tag:{tag}", cause, severity)
 
     def _network_of(self, each: Range) -> IPv4Network:
         last = each.last or each.first
-        known = each.network or self._machine.network_of(each.first, last)
+        known = each.network or self._host_network.network_of(each.first, last)
         if known is not None:
             return known
         network = IPv4Network((each.first, min(24, 32 - (int(each.first) ^ int(last)).bit_length())), strict=False)
-        self._findings.note(each.place, network, "the subnet mask is a guess; pass --address ADDRESS/LENGTH")
+        self._model.note(each.location, network, "the subnet mask is a guess; pass --address ADDRESS/LENGTH")
         return network
 
     def _interface_of(self, network: IPv4Network, ranges: list[Range]) -> str:
         """Return the imported DHCP server's interface for a network; dnsmasq sets its name as a tag."""
-        listed, here = self._findings.interfaces, self._machine.interface_in(network)
+        listed, here = self._model.interfaces, self._host_network.interface_in(network)
         required = [tag for each in ranges for tag in each.requires if tag not in self._set_tags and tag[:1] != "!"]
         if here and (here in listed or here in required):
             return here
@@ -114,17 +114,17 @@ class SubnetBuilder:
 
     def _subnet(self, network: IPv4Network, ranges: list[Range], interface: str) -> Subnet:
         service = self._service
-        subnet = Subnet(ranges[0].place, network, switches=service.switches)
+        subnet = Subnet(ranges[0].location, network, switches=service.switches)
         ranges = ranges[::-1]  # dnsmasq tries the last one first
         pools = [(each, Atom(Test.POOL, at)) for at, each in enumerate(ranges)]
         early = service.tags.evaluate([(interface, ALWAYS)])
         late = service.tags.evaluate([(interface, ALWAYS), *((tag, pool) for each, pool in pools for tag in each.sets)])
         for each in ranges:
             subnet.pools.append(
-                Pool(each.place, [(each.first, each.last)] if each.last else [], matches(each.requires, early))
+                Pool(each.location, [(each.first, each.last)] if each.last else [], matches(each.requires, early))
             )
         defaults = [Rule(code, OWN_ADDRESS.packed) for code in (ROUTERS, DNS_SERVERS)[: 1 + service.has_dns]]
-        settings = [Tagged(subnet.place, [], defaults, has_own_address=True), *service.options]
+        settings = [Tagged(subnet.location, [], defaults, has_own_address=True), *service.options]
         options = [self._with_own_address(each, network) for each in settings]
         subnet.default_next_server = self._own_address(network, DNS_SERVERS if service.has_dns else 0)
         subnet.scopes = [
@@ -139,17 +139,17 @@ class SubnetBuilder:
         return subnet
 
     def _domain(self, pool: Range) -> bytes | None:
-        for place, name, first, last in reversed(self._service.domains):
+        for location, name, first, last in reversed(self._service.domains):
             if first <= pool.first and (pool.last or pool.first) <= last:
                 return name
             if first <= (pool.last or pool.first) and pool.first <= last:
-                self._findings.note(place, name.decode(), "a domain for part of a range is not imported")
+                self._model.note(location, name.decode(), "a domain for part of a range is not imported")
         return None
 
     def _own_address(self, network: IPv4Network, role: int) -> IPv4Address | None:
         """Return dnsmasq's own address for use in option ``role`` (such as routers), or None if it is unknown."""
-        own = self._machine.address_in(network)
-        return own if own and role not in self._machine.missing_roles(own) else None
+        own = self._host_network.address_in(network)
+        return own if own and role not in self._host_network.missing_roles(own) else None
 
     def _with_own_address(self, setting: Tagged, network: IPv4Network) -> Tagged:
         def fill(rule: Rule) -> Rule:
@@ -158,7 +158,7 @@ class SubnetBuilder:
             own = self._own_address(network, rule.key if isinstance(rule.key, int) else 0)
             parts = [rule.value[at : at + 4] for at in range(0, len(rule.value), 4)]
             data = b"".join(part if any(part) else own.packed if own else b"" for part in parts)
-            return replace(rule, value=data if len(data) == len(rule.value) else Incomplete(data))
+            return replace(rule, value=data if len(data) == len(rule.value) else IncompleteAddresses(data))
 
         return replace(setting, rules=list(map(fill, setting.rules))) if setting.has_own_address else setting
 
@@ -174,7 +174,7 @@ def _derive(parameters: Parameters) -> None:
     parameters[TIMES] = combine(
         _times, *(parameters.pop(key, UNSET) for key in (LEASE_TIME, RENEWAL_TIME, REBINDING_TIME))
     )
-    parameters[BOOT_FILE] = fall_back(parameters.get(BOOT_FILE, UNSET), parameters.get(BOOT_FILE_NAME, UNSET))
+    parameters[BOOT_FILE] = first_set(parameters.get(BOOT_FILE, UNSET), parameters.get(BOOT_FILE_NAME, UNSET))
     domains = parameters[DOMAIN_NAME], parameters.pop(DEFAULT_DOMAIN, UNSET)
     parameters[DOMAIN_NAME] = combine(lambda given, default: default if given is DEFAULT_DOMAIN else given, *domains)
     for space in spaces_of(parameters):
@@ -191,7 +191,7 @@ def _append(plain: bytes | None, packed: bytes | None) -> bytes | None:
     return (plain or b"") + packed + b"\xff" if packed else plain
 
 
-def _times(lease_s: int | None, renew_s: int | None, rebind_s: int | None) -> Times:
+def _times(lease_s: int | None, renew_s: int | None, rebind_s: int | None) -> LeaseTimes:
     lease_s = max(MIN_LEASE_S, DEFAULT_LEASE_S if lease_s is None else lease_s)
-    times = Times(lease_s, MIN_LEASE_S, lease_s)
+    times = LeaseTimes(lease_s, MIN_LEASE_S, lease_s)
     return times if lease_s == INFINITE_S else with_timers(times, renew_s, rebind_s)

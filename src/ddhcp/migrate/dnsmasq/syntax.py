@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from ..options import colon_bytes
+from ..options import parse_hex
 from ..rules import INFINITE_S
 
 _TIME = re.compile(r"([0-9]{1,10})([smhdw]?)", re.ASCII | re.IGNORECASE)
@@ -53,5 +53,5 @@ def starts_with_tag(values: list[str]) -> bool:
 
 def octets(value: str) -> bytes:
     """Parse colon-separated hexadecimal bytes, or else text."""
-    data = colon_bytes(value) if ":" in value else None
+    data = parse_hex(value) if ":" in value else None
     return data if data is not None else value.encode()

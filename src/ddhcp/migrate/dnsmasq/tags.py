@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from ..conditions import DECLARED, KNOWN, NEVER, Condition, all_of, any_of, negate
-from ..report import Place
+from ..report import Location
 from ..rules import Rule, restrict
 
 Assigned = Mapping[str, Condition]  # the client match condition of each tag
@@ -17,7 +17,7 @@ Assigned = Mapping[str, Condition]  # the client match condition of each tag
 class Tagged:
     """Rules for the clients that have all dnsmasq ``tags``; a leading "!" negates a tag."""
 
-    place: Place
+    location: Location
     tags: list[str]
     rules: list[Rule]
     has_own_address: bool = False  # 0.0.0.0 in the value stands for the server

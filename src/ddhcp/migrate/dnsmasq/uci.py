@@ -5,8 +5,8 @@ from __future__ import annotations
 import shlex
 from dataclasses import dataclass, field
 
-from ..model import Findings
-from ..report import Place
+from ..model import ImportModel
+from ..report import Location
 
 _OFF = ("", "0", "off", "false", "no", "disabled")
 
@@ -15,12 +15,12 @@ _OFF = ("", "0", "off", "false", "no", "disabled")
 class Section:
     """A UCI section ``config KIND 'NAME'`` with the values of its options and lists."""
 
-    place: Place
+    location: Location
     kind: str
     name: str
     options: dict[str, list[str]] = field(default_factory=dict)
     lists: set[str] = field(default_factory=set)
-    places: dict[str, Place] = field(default_factory=dict)
+    locations: dict[str, Location] = field(default_factory=dict)
     read: set[str] = field(default_factory=set)
 
     def get(self, name: str, default: str = "") -> str:
@@ -42,23 +42,23 @@ class Section:
         return self.get(name, default).lower() not in _OFF
 
 
-def parse(text: str, name: str, findings: Findings) -> list[Section]:
+def parse(text: str, name: str, model: ImportModel) -> list[Section]:
     """Return the sections of an OpenWrt UCI file, and report invalid lines."""
     found: list[Section] = []
     for number, line in enumerate(text.split("\n"), 1):
-        place = Place(name, number)
+        location = Location(name, number)
         try:
             words = shlex.split(line, comments=True)
         except ValueError:
-            findings.note(place, "", "a quote is not closed")
+            model.note(location, "", "a quote is not closed")
             continue
         if words[:1] == ["config"] and len(words) in (2, 3):
-            found.append(Section(place, words[1], "".join(words[2:])))
+            found.append(Section(location, words[1], "".join(words[2:])))
         elif words[:1] in (["option"], ["list"]) and len(words) in (2, 3) and found:
             section, key = found[-1], words[1]
-            section.places.setdefault(key, place)
+            section.locations.setdefault(key, location)
             section.options[key] = (section.options.get(key, []) if words[0] == "list" else []) + words[2:]
             section.lists |= {key} if words[0] == "list" else set()
         elif words and words[0] != "package":
-            findings.note(place, words[0], "not a valid UCI line")
+            model.note(location, words[0], "not a valid UCI line")
     return found

@@ -21,10 +21,10 @@ from ..conditions import (
 )
 from ..expressions import Dialect
 from ..files import Files, locate
-from ..host_network import Machine
-from ..model import NO_EQUIVALENT, Findings, Host, ImportFailed, Subnet, SubnetIndex, Zone
+from ..host_network import HostNetwork
+from ..model import NO_EQUIVALENT, Host, ImportFailed, ImportModel, Subnet, SubnetIndex, Zone
 from ..options import CLIENT_ID, HOST_NAME, PARAMETER_LIST, SERVER_ID, hardware, is_address, is_true, option_rule
-from ..report import Place, Severity
+from ..report import Location, Severity
 from ..rules import (
     BOOT_FILE,
     BROADCAST,
@@ -33,7 +33,7 @@ from ..rules import (
     INFINITE_S,
     NEXT_SERVER,
     SERVER_NAME,
-    Forced,
+    AlwaysSend,
     Key,
     Parameters,
     Rule,
@@ -77,17 +77,17 @@ def interfaces_of(text: str) -> list[str]:
 class Isc:
     """Reads an ISC dhcpd configuration. Call :meth:`finish` after the last file."""
 
-    def __init__(self, findings: Findings, machine: Machine, files: Files) -> None:
-        self._findings, self._machine, self._files = findings, machine, files
+    def __init__(self, model: ImportModel, host_network: HostNetwork, files: Files) -> None:
+        self._model, self._host_network, self._files = model, host_network, files
         self.uses_omapi = False  # then the lease file may declare hosts
         self._options = Options()
         self._dialect = Dialect(self._options.code, lambda name: _permit(f"{name.lower()} clients"), is_kea=False)
-        self._global = Scope(Place(""))
+        self._global = Scope(Location(""))
         self._subnets: dict[Subnet, Scope] = {}
         self._pools: dict[Scope, PoolScope] = {}  # by the scope that has the range statements
         self._classes: dict[str, ClassScope] = {}
         self._hosts: list[HostScope] = []
-        self._space_values: dict[str, Place] = {}  # the first value in each option space
+        self._space_values: dict[str, Location] = {}  # the first value in each option space
         self._selected_spaces = set[str]()
         # The position of the statement being read.
         self._file, self._scope, self._condition, self._depth = "", self._global, ALWAYS, 0
@@ -120,7 +120,7 @@ class Isc:
                 else:
                     self._statement(statement)
             except (ValueError, IndexError, ImportFailed) as error:
-                is_service = statement.keyword in keywords.ABOUT_SERVICE
+                is_service = statement.keyword in keywords.SERVICE_KEYWORDS
                 cause = "the statement is incomplete" if isinstance(error, IndexError) else error
                 self._note(statement, cause, Severity.SERVICE if is_service else Severity.OPTIONS)
         self._scope, self._condition, self._depth = outer
@@ -138,16 +138,16 @@ class Isc:
         if keyword in keywords.NO_EFFECT or text in keywords.SAME_BEHAVIOUR:
             return
         if keyword.startswith(keywords.DDNS_PREFIXES):
-            self._findings.ddns.unsupported.append((self._place(statement), statement.text()))
+            self._model.ddns.unsupported.append((self._location(statement), statement.text()))
         else:
             shown = Statement(statement.line, [keyword]) if keyword in ("ldap-password", "secret") else statement
             self._note(shown, *keywords.CAUSES.get(keyword, (NO_EQUIVALENT, Severity.OPTIONS)))
 
-    def _place(self, statement: Statement) -> Place:
-        return Place(self._file, statement.line)
+    def _location(self, statement: Statement) -> Location:
+        return Location(self._file, statement.line)
 
     def _note(self, statement: Statement, cause: object, severity: Severity = Severity.OPTIONS) -> None:
-        self._findings.note(self._place(statement), statement.text(), cause, severity)
+        self._model.note(self._location(statement), statement.text(), cause, severity)
 
     def _set(self, key: Key, value: object) -> None:
         self._scope.rules.append(Rule(key, value, self._condition))
@@ -227,7 +227,7 @@ class Isc:
                 self._inside(HostScope).host.client_ids.append(data)
             else:
                 self._scope.rules.append(replace(option_rule(code, data, space), condition=self._condition))
-                self._space_values.setdefault(space, self._place(statement))
+                self._space_values.setdefault(space, self._location(statement))
 
     def _parameter_list(self, statement: Statement) -> None:
         """Import ``option dhcp-parameter-request-list``, which is how dhcpd sends unrequested options."""
@@ -237,7 +237,7 @@ class Isc:
         else:
             codes = bytes(map(int, statement.values(2)))
         for code in codes:
-            self._set(Forced(code), True)
+            self._set(AlwaysSend(code), True)
         if not appends:
             self._note(statement, "ddhcp also sends the other options that a client requests")
 
@@ -250,14 +250,14 @@ class Isc:
     def _resolve(self, statement: Statement, name: str) -> list[IPv4Address]:
         if re.fullmatch(r"[0-9]+(\.[0-9]+){3}", name):
             return [IPv4Address(".".join(str(int(part)) for part in name.split(".")))]
-        found = self._machine.resolve(name)
+        found = self._host_network.resolve(name)
         if found:
             cause = "host name resolved once, during the import; update the address if it changes"
-            self._findings.note(self._place(statement), f"{name} = {found[0]}", cause, Severity.OPERATION)
+            self._model.note(self._location(statement), f"{name} = {found[0]}", cause, Severity.OPERATION)
         else:
             severity = Severity.SERVICE if statement.keyword == "fixed-address" else Severity.OPTIONS
-            self._findings.note(
-                self._place(statement), name, "the host name does not resolve; use its address", severity
+            self._model.note(
+                self._location(statement), name, "the host name does not resolve; use its address", severity
             )
         return found
 
@@ -277,8 +277,8 @@ class Isc:
 
     def _server_identifier(self, statement: Statement) -> None:
         name = statement.words[-1]
-        addresses = [IPv4Address(name)] if is_address(name) else self._machine.resolve(name)
-        if not any(self._machine.interface_in(IPv4Network(each)) for each in addresses):
+        addresses = [IPv4Address(name)] if is_address(name) else self._host_network.resolve(name)
+        if not any(self._host_network.interface_in(IPv4Network(each)) for each in addresses):
             self._note(statement, "each ddhcp node uses its own address as server identifier")
 
     def _time(self, statement: Statement) -> None:
@@ -305,7 +305,7 @@ class Isc:
         elif whom in ("booting", "unknown clients"):
             self._set(DENY if whom == "booting" else scopes.DENY_UNKNOWN, not is_allowed)
         elif whom == "client updates":
-            self._findings.ddns.switches["override-client-update"] = not is_allowed
+            self._model.ddns.switches["override-client-update"] = not is_allowed
         else:
             self._unread(statement)
 
@@ -315,21 +315,21 @@ class Isc:
         kind = Scope if statement.keyword == "group" else SharedNetwork
         if statement.block is None:
             raise ValueError("references to named groups are not imported")
-        self._block(statement.block, kind(self._place(statement), self._scope, statement.text(1)))
+        self._block(statement.block, kind(self._location(statement), self._scope, statement.text(1)))
 
     def _subnet(self, statement: Statement) -> None:
-        subnet = Subnet(self._place(statement), IPv4Network(f"{statement.words[1]}/{statement.words[3]}"))
-        self._subnets[subnet] = Scope(subnet.place, self._scope)
+        subnet = Subnet(self._location(statement), IPv4Network(f"{statement.words[1]}/{statement.words[3]}"))
+        self._subnets[subnet] = Scope(subnet.location, self._scope)
         self._block(statement.block, self._subnets[subnet])
 
     def _pool(self, statement: Statement) -> None:
-        pool = PoolScope(self._place(statement), self._scope)
+        pool = PoolScope(self._location(statement), self._scope)
         self._pools[pool] = pool
         self._block(statement.block, pool)
 
     def _range(self, statement: Statement) -> None:
         ends = sorted(IPv4Address(word) for word in statement.words[1:] if word.lower() != "dynamic-bootp")
-        pool = self._pools.setdefault(self._scope, PoolScope(self._place(statement), self._scope))
+        pool = self._pools.setdefault(self._scope, PoolScope(self._location(statement), self._scope))
         pool.ranges.append((ends[0], ends[-1]))
         if statement.words[1].lower() == "dynamic-bootp":
             self._note(statement, "BOOTP clients need a reservation; DHCP clients are unaffected", Severity.SERVICE)
@@ -338,8 +338,8 @@ class Isc:
         self._scope.interface = _argument(statement)
 
     def _host(self, statement: Statement) -> None:
-        place = self._place(statement)
-        self._hosts.append(HostScope(place, self._scope, _argument(statement), host=Host(place)))
+        location = self._location(statement)
+        self._hosts.append(HostScope(location, self._scope, _argument(statement), host=Host(location)))
         self._block(statement.block, self._hosts[-1])
 
     def _hardware(self, statement: Statement) -> None:
@@ -364,7 +364,7 @@ class Isc:
 
     def _class_named(self, statement: Statement, at: int) -> ClassScope:
         name = statement.words[at]
-        return self._classes.setdefault(name, ClassScope(self._place(statement), self._global, name))
+        return self._classes.setdefault(name, ClassScope(self._location(statement), self._global, name))
 
     def _class(self, statement: Statement) -> None:
         if any(isinstance(each, ClassScope) for each in self._scope.chain()):
@@ -391,7 +391,7 @@ class Isc:
             raise ValueError("its class has no match statement that ddhcp can evaluate")
         condition, scope = (
             self._dialect.equals(parent.selector, octets(statement.words[2])),
-            Scope(parent.place, parent),
+            Scope(parent.location, parent),
         )
         parent.subclasses.append((condition, scope))
         self._block(statement.block, scope)
@@ -420,46 +420,46 @@ class Isc:
         self._note(statement, "ddhcp has no OMAPI; use ddhcpctl or the HTTP API", Severity.OPERATION)
 
     def _lease_file(self, statement: Statement) -> None:
-        self._findings.lease_file = _argument(statement)
+        self._model.lease_file = _argument(statement)
 
     def _failover(self, statement: Statement) -> None:
-        self._findings.note_failover(self._place(statement), statement.text())
+        self._model.note_failover(self._location(statement), statement.text())
 
     def _ddns_style(self, statement: Statement) -> None:
-        self._findings.ddns.enabled_at = None if _argument(statement).lower() == "none" else self._place(statement)
+        self._model.ddns.enabled_at = None if _argument(statement).lower() == "none" else self._location(statement)
 
     def _ddns_ttl(self, statement: Statement) -> None:
-        self._findings.ddns.ttl_s = int(_argument(statement))
+        self._model.ddns.ttl_s = int(_argument(statement))
 
     def _key(self, statement: Statement) -> None:
         given = {each.keyword: "".join(each.words[1:]) for each in statement.block or ()}
-        self._findings.ddns.keys[_argument(statement)] = given.get("algorithm", ""), given.get("secret", "")
+        self._model.ddns.keys[_argument(statement)] = given.get("algorithm", ""), given.get("secret", "")
 
     def _zone(self, statement: Statement) -> None:
-        zone, ddns = Zone(self._place(statement), _argument(statement)), self._findings.ddns
+        zone, ddns = Zone(self._location(statement), _argument(statement)), self._model.ddns
         for each in statement.block or ():
             if each.keyword in ("primary", "primary6"):
                 zone.server = each.words[1]
             elif each.keyword == "key":
                 zone.key = _argument(each)
             else:
-                ddns.unsupported.append((self._place(each), each.text()))
+                ddns.unsupported.append((self._location(each), each.text()))
         ddns.zones.append(zone)
 
     # --- after the last file ---
 
     def finish(self) -> None:
         """Resolve the dhcpd.conf scopes into subnets and hosts."""
-        findings = self._findings
-        findings.lease_file = findings.lease_file or LEASE_FILE
-        findings.derive = self._derive
-        findings.subnets += self._subnets
-        findings.hosts += (host for scope in self._hosts for host in scope.reservations())
+        model = self._model
+        model.lease_file = model.lease_file or LEASE_FILE
+        model.derive = self._derive
+        model.subnets += self._subnets
+        model.hosts += (host for scope in self._hosts for host in scope.reservations())
         classes = {each: each.condition() for each in self._classes.values()}
-        findings.class_names |= {condition: each.name for each, condition in reversed(classes.items())}
-        for space, place in self._space_values.items():
+        model.class_names |= {condition: each.name for each, condition in reversed(classes.items())}
+        for space, location in self._space_values.items():
             if space and space not in self._selected_spaces and not self._options.is_encapsulated(space):
-                findings.note(place, space, "no option encapsulates this space, so it is not sent")
+                model.note(location, space, "no option encapsulates this space, so it is not sent")
         pools = self._pools_by_subnet()
         for subnet, scope in self._subnets.items():
             scopes.fill(subnet, scope, list(pools.get(subnet, ())), classes)
@@ -471,7 +471,7 @@ class Isc:
                 if subnet := index.find(first):
                     found.setdefault(subnet, {})[pool] = None
                 else:
-                    self._findings.note(pool.place, f"{first}-{last}", "the range is in no subnet", Severity.SERVICE)
+                    self._model.note(pool.location, f"{first}-{last}", "the range is in no subnet", Severity.SERVICE)
         return found
 
     def _derive(self, parameters: Parameters) -> None:

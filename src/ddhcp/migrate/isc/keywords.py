@@ -40,7 +40,7 @@ CAUSES = {
 }
 
 # An error in one of these statements changes which clients are served; other errors only change options.
-ABOUT_SERVICE = frozenset((
+SERVICE_KEYWORDS = frozenset((
     "subnet", "range", "pool", "host", "hardware", "fixed-address", "host-identifier", "allow", "deny", "ignore",
     "include",
 ))  # fmt: skip

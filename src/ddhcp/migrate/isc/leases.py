@@ -5,28 +5,28 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from ipaddress import IPv4Address
 
-from ..model import PROGRESS_LINES, Findings, Lease
-from ..options import colon_bytes
-from ..report import Place, Severity
+from ..model import PROGRESS_LINES, ImportModel, Lease
+from ..options import parse_hex
+from ..report import Location, Severity
 from .syntax import Quoted, Statement, parse
 
 _TYPES = {"ethernet": 1, "token-ring": 6, "fddi": 8, "infiniband": 32}
 _ENDED = ("free", "backup", "expired", "released", "reset")
 
 
-def read(text: str, name: str, findings: Findings, now: float) -> list[Statement]:
+def read(text: str, name: str, model: ImportModel, now: float) -> list[Statement]:
     """Read dhcpd.leases, and return the host declarations added through OMAPI. ``now`` is wall-clock time."""
     hosts: dict[str, Statement] = {}
     for number, statement in enumerate(parse(text, name)):
         if number % PROGRESS_LINES == 0:
-            findings.progress(f"{name}: line {statement.line}")
+            model.progress(f"{name}: line {statement.line}")
         if statement.words[:1] == ["lease"] and statement.block is not None:
             try:
                 lease = _lease(statement.words[1], statement.block, now)
             except (ValueError, IndexError):
-                findings.note(Place(name, statement.line), "", "malformed lease, skipped", Severity.SERVICE)
+                model.note(Location(name, statement.line), "", "malformed lease, skipped", Severity.SERVICE)
                 continue
-            findings.leases[lease.address] = lease
+            model.leases[lease.address] = lease
         elif statement.words[:1] == ["host"] and len(statement.words) == 2 and statement.block is not None:
             hosts.pop(statement.words[1], None)
             if all(each.words != ["deleted"] for each in statement.block):
@@ -40,13 +40,13 @@ def _lease(address: str, block: list[Statement], now: float) -> Lease:
     for each in block:
         words = each.words
         if words[0] == "ends":
-            ends_at = _instant(words)
+            ends_at = _parse_expiry(words)
         elif words[:2] == ["binding", "state"]:
             state = words[2]
         elif words[0] == "hardware":
-            kind, hardware = _TYPES.get(words[1], 0), colon_bytes(words[2]) or b""
+            kind, hardware = _TYPES.get(words[1], 0), parse_hex(words[2]) or b""
         elif words[0] == "uid":
-            client_id = words[1].encode("latin-1") if isinstance(words[1], Quoted) else colon_bytes(words[1]) or b""
+            client_id = words[1].encode("latin-1") if isinstance(words[1], Quoted) else parse_hex(words[1]) or b""
         elif words[0] == "client-hostname":
             hostname = words[1].encode("latin-1", "replace")
     if state in _ENDED:
@@ -54,7 +54,7 @@ def _lease(address: str, block: list[Statement], now: float) -> Lease:
     return Lease(IPv4Address(address), kind, hardware, client_id, ends_at, hostname, is_declined=state == "abandoned")
 
 
-def _instant(words: list[str]) -> float | None:
+def _parse_expiry(words: list[str]) -> float | None:
     """Parse ``ends never``, ``ends epoch SECONDS`` or ``ends WEEKDAY YYYY/MM/DD HH:MM:SS``."""
     if words[1] == "never":
         return None

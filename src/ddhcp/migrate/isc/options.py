@@ -16,12 +16,12 @@ from ..options import (
     VENDOR_IDENTIFYING,
     VENDOR_SPECIFIC,
     code_of,
-    colon_bytes,
     encode,
+    encode_typed,
     kind_of,
-    typed,
+    parse_hex,
 )
-from ..rules import UNSET, Key, Parameters, Suboption, add_vendor, combine, encapsulate, fall_back, spaces_of
+from ..rules import UNSET, Key, Parameters, Suboption, add_vendor, combine, encapsulate, first_set, spaces_of
 from .syntax import Quoted, Statement
 
 VENDOR_SPACE, SITE_SPACE = "vendor-option-space", "site-option-space"
@@ -82,7 +82,9 @@ class Options:
             elif field == "text" and not isinstance(word, Quoted):
                 data += word.encode()
             else:
-                data += octets(word) if field.startswith(("text", "string", "encapsulate")) else typed(field, word)
+                data += (
+                    octets(word) if field.startswith(("text", "string", "encapsulate")) else encode_typed(field, word)
+                )
         return data
 
     def derive(self, parameters: Parameters) -> None:
@@ -92,15 +94,15 @@ class Options:
             if isinstance(key, Suboption) and key.space == _ENTERPRISES:
                 parameters[VENDOR_IDENTIFYING] = add_vendor(parameters.get(VENDOR_IDENTIFYING, UNSET), key.code, packed)
             else:
-                parameters[key] = fall_back(parameters.get(key, UNSET), packed)
+                parameters[key] = first_set(parameters.get(key, UNSET), packed)
         vendor, site = parameters.pop(VENDOR_SPACE, UNSET), parameters.pop(SITE_SPACE, UNSET)
         for space in spaces_of(parameters):
             chosen = combine(partial(_if_selected, space), vendor, encapsulate(parameters, space))
-            parameters[VENDOR_SPECIFIC] = fall_back(parameters.get(VENDOR_SPECIFIC, UNSET), chosen)
+            parameters[VENDOR_SPECIFIC] = first_set(parameters.get(VENDOR_SPECIFIC, UNSET), chosen)
         for key in list(parameters):
             if isinstance(key, Suboption) and key.code in _SITE_CODES:
                 chosen = combine(partial(_if_selected, key.space), site, parameters[key])
-                parameters[key.code] = fall_back(chosen, parameters.get(key.code, UNSET))
+                parameters[key.code] = first_set(chosen, parameters.get(key.code, UNSET))
 
 
 def _if_selected(space: str, selected: str | None, data: bytes | None) -> bytes | None:
@@ -109,7 +111,7 @@ def _if_selected(space: str, selected: str | None, data: bytes | None) -> bytes 
 
 def octets(word: str) -> bytes:
     """Parse a quoted string or hexadecimal bytes. Raises ValueError."""
-    data = word.data if isinstance(word, Quoted) else colon_bytes(word)
+    data = word.data if isinstance(word, Quoted) else parse_hex(word)
     if data is None:
         raise ValueError("expected a quoted string or hexadecimal bytes")
     return data

@@ -9,17 +9,17 @@ from ..conditions import ALWAYS, KNOWN, NEVER, Atom, Condition, Test, all_of, an
 from ..expressions import Value
 from ..model import Host, Pool, Range, Subnet
 from ..options import DOMAIN_NAME, HOST_NAME, LEASE_TIME, REBINDING_TIME, RENEWAL_TIME
-from ..report import Place
+from ..report import Location
 from ..rules import (
     DENY,
     DNS_DOMAIN,
     TIMES,
     UNSET,
+    LeaseTimes,
     Parameters,
     Rule,
-    Times,
     combine,
-    fall_back,
+    first_set,
     restrict,
     when_true,
     with_timers,
@@ -34,7 +34,7 @@ _DEFAULT_LEASE_S, _DEFAULT_MIN_S, _DEFAULT_MAX_S = 43200, 300, 86400
 class Scope:
     """The global dhcpd.conf scope, or the block of a declaration."""
 
-    place: Place
+    location: Location
     parent: Scope | None = None
     name: str = ""
     rules: list[Rule] = field(default_factory=list)
@@ -110,7 +110,9 @@ def fill(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: dict[Cla
     chain = scope.chain()
     subnet.scopes = [each.rules for each in chain]
     subnet.interface = next((each.interface for each in reversed(chain) if each.interface), "")
-    subnet.shared_network = next((f"{each.name} {each.place}" for each in chain if isinstance(each, SharedNetwork)), "")
+    subnet.shared_network = next(
+        (f"{each.name} {each.location}" for each in chain if isinstance(each, SharedNetwork)), ""
+    )
     subnet.switches = {key: value for each in chain for key, value in each.switches.items()}
     if subnet.shared_network:
         # Pools belong to the shared network, so dhcpd does not see that it has applied the subnet's scope already.
@@ -118,7 +120,7 @@ def fill(subnet: Subnet, scope: Scope, pools: list[PoolScope], classes: dict[Cla
     for pool in pools:
         subnet.scopes.append(restrict(pool.rules_outside(chain), Atom(Test.POOL, len(subnet.pools))))
         subnet.pools.append(
-            Pool(pool.place, [ends for ends in pool.ranges if ends[0] in subnet.network], pool.condition())
+            Pool(pool.location, [ends for ends in pool.ranges if ends[0] in subnet.network], pool.condition())
         )
     # The first class wins. A class is global even if declared in a subnet, and takes that subnet's options along.
     for each, condition in reversed(classes.items()):
@@ -136,17 +138,17 @@ def derive(parameters: Parameters) -> None:
         parameters.pop(key, None)
     times = [parameters.pop(key, UNSET) for key in (*LEASE_TIMES, RENEWAL_TIME, REBINDING_TIME)]
     parameters[TIMES] = combine(_times, *times)
-    strangers = all_of(when_true(parameters.pop(DENY_UNKNOWN, UNSET)), negate(KNOWN))
-    parameters[DENY] = (*parameters.get(DENY, UNSET), (strangers, True))
-    domain = fall_back(parameters.get(DNS_DOMAIN, UNSET), parameters.get(DOMAIN_NAME, UNSET))
+    unknown_clients = all_of(when_true(parameters.pop(DENY_UNKNOWN, UNSET)), negate(KNOWN))
+    parameters[DENY] = (*parameters.get(DENY, UNSET), (unknown_clients, True))
+    domain = first_set(parameters.get(DNS_DOMAIN, UNSET), parameters.get(DOMAIN_NAME, UNSET))
     updates = parameters.pop(DDNS_UPDATES, UNSET)
     parameters[DNS_DOMAIN] = combine(lambda name, is_on: None if is_on is False else name, domain, updates)
 
 
 def _times(
     lease_s: int | None, min_s: int | None, max_s: int | None, renew_s: int | None, rebind_s: int | None
-) -> Times:
+) -> LeaseTimes:
     max_s = max_s or _DEFAULT_MAX_S
     min_s = max(1, min(_DEFAULT_MIN_S if min_s is None else min_s, max_s))
     lease_s = max(min_s, min(_DEFAULT_LEASE_S if lease_s is None else lease_s, max_s))
-    return with_timers(Times(lease_s, min_s, max_s), renew_s, rebind_s)
+    return with_timers(LeaseTimes(lease_s, min_s, max_s), renew_s, rebind_s)

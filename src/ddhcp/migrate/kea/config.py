@@ -16,9 +16,9 @@ from typing import TypeVar
 from ..conditions import ALWAYS, KNOWN, NEVER, UNSUPPORTED, Atom, Condition, Test, all_of, any_of, atoms, negate
 from ..expressions import Dialect
 from ..files import Files
-from ..model import Findings, Host, ImportFailed, Pool, Range, Subnet, Zone
+from ..model import Host, ImportFailed, ImportModel, Pool, Range, Subnet, Zone
 from ..options import LEASE_TIME, REBINDING_TIME, RENEWAL_TIME, VENDOR_CLASS, hardware
-from ..report import Place, Severity
+from ..report import Location, Severity
 from ..rules import (
     BOOT_FILE,
     DENY,
@@ -28,9 +28,9 @@ from ..rules import (
     SERVER_NAME,
     TIMES,
     UNSET,
+    LeaseTimes,
     Parameters,
     Rule,
-    Times,
     combine,
     restrict,
     with_timers,
@@ -67,8 +67,8 @@ class _Class:
 class Kea:
     """Reads the configuration of one Kea server."""
 
-    def __init__(self, findings: Findings, files: Files) -> None:
-        self._findings, self._files = findings, files
+    def __init__(self, model: ImportModel, files: Files) -> None:
+        self._model, self._files = model, files
         self._options = Options()
         self._classes: dict[str, _Class] = {}
         self._identifiers = list(_IDENTIFIERS)
@@ -81,18 +81,18 @@ class Kea:
         """Read a Kea configuration file, or the reply to config-get. Raises :class:`ImportFailed`."""
         parsed = parse(text, name, self._files)
         top = parsed[0] if isinstance(parsed, list) and len(parsed) == 1 else parsed
-        document = top.get("arguments", Node) or top if isinstance(top, Node) else Node(Place(name))
+        document = top.get("arguments", Node) or top if isinstance(top, Node) else Node(Location(name))
         root = document if document.values.keys() & {"subnet4", "shared-networks"} else document.get("Dhcp4", Node)
         ddns = document.get("DhcpDdns", Node)
         if root is None and ddns is None:
             raise ImportFailed(f'{name} has no "Dhcp4"; pass the configuration of kea-dhcp4')
         if root is not None:
             self._server(root)
-            keywords.report_unread(root, self._findings)
+            keywords.report_unread(root, self._model)
         sibling = Path(name).with_name(DDNS_FILE)
         if ddns is not None:
             self._ddns_server(ddns)
-        elif self._findings.ddns.enabled_at and sibling.exists():
+        elif self._model.ddns.enabled_at and sibling.exists():
             with self._reporting(document, DDNS_FILE, Severity.OPERATION):
                 if (more := self._files.read(sibling)) is not None:
                     self.read(more, str(sibling))
@@ -103,17 +103,17 @@ class Kea:
         try:
             yield
         except (ValueError, ImportFailed) as error:
-            self._findings.note(node.places.get(str(what), node.place), what, error, severity)
-            if str(what) not in node.places:
+            self._model.note(node.locations.get(str(what), node.location), what, error, severity)
+            if str(what) not in node.locations:
                 node.skip()
 
     def _server(self, root: Node) -> None:
-        findings = self._findings
-        findings.derive, findings.pools_of_reserved = _derive, _pools_of_reserved
+        model = self._model
+        model.derive, model.pools_of_reserved = _derive, _pools_of_reserved
         for each in root.children("interfaces-config"):
-            findings.interfaces += [name.partition("/")[0] for name in each.items("interfaces", str)]
+            model.interfaces += [name.partition("/")[0] for name in each.items("interfaces", str)]
         self._identifiers = root.items("host-reservation-identifiers", str) or self._identifiers
-        self._lease_database(root.get("lease-database", Node) or Node(root.place))
+        self._lease_database(root.get("lease-database", Node) or Node(root.location))
         self._hooks(root)
         self._ddns_client(root)
         self._define(root, self._options)
@@ -131,32 +131,32 @@ class Kea:
     def _lease_database(self, node: Node) -> None:
         kind = node.text("type") or "memfile"
         if kind == "memfile":
-            self._findings.lease_file = str(Path(LEASE_FILE).parent / (node.text("name") or LEASE_FILE))
+            self._model.lease_file = str(Path(LEASE_FILE).parent / (node.text("name") or LEASE_FILE))
         else:
             step = "The leases are in a database. Stop Kea, dump them, and import the dump:"
-            self._findings.next_steps[step] = [f"kea-admin lease-dump {kind} -4 -o FILE"]
+            self._model.next_steps[step] = [f"kea-admin lease-dump {kind} -4 -o FILE"]
 
     def _hooks(self, root: Node) -> None:
         for hook in root.items("hooks-libraries", Node):
             name = hook.text("library").rpartition("/")[2]
             if name.startswith("libdhcp_ha"):
-                self._findings.note_failover(hook.place, name)
+                self._model.note_failover(hook.location, name)
             elif any(part in name for part in keywords.MANAGEMENT_HOOKS):
                 cause = "hook libraries are not imported; see ddhcpctl, the HTTP API and hook.command"
-                self._findings.note(hook.place, name, cause, Severity.OPERATION)
+                self._model.note(hook.location, name, cause, Severity.OPERATION)
             else:
-                self._findings.note(hook.place, name, "hook libraries are not imported", Severity.SERVICE)
+                self._model.note(hook.location, name, "hook libraries are not imported", Severity.SERVICE)
 
     def _ddns_client(self, root: Node) -> None:
-        ddns, node = self._findings.ddns, next(iter(root.children("dhcp-ddns")), Node(root.place))
-        ddns.enabled_at = node.place if node.get("enable-updates", bool) else None
+        ddns, node = self._model.ddns, next(iter(root.children("dhcp-ddns")), Node(root.location))
+        ddns.enabled_at = node.location if node.get("enable-updates", bool) else None
         ddns.ttl_s = root.get("ddns-ttl", int)
         self._legacy_suffix = node.text("qualifying-suffix")
         for key in ("override-client-update", "override-no-update"):
             ddns.switches[key] = any((root.get(f"ddns-{key}", bool), node.get(key, bool)))
 
     def _ddns_server(self, root: Node) -> None:
-        ddns = self._findings.ddns
+        ddns = self._model.ddns
         ddns.keys |= {
             key.text("name"): (key.text("algorithm"), key.text("secret")) for key in root.children("tsig-keys")
         }
@@ -164,7 +164,7 @@ class Kea:
             for zone in direction.children("ddns-domains"):
                 for server in zone.children("dns-servers"):
                     key, port = server.text("key-name") or zone.text("key-name"), server.get("port", int)
-                    ddns.zones.append(Zone(zone.place, zone.text("name"), server.text("ip-address"), key, port))
+                    ddns.zones.append(Zone(zone.location, zone.text("name"), server.text("ip-address"), key, port))
 
     # --- parameters ---
 
@@ -180,8 +180,8 @@ class Kea:
                 rules += restrict((definitions or self._options).rules(each), self._guard(each))
         for space in options.orphaned_spaces(rules):
             cause = "no option in the same option-data list encapsulates this space, so it is not sent"
-            self._findings.note(node.places["option-data"], space, cause)
-        return options.close_scope(sorted(rules, key=lambda rule: rule.condition != ALWAYS))
+            self._model.note(node.locations["option-data"], space, cause)
+        return options.encapsulate_suboptions(sorted(rules, key=lambda rule: rule.condition != ALWAYS))
 
     def _parameters(self, node: Node) -> list[Rule]:
         rules = []
@@ -226,13 +226,13 @@ class Kea:
                 test = Dialect(definitions.code, self._defined_member, is_kea=True).condition(node.text("test"))
             except ValueError as error:
                 severity = Severity.SERVICE if name == "DROP" else Severity.OPTIONS
-                self._findings.note(
-                    node.places["test"], node.text("test"), f"{error}; it is treated as false", severity
+                self._model.note(
+                    node.locations["test"], node.text("test"), f"{error}; it is treated as false", severity
                 )
         is_additional = any((node.get("only-if-required", bool), node.get("only-in-additional-list", bool)))
         rules = self._option_data(node, definitions), self._parameters(node), _lifetimes([node])
         self._classes[name] = _Class(name, test, is_additional, *rules)
-        self._findings.class_names.setdefault(test if test != NEVER else _implicit_member(name), name)
+        self._model.class_names.setdefault(test if test != NEVER else _implicit_member(name), name)
 
     def _memberships(self, listings: list[tuple[Node, Condition]]) -> list[tuple[_Class, Condition]]:
         """Return the classes in the order in which Kea assigns them. ``listings`` may name additional classes."""
@@ -254,8 +254,8 @@ class Kea:
     def _subnet(self, chain: list[Node]) -> None:
         root, *networks = chain
         node = networks[-1]
-        subnet = Subnet(node.place, IPv4Network(node.text("subnet").replace(" ", ""), strict=False))
-        subnet.shared_network = f"{networks[0].text('name')} {networks[0].place}" if len(networks) > 1 else ""
+        subnet = Subnet(node.location, IPv4Network(node.text("subnet").replace(" ", ""), strict=False))
+        subnet.shared_network = f"{networks[0].text('name')} {networks[0].location}" if len(networks) > 1 else ""
         subnet.interface = _inherited(networks, "interface", str) or ""
         for relay in (relay for each in networks for relay in each.children("relay")):
             given = relay.items("ip-addresses", str) + relay.items("ip-address", str)
@@ -269,10 +269,10 @@ class Kea:
         levels = [(each, ALWAYS) for each in networks]
         for pool in node.children("pools"):
             with self._reporting(pool, f"pool {pool.text('pool')}", Severity.SERVICE):
-                subnet.pools.append(Pool(pool.place, [_range(pool.text("pool"))], self._guard(pool)))
+                subnet.pools.append(Pool(pool.location, [_range(pool.text("pool"))], self._guard(pool)))
                 levels.append((pool, Atom(Test.POOL, len(subnet.pools) - 1)))
         subnet.scopes = self._scopes(chain, levels)
-        self._findings.subnets.append(subnet)
+        self._model.subnets.append(subnet)
         self._suffixes[subnet] = self._suffix(chain)
         mode = _inherited(chain, "reservation-mode", str)
         if _inherited(chain, "reservations-global", bool) or mode == "global":
@@ -322,11 +322,11 @@ class Kea:
             name, suffix = host.hostname, self._suffixes[subnet]
             is_complete = not (name and suffix) or name.endswith((".", f".{suffix}"))
             by_name.setdefault(name.rstrip(".") if is_complete else f"{name}.{suffix}", []).append(subnet)
-        self._findings.hosts += (replace(host, hostname=name, subnets=each) for name, each in by_name.items())
+        self._model.hosts += (replace(host, hostname=name, subnets=each) for name, each in by_name.items())
 
     def _host(self, node: Node) -> Host:
         host = Host(
-            node.place, hostname=node.text("hostname").strip().lower(), tags=set(node.items("client-classes", str))
+            node.location, hostname=node.text("hostname").strip().lower(), tags=set(node.items("client-classes", str))
         )
         for key, values in zip(_IDENTIFIERS, (host.macs, host.duids, host.circuit_ids, host.client_ids), strict=True):
             if (text := node.text(key)) and key in self._identifiers:
@@ -337,7 +337,7 @@ class Kea:
         keys = [rule.key for name in listed for rule in self._classes[name].rules]
         if len(set(keys)) < len(keys) and listed != [name for name in self._classes if name in listed]:
             cause = "where these classes disagree, the one defined first now wins, not the one listed first"
-            self._findings.note(node.places["client-classes"], ", ".join(listed), cause)
+            self._model.note(node.locations["client-classes"], ", ".join(listed), cause)
         return host
 
 
@@ -345,7 +345,7 @@ def _lifetimes(chain: list[Node], default_s: int = 0) -> list[Rule]:
     """Return a rule for Kea's valid-lifetime and its minimum and maximum, each inherited separately."""
     lease_s, min_s, max_s = (min(max(0, _inherited(chain, key, int) or 0), INFINITE_S) for key in _LIFETIMES)
     lease_s = lease_s or default_s or min_s or max_s
-    return [Rule(TIMES, Times(lease_s, min(lease_s, min_s or lease_s), max(lease_s, max_s)))] if lease_s else []
+    return [Rule(TIMES, LeaseTimes(lease_s, min(lease_s, min_s or lease_s), max(lease_s, max_s)))] if lease_s else []
 
 
 def _implicit_member(name: str) -> Condition:
@@ -379,7 +379,7 @@ def _derive(parameters: Parameters) -> None:
     parameters[TIMES] = combine(_times, *(parameters.pop(key, UNSET) for key in keys))
 
 
-def _times(times: Times, *timers: float | None) -> Times:
+def _times(times: LeaseTimes, *timers: float | None) -> LeaseTimes:
     """Compute T1 and T2 as Kea's Dhcpv4Srv::setTeeTimes does."""
     renew_s, rebind_s, calculates, renew_share, rebind_share, renew_option, rebind_option = timers
     if calculates:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..model import NO_EQUIVALENT, Findings
+from ..model import NO_EQUIVALENT, ImportModel
 from ..report import Severity
 from .syntax import Node
 
@@ -34,17 +34,17 @@ _CAUSES = {"hosts-database": _HOSTS, "hosts-databases": _HOSTS, "config-control"
 MANAGEMENT_HOOKS = ("_cmds", "legal_log", "run_script", "perfmon", "lease_query", "mysql", "pgsql", "ping_check")
 
 
-def report_unread(root: Node, findings: Findings) -> None:
+def report_unread(root: Node, model: ImportModel) -> None:
     """Report every Kea configuration key that was not imported."""
     for node in root.walk():
-        for key, place in node.repeated:
-            findings.note(place, key, "the key is repeated; only its last value is imported")
+        for key, location in node.repeated:
+            model.note(location, key, "the key is repeated; only its last value is imported")
         for key in node.unread():
             value = node.values[key]
             if key in NO_EFFECT or value in ("", [], None, SAME_BEHAVIOUR.get(key)):
                 continue
             if key.startswith("ddns-"):
-                findings.ddns.unsupported.append((node.places[key], key))
+                model.ddns.unsupported.append((node.locations[key], key))
             else:
                 default = f"{NO_EQUIVALENT}, or the value has the wrong type", Severity.OPTIONS
-                findings.note(node.places[key], key, *_CAUSES.get(key, default))
+                model.note(node.locations[key], key, *_CAUSES.get(key, default))

@@ -9,9 +9,9 @@ from datetime import datetime
 from ipaddress import IPv4Address
 from pathlib import Path
 
-from ..model import PROGRESS_LINES, Findings, ImportFailed, Lease
-from ..options import colon_bytes
-from ..report import Place, Severity
+from ..model import PROGRESS_LINES, ImportFailed, ImportModel, Lease
+from ..options import parse_hex
+from ..report import Location, Severity
 from ..rules import INFINITE_S
 
 # Spreadsheets add quotes and title rows, change the delimiter and reorder columns.
@@ -39,7 +39,7 @@ def older(path: Path) -> Iterator[Path]:
     yield from (each for each in names if each.exists())
 
 
-def read(text: str, name: str, findings: Findings, now: float) -> None:
+def read(text: str, name: str, model: ImportModel, now: float) -> None:
     """Read Kea's leases; the last row for an address wins. ``now`` is wall-clock time. Raises :class:`ImportFailed`."""
     header = _HEADER.search(text[:_HEADER_WITHIN])
     if header is None:
@@ -51,7 +51,7 @@ def read(text: str, name: str, findings: Findings, now: float) -> None:
         raise ImportFailed(f"{name} has no column {', '.join(sorted(missing))}; is it Kea's kea-leases4.csv?")
     for number, line in enumerate(text[header.end() :].split("\n"), text.count("\n", 0, header.end()) + 1):
         if number % PROGRESS_LINES == 0:
-            findings.progress(f"{name}: line {number}")
+            model.progress(f"{name}: line {number}")
         if not line.strip(',;\t" '):
             continue
         try:
@@ -62,16 +62,16 @@ def read(text: str, name: str, findings: Findings, now: float) -> None:
             lease = _lease(row, now)
         except (ValueError, KeyError, OverflowError, csv.Error):
             cause = "malformed lease, skipped; the row is truncated, or a spreadsheet has reformatted it"
-            findings.note(Place(name, number), line, cause, Severity.SERVICE)
+            model.note(Location(name, number), line, cause, Severity.SERVICE)
             continue
         if row["valid_lifetime"] == "0":
-            findings.leases.pop(lease.address, None)  # it was deleted
+            model.leases.pop(lease.address, None)  # it was deleted
         else:
-            findings.leases[lease.address] = lease
+            model.leases[lease.address] = lease
 
 
 def _lease(row: dict[str, str], now: float) -> Lease:
-    hardware, client_id = (colon_bytes(row[key]) if row[key] else b"" for key in ("hwaddr", "client_id"))
+    hardware, client_id = (parse_hex(row[key]) if row[key] else b"" for key in ("hwaddr", "client_id"))
     if hardware is None or client_id is None or len(hardware) > 16:
         raise ValueError
     state, expire = row.get("state") or "0", row["expire"] or ""

@@ -13,13 +13,13 @@ from ..options import (
     VENDOR_IDENTIFYING,
     VENDOR_SPECIFIC,
     code_of,
-    colon_bytes,
     encode,
+    encode_typed,
     kind_of,
     option_rule,
-    typed,
+    parse_hex,
 )  # fmt: skip
-from ..rules import UNSET, Forced, Parameters, Rule, Suboption, add_vendor, combine, encapsulate, spaces_of
+from ..rules import UNSET, AlwaysSend, Parameters, Rule, Suboption, add_vendor, combine, encapsulate, spaces_of
 from .syntax import Node
 
 SUPPRESSED = "never-send"  # a pseudo space, with a flag for each option that is withheld
@@ -89,7 +89,7 @@ class Options:
         space, name, code = node.text("space") or _TOP, node.text("name"), node.get("code", int)
         code = self.code(name, space) if code is None else code
         text, is_csv, is_top = node.text("data"), node.get("csv-format", bool) is not False, space == _TOP
-        forced = [Rule(Forced(code), True)] if node.get("always-send", bool) and is_top else []
+        forced = [Rule(AlwaysSend(code), True)] if node.get("always-send", bool) and is_top else []
         if node.get("never-send", bool):
             return [Rule(Suboption(SUPPRESSED, code), True) if is_top else option_rule(code, None, space)]
         if is_top and (code == SUBNET_MASK or (code == VENDOR_IDENTIFYING and is_csv and text.isdecimal())):
@@ -117,7 +117,7 @@ def orphaned_spaces(rules: list[Rule]) -> list[str]:
     return sorted(space for space in spaces if not _ENTERPRISE.fullmatch(space))
 
 
-def close_scope(rules: list[Rule]) -> list[Rule]:
+def encapsulate_suboptions(rules: list[Rule]) -> list[Rule]:
     """Encode sub-options into their encapsulating options. Kea uses only those in the same option-data list."""
     values = {rule.key: rule.value for rule in rules if isinstance(rule.key, Suboption)}
 
@@ -156,10 +156,10 @@ def _record(definition: _Definition, values: list[str]) -> bytes:
 
 def _field(kind: str, value: str) -> bytes:
     if kind == "tuple":
-        return typed("uint8", str(len(value.encode()))) + value.encode()
+        return encode_typed("uint8", str(len(value.encode()))) + value.encode()
     if kind in ("string", "empty"):
         return value.encode() if kind == "string" else b""
-    return octets(value) if kind == "binary" else typed(kind, value)
+    return octets(value) if kind == "binary" else encode_typed(kind, value)
 
 
 def octets(text: str) -> bytes:
@@ -168,7 +168,7 @@ def octets(text: str) -> bytes:
     if len(text) > 1 and text[0] == text[-1] == "'":
         return text[1:-1].encode()
     digits = ":".join(text.lower().removeprefix("0x").split())
-    data = colon_bytes(digits) or colon_bytes(f"0{digits}") or colon_bytes(digits.replace(":", ""))
+    data = parse_hex(digits) or parse_hex(f"0{digits}") or parse_hex(digits.replace(":", ""))
     if data is None:
         raise ValueError("expected hexadecimal bytes, or text in single quotes")
     return data

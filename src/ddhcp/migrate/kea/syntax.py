@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from ..files import Files, locate
 from ..model import ImportFailed
-from ..report import Place
+from ..report import Location
 
 MAX_INCLUDE_DEPTH = 10  # as in Kea
 MAX_NESTING = 50
@@ -20,17 +20,17 @@ _TOKEN = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 T = TypeVar("T")
-_Token = tuple[str, Place]
+_Token = tuple[str, Location]
 
 
 @dataclass(eq=False)
 class Node:
     """A JSON object of Kea's configuration that tracks unread keys, so that the import can report them."""
 
-    place: Place
+    location: Location
     values: dict[str, object] = field(default_factory=dict)
-    places: dict[str, Place] = field(default_factory=dict)
-    repeated: list[tuple[str, Place]] = field(default_factory=list)  # keys that a later one has replaced
+    locations: dict[str, Location] = field(default_factory=dict)
+    repeated: list[tuple[str, Location]] = field(default_factory=list)  # keys that a later one has replaced
     _read: set[str] = field(default_factory=set)
     _children: dict[Node, None] = field(default_factory=dict)
 
@@ -89,25 +89,25 @@ def parse(text: str, name: str, files: Files) -> object:
 
 
 def _tokens(text: str, name: str, files: Files, depth: int) -> Iterator[_Token]:
-    place = Place(name, 1)
+    location = Location(name, 1)
     for found in _TOKEN.finditer(text):
         if found["file"]:
             if depth >= MAX_INCLUDE_DEPTH:
-                raise ImportFailed(f"{place}: includes are nested too deeply; check for a loop")
+                raise ImportFailed(f"{location}: includes are nested too deeply; check for a loop")
             path = locate(found["file"], name)
             yield from _tokens(files.include(path), str(path), files, depth + 1)
         elif not found["blank"] and found[0] != ",":
-            yield found[0], place
+            yield found[0], location
         if lines := found[0].count("\n"):
-            place = Place(name, place.line + lines)
+            location = Location(name, location.line + lines)
 
 
 def _value(token: _Token, tokens: Iterator[_Token], depth: int) -> object:
-    text, place = token
+    text, location = token
     if depth > MAX_NESTING:
-        raise ImportFailed(f"{place}: brackets are nested too deeply")
+        raise ImportFailed(f"{location}: brackets are nested too deeply")
     if text == "{":
-        return _object(Node(place), tokens, depth + 1)
+        return _object(Node(location), tokens, depth + 1)
     if text == "[":
         items = []
         while (token := next(tokens))[0] != "]":
@@ -124,9 +124,9 @@ def _object(node: Node, tokens: Iterator[_Token], depth: int) -> Node:
         key = _value(token, tokens, depth)
         if not isinstance(key, str) or next(tokens)[0] != ":":
             raise _unexpected(token)
-        if key in node.places:
-            node.repeated.append((key, node.places[key]))
-        node.places[key], node.values[key] = token[1], _value(next(tokens), tokens, depth)
+        if key in node.locations:
+            node.repeated.append((key, node.locations[key]))
+        node.locations[key], node.values[key] = token[1], _value(next(tokens), tokens, depth)
     return node
 
 

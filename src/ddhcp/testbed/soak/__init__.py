@@ -9,4 +9,4 @@ from __future__ import annotations
 
 REALMS = 3
 LEASE_S = 20  # the shortest that dhcpcd accepts
-LEASE_PATIENCE_S = 20.0  # the longest acceptable wait for a lease
+LEASE_TIMEOUT_S = 20.0  # the longest acceptable wait for a lease

@@ -18,8 +18,8 @@ from ..mesh import Mesh
 from ..network import TestbedError
 from ..pair import DdhcpPair
 from . import REALMS
-from .failures import Holders, Verdict
-from .nodes import RESTARTED_REALM, START_PATIENCE_S, Nodes
+from .failures import FailureLog, LeaseTracker
+from .nodes import RESTARTED_REALM, START_TIMEOUT_S, Nodes
 from .outages import OutageSequence
 from .real_clients import RealClients
 from .roaming_clients import RoamingClients
@@ -36,50 +36,50 @@ def soak(minutes: float, clients: int, seed: int, logs: Path | None = None) -> i
     kernel.isolate()
     with Netlink() as main_links:
         main_links.set_up(main_links.links()["lo"].index)
-    rng, verdict = random.Random(seed), Verdict()
-    holders = Holders(verdict)
+    rng, failure_log = random.Random(seed), FailureLog()
+    tracker = LeaseTracker(failure_log)
     with Mesh(REALMS) as mesh, contextlib.ExitStack() as stack:
-        nodes = Nodes(mesh, verdict, rng)
-        crowd = RoamingClients(clients, rng, holders, verdict)
+        nodes = Nodes(mesh, failure_log, rng)
+        crowd = RoamingClients(clients, rng, tracker, failure_log)
         stack.callback(crowd.close)
         if logs is not None:
             logs.mkdir(parents=True, exist_ok=True)
             stack.callback(_copy_logs, mesh, logs)
-        real = RealClients(mesh, rng, holders, verdict)
+        real = RealClients(mesh, rng, tracker, failure_log)
         for client in real.programs:
-            mesh.wait_for_lease(client, START_PATIENCE_S)
+            mesh.wait_for_lease(client, START_TIMEOUT_S)
         names = ", ".join(program.name for program in real.programs.values()) or "no real client"
         print(f"{REALMS} nodes, {clients} simulated clients, {names}; {minutes:g} minutes, seed {seed}", flush=True)
-        _run(minutes * 60, crowd, [nodes.watch, real.watch], verdict)
+        _run(minutes * 60, crowd, [nodes.watch, real.watch], failure_log)
         for shared in audit.held_twice([*crowd.held(), *audit.client_holdings(mesh.clients)]):
-            verdict.fail(shared)
+            failure_log.fail(shared)
         lines = nodes.finish()
     print(*lines, sep="\n")
-    print("crowd:", ", ".join(f"{count} {deed}" for deed, count in sorted(crowd.done.items())))
+    print("simulated clients:", ", ".join(f"{count} {action}" for action, count in sorted(crowd.counts.items())))
     print(f"real clients: {real.moves} moves; node {RESTARTED_REALM}: {nodes.restarts} restarts")
-    faults = ", ".join(f"{count} {kind}" for kind, count in nodes.injector.done.items()) or "none"
-    print(f"faults: {faults}; {verdict.excused} complaints while something failed")
-    return _report(verdict)
+    faults = ", ".join(f"{count} {kind}" for kind, count in nodes.injector.counts.items()) or "none"
+    print(f"faults: {faults}; {failure_log.excused} violations tolerated during faults")
+    return _report(failure_log)
 
 
 def soak_pair(minutes: float, clients: int, seed: int, logs: Path | None = None) -> int:
     """Run the soak test of a failover pair under random outages; return 0 on success, else 1."""
     kernel.isolate()
-    verdict = Verdict()
+    failure_log = FailureLog()
     with Mesh(2) as mesh, tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
         pair = stack.enter_context(contextlib.closing(DdhcpPair(mesh, Path(directory))))
         if logs is not None:
             logs.mkdir(parents=True, exist_ok=True)
             stack.callback(_copy_logs, mesh, logs)
-        sequence = OutageSequence(pair, random.Random(seed), verdict)
+        sequence = OutageSequence(pair, random.Random(seed), failure_log)
         sequence.run(minutes * 60, clients)
     print(f"{sequence.count} outages in {minutes:g} minutes, seed {seed}")
-    return _report(verdict)
+    return _report(failure_log)
 
 
-def _report(verdict: Verdict) -> int:
-    if verdict.failures:
-        print(f"{len(verdict.failures)} failures")
+def _report(failure_log: FailureLog) -> int:
+    if failure_log.failures:
+        print(f"{len(failure_log.failures)} failures")
         return 1
     print("No failure.")
     return 0
@@ -94,10 +94,12 @@ def _copy_logs(mesh: Mesh, directory: Path) -> None:
                 shutil.copy(mesh.clients.directory(client) / name, directory / f"client{client}-{name}")
 
 
-def _run(duration_s: float, crowd: RoamingClients, watchers: Sequence[Callable[[], None]], verdict: Verdict) -> None:
+def _run(
+    duration_s: float, crowd: RoamingClients, watchers: Sequence[Callable[[], None]], failure_log: FailureLog
+) -> None:
     ends_at = time.monotonic() + duration_s
-    while (now := time.monotonic()) < ends_at and len(verdict.failures) < MAX_FAILURES:
-        crowd.live(min(ends_at, now + SAMPLE_EVERY_S))
+    while (now := time.monotonic()) < ends_at and len(failure_log.failures) < MAX_FAILURES:
+        crowd.run_until(min(ends_at, now + SAMPLE_EVERY_S))
         for watch in watchers:
             watch()
 
@@ -119,7 +121,9 @@ def main(argv: Sequence[str] | None = None) -> int:
     )
     parser.add_argument("--pair", action="store_true", help="two servers on one LAN instead of a mesh of three")
     parser.add_argument("--minutes", type=_positive, default=60.0, help="duration (default 60)")
-    parser.add_argument("--clients", type=int, choices=range(1, 1001), metavar="N", default=40, help="simulated (40)")
+    parser.add_argument(
+        "--clients", type=int, choices=range(1, 1001), metavar="N", default=40, help="simulated clients (default 40)"
+    )
     parser.add_argument("--seed", type=int, default=1, help="random seed (default 1)")
     parser.add_argument("--logs", type=Path, metavar="DIRECTORY", help="directory in which to keep the logs")
     given = parser.parse_args(argv)

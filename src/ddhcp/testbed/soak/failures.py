@@ -8,18 +8,18 @@ from collections.abc import Callable
 _EXPIRY_TOLERANCE_S = 1.0  # clients round to whole seconds
 
 
-class Verdict:
+class FailureLog:
     """Collects the soak test's failures with timestamps."""
 
     def __init__(self) -> None:
         self._started_at = time.monotonic()
         self.failures: list[str] = []
-        self.is_disturbed: Callable[[], bool] = lambda: False
+        self.is_fault_active: Callable[[], bool] = lambda: False
         self.excused = 0
 
-    def fail_if_calm(self, text: str) -> None:
+    def fail_unless_fault(self, text: str) -> None:
         """Record a soak test failure, except during an injected fault or the recovery from it."""
-        if self.is_disturbed():
+        if self.is_fault_active():
             self.excused += 1
         else:
             self.fail(text)
@@ -31,47 +31,49 @@ class Verdict:
         print(f"FAILED {line}", flush=True)
 
 
-class Holders:
+class LeaseTracker:
     """Tracks the leases acknowledged to soak test clients, and reports duplicate or lost addresses."""
 
-    def __init__(self, verdict: Verdict) -> None:
-        self._verdict = verdict
-        self._promises: dict[str, tuple[str, float]] = {}  # address: client, end of its lease
+    def __init__(self, failure_log: FailureLog) -> None:
+        self._failure_log = failure_log
+        self._leases: dict[str, tuple[str, float]] = {}  # address: client, end of its lease
         self._addresses: dict[str, str] = {}  # client: its address
 
-    def promised(self, client: str, now: float) -> str | None:
+    def leased_address(self, client: str, now: float) -> str | None:
         """Return the address of the client's unexpired lease, or None."""
         address = self._addresses.get(client)
-        return address if address is not None and self._promises[address][1] > now else None
+        return address if address is not None and self._leases[address][1] > now else None
 
     def grant(self, client: str, address: str, lease_s: float, now: float) -> None:
         """Record an ACK of ``address`` for ``lease_s`` seconds."""
-        holder, until = self._promises.get(address, (client, 0.0))
+        holder, until = self._leases.get(address, (client, 0.0))
         if holder != client and until > now:
-            self._verdict.fail(f"{address} went to {client}, but {holder} holds it for {until - now:.1f} s more")
-        before = self.promised(client, now)
+            self._failure_log.fail(f"{address} went to {client}, but {holder} holds it for {until - now:.1f} s more")
+        before = self.leased_address(client, now)
         if before is not None and before != address:
-            self._verdict.fail_if_calm(f"{client} was promised {before} and got {address}")
-        self.give_back(client)
+            self._failure_log.fail_unless_fault(f"{client} had a lease on {before} and got {address}")
+        self.release(client)
         if holder != client:
             self._addresses.pop(holder, None)
-        self._promises[address] = (client, now + lease_s)
+        self._leases[address] = (client, now + lease_s)
         self._addresses[client] = address
 
-    def give_back(self, client: str) -> None:
+    def release(self, client: str) -> None:
         """Record that the client's lease was released or has ended."""
         address = self._addresses.pop(client, None)
         if address is not None:
-            del self._promises[address]
+            del self._leases[address]
 
     def lose(self, client: str, reason: str, now: float) -> None:
         """Record a NAK or an expiry at a running client."""
-        address = self.promised(client, now + _EXPIRY_TOLERANCE_S)
+        address = self.leased_address(client, now + _EXPIRY_TOLERANCE_S)
         if reason != "EXPIRE":
             if address is not None:
-                self._verdict.fail_if_calm(f"{client} was refused {address} ({reason}) before its lease had ended")
+                self._failure_log.fail_unless_fault(
+                    f"{client} was refused {address} ({reason}) before its lease had ended"
+                )
         elif address is not None:
             return  # dhcpcd reports EXPIRE on carrier loss, and requests the same address afterwards
         elif client in self._addresses:
-            self._verdict.fail_if_calm(f"{client} could not renew {self._addresses[client]}: it expired")
-        self.give_back(client)
+            self._failure_log.fail_unless_fault(f"{client} could not renew {self._addresses[client]}: it expired")
+        self.release(client)

@@ -14,7 +14,7 @@ from .. import audit, faults, programs
 from ..dhcpclient import DhcpClient
 from ..mesh import GRANTED
 from ..pair import SERVERS, DdhcpPair
-from .failures import Verdict
+from .failures import FailureLog
 
 LEASE_S = 120  # leaves clients 15 s between T2 and expiry
 LEAD_TIME_S = 60
@@ -28,10 +28,10 @@ CHURN = 3  # clients replaced during each outage
 class OutageSequence:
     """Injects successive outages into a failover pair. ``count``: the number completed."""
 
-    def __init__(self, pair: DdhcpPair, rng: random.Random, verdict: Verdict) -> None:
+    def __init__(self, pair: DdhcpPair, rng: random.Random, failure_log: FailureLog) -> None:
         self._pair = pair
         self._rng = rng
-        self._verdict = verdict
+        self._failure_log = failure_log
         self._active: list[DhcpClient] = []
         self._snapshots: dict[int, dict[str, bytes]] = {}
         self._blackouts: list[float] = []
@@ -56,16 +56,16 @@ class OutageSequence:
         try:
             self._inject_outages()
         except TimeoutError as error:
-            self._verdict.fail(str(error))
+            self._failure_log.fail(str(error))
         for number, name in real.items():
             self._check_client(name, mesh.clients.events(number))
         for client in pair.clients:
             self._check_client(client.mac.hex(":"), audit.crowd_records(x for x in client.changes if x.address))
         for duplicate in pair.duplicates():
-            self._verdict.fail(duplicate)
+            self._failure_log.fail(duplicate)
         for server, node in mesh.nodes.items():
             if not node.running or "Traceback" in node.read_log():
-                self._verdict.fail(f"server {server} exited or logged an exception")
+                self._failure_log.fail(f"server {server} exited or logged an exception")
 
     def _inject_outages(self) -> None:
         outages: dict[str, Callable[[int], None]] = {
@@ -80,7 +80,7 @@ class OutageSequence:
         }
         while True:
             for name in self._rng.sample(list(outages), len(outages)):
-                if time.monotonic() >= self._ends_at or self._verdict.failures:
+                if time.monotonic() >= self._ends_at or self._failure_log.failures:
                     return
                 server = self._rng.choice(SERVERS)
                 print(f"{time.strftime('%T')} server {server}: {name}", flush=True)
@@ -112,7 +112,7 @@ class OutageSequence:
     def _declared_down(self, server: int) -> None:
         self._pair.power_off(server)
         if not self._pair.run_until(lambda: self._pair.declare_down(server), NEW_CLIENT_TIMEOUT_S):
-            self._verdict.fail(f"peer-down was refused although server {server} is off")
+            self._failure_log.fail(f"peer-down was refused although server {server} is off")
         self._serve()
         self._pair.start(server)
 
@@ -140,11 +140,11 @@ class OutageSequence:
         clients = self._pair.join(count)
         self._active += clients
         if not self._pair.run_until(lambda: all(client.address for client in clients), NEW_CLIENT_TIMEOUT_S):
-            self._verdict.fail(f"a new client had no lease after {NEW_CLIENT_TIMEOUT_S:.0f} s")
+            self._failure_log.fail(f"a new client had no lease after {NEW_CLIENT_TIMEOUT_S:.0f} s")
 
     def _check_client(self, name: str, records: Sequence[audit.Record]) -> None:
         for loss in lease_losses(records, self._blackouts):
-            self._verdict.fail(f"{name} {loss}")
+            self._failure_log.fail(f"{name} {loss}")
 
 
 def lease_losses(records: Sequence[audit.Record], blackouts: Sequence[float]) -> list[str]:

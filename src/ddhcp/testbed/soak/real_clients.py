@@ -8,8 +8,8 @@ import time
 from .. import programs
 from ..mesh import GRANTED, Mesh
 from ..programs import DHCLIENT, Program
-from . import LEASE_PATIENCE_S, LEASE_S, REALMS
-from .failures import Holders, Verdict
+from . import LEASE_S, LEASE_TIMEOUT_S, REALMS
+from .failures import FailureLog, LeaseTracker
 
 ROAM_EVERY_S = 15.0
 LOST = ("NAK", "EXPIRE", "FAIL")
@@ -18,11 +18,11 @@ LOST = ("NAK", "EXPIRE", "FAIL")
 class RealClients:
     """Moves real DHCP clients between realms. ``programs`` is keyed by client; ``moves`` counts the moves."""
 
-    def __init__(self, mesh: Mesh, rng: random.Random, holders: Holders, verdict: Verdict) -> None:
+    def __init__(self, mesh: Mesh, rng: random.Random, tracker: LeaseTracker, failure_log: FailureLog) -> None:
         self._mesh = mesh
         self._rng = rng
-        self._holders = holders
-        self._verdict = verdict
+        self._tracker = tracker
+        self._failure_log = failure_log
         self.programs: dict[int, Program] = {}
         self._seen: dict[int, int] = {}
         self._next_at: dict[int, float] = {}
@@ -42,9 +42,9 @@ class RealClients:
             events = self._mesh.clients.events(client)
             for event in events[self._seen[client] :]:
                 if event.reason in GRANTED and event.address is not None:
-                    self._holders.grant(program.name, event.address, event.lease_s or LEASE_S, event.at - since_boot_s)
+                    self._tracker.grant(program.name, event.address, event.lease_s or LEASE_S, event.at - since_boot_s)
                 elif event.reason in LOST:
-                    self._holders.lose(program.name, event.reason, event.at - since_boot_s)
+                    self._tracker.lose(program.name, event.reason, event.at - since_boot_s)
             self._seen[client] = len(events)
             self._watch_address(client, program)
             if time.monotonic() >= self._next_at[client]:
@@ -58,8 +58,10 @@ class RealClients:
         now = time.monotonic()
         if self._mesh.clients.address(client) is not None:
             self._without_since.pop(client, None)
-        elif now - self._without_since.setdefault(client, now) > LEASE_PATIENCE_S:
-            self._verdict.fail_if_calm(f"{program.name} has no address on its interface after {LEASE_PATIENCE_S:.0f} s")
+        elif now - self._without_since.setdefault(client, now) > LEASE_TIMEOUT_S:
+            self._failure_log.fail_unless_fault(
+                f"{program.name} has no address on its interface after {LEASE_TIMEOUT_S:.0f} s"
+            )
             self._without_since[client] = now
 
     def _roam(self, client: int, program: Program) -> None:
