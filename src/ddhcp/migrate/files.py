@@ -7,6 +7,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from ..settings.bounded_read import read_bounded
 from .model import ImportFailed
 
 MAX_FILE_BYTES = 256 << 20  # a million leases, each logged several times
@@ -60,12 +61,9 @@ class Files:
             raise ImportFailed(f"more than {MAX_FILES} files are included; check for an include loop")
         self._seen.add(path.resolve())
         try:
-            with path.open("rb") as file:
-                data = file.read(MAX_FILE_BYTES + 1)
-        except OSError as error:
-            raise ImportFailed(f"{path}: {error.strerror}; check the path and its permissions") from None
-        if len(data) > MAX_FILE_BYTES:
-            raise ImportFailed(f"{path} is larger than {MAX_FILE_BYTES >> 20} MiB; is it the right file?")
+            data = read_bounded(path, MAX_FILE_BYTES)
+        except ValueError as error:
+            raise ImportFailed(str(error)) from None
         return decode(data, str(path))
 
 

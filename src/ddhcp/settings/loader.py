@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from ..errors import SettingsError, StartError
+from .bounded_read import read_bounded
 from .line_numbers import line_of, lines_of_keys
 from .options import OPTIONS, code_of, is_option
 from .schema import CHECKS, ENTRIES, SETTINGS, TABLES
@@ -123,12 +124,9 @@ class _Reader:
 def load(path: Path) -> Settings:
     """Load a configuration file. Raises :class:`~ddhcp.errors.StartError` with one line per error."""
     try:
-        with path.open("rb") as file:
-            data = file.read(MAX_FILE_BYTES + 1)
-    except OSError as error:
-        raise StartError(f"configuration file {path}: {error.strerror}; check the path and its mode") from None
-    if len(data) > MAX_FILE_BYTES:
-        raise StartError(f"configuration file {path} is larger than {MAX_FILE_BYTES >> 20} MiB; is it the right file?")
+        data = read_bounded(path, MAX_FILE_BYTES)
+    except ValueError as error:
+        raise StartError(f"configuration file {error}") from None
     return parse(data, str(path))
 
 
