@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import time
 import tomllib
 from collections.abc import Callable
@@ -232,3 +233,38 @@ subnet 192.168.1.0 netmask 255.255.255.0 { range 192.168.1.9 192.168.1.20; }""")
     assert tomllib.loads(text)["ddns"] == {"servers": servers, "override-client-update": True, "key-file": str(key)}
     assert (key.read_text(), key.stat().st_mode & 0o777) == ("hmac-md5:k:c2VjcmV0cw==\n", 0o600)
     assert "c2Vj" not in text + capsys.readouterr().out
+
+
+DNSMASQ_LEASES = "0 02:00:5e:00:00:01 192.168.1.50 * *\n%s 192.168.1.51 * *\n"
+ISC_LEASES = "lease 192.168.1.50 { ends never; hardware ethernet 2:0:5e:0:0:1; }\nlease 192.168.1.51 { %s; }\n"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        pytest.param(DNSMASQ_LEASES % "0 02-00-5e-00-00-02", id="dashes"),
+        pytest.param(DNSMASQ_LEASES % "0 0100-02:00", id="hardware type"),
+        pytest.param(DNSMASQ_LEASES % f"{'9' * 400} 02:00:5e:00:00:02", id="huge expiry"),
+        pytest.param(ISC_LEASES % "ends epoch nan", id="expiry not a number"),
+        pytest.param(ISC_LEASES % f"ends epoch {'9' * 400}", id="huge epoch"),
+    ],
+)
+def test_a_malformed_lease_is_reported_and_skipped(text: str, capsys: pytest.CaptureFixture[str]) -> None:
+    Path("dnsmasq.conf").write_text(CONFIGURATION)
+    Path("leases").write_text(text)
+    assert run("dnsmasq.conf", "leases", "--json") == 0
+    result = json.loads(capsys.readouterr().out)
+    assert result["leases"]["running"] == 1
+    assert [(note["place"], note["text"]) for note in result["notes"]] == [("leases:2", "malformed lease, skipped")]
+
+
+@pytest.mark.slow  # needs root
+def test_changing_the_store_owner_does_not_follow_symlinks(tmp_path: Path) -> None:
+    Path("dnsmasq.conf").write_text(CONFIGURATION)
+    Path("leases").write_text(leases((600, "02:00:5e:00:00:01", "192.168.1.50")))
+    Path("state").mkdir()
+    os.chown("state", 1234, 1234)
+    Path("state/leases.sqlite.old").symlink_to(tmp_path / "dnsmasq.conf")
+    assert command.main(["dnsmasq.conf", "leases", "--store", "state/leases.sqlite"]) == 0
+    assert Path("state/leases.sqlite").stat().st_uid == 1234
+    assert Path("dnsmasq.conf").stat().st_uid == 0

@@ -92,4 +92,4 @@ def _chown_to_directory_owner(path: Path) -> None:
     owner = path.parent.stat()
     for each in path.parent.glob(f"{path.name}*"):
         if os.geteuid() == 0:
-            os.chown(each, owner.st_uid, owner.st_gid)
+            os.chown(each, owner.st_uid, owner.st_gid, follow_symlinks=False)  # that user can create links here

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from ipaddress import IPv4Address
 
 from ..model import PROGRESS_LINES, ImportModel, Lease
@@ -12,6 +13,8 @@ from ..rules import INFINITE_S
 _ETHERNET = 1
 _EARLIEST_S = 1_000_000_000  # in 2001; smaller values are durations
 _NOTHING = "*"
+_EXPIRY = re.compile(r"[0-9]{1,20}")
+_HARDWARE_TYPE = re.compile(r"[0-9a-fA-F]{1,2}")
 
 
 def is_lease(line: str) -> bool:
@@ -38,14 +41,14 @@ def read(text: str, name: str, model: ImportModel, now: float) -> None:
 
 
 def _lease(words: list[str], now: float) -> Lease | None:
-    if not 4 <= len(words) <= 5 or not (words[0].isascii() and words[0].isdecimal()):
+    if not 4 <= len(words) <= 5 or not _EXPIRY.fullmatch(words[0]):
         return None
     end, hardware, address, hostname = words[:4]
     client_id = words[4] if len(words) == 5 else _NOTHING
     kind, dash, rest = hardware.rpartition("-")  # a type, in hexadecimal, only where it is not Ethernet
     octets = parse_hex(rest) if rest else b""
     identifier = parse_hex(client_id) if client_id != _NOTHING else b""
-    if octets is None or identifier is None or len(octets) > 16 or (dash and parse_hex(kind) is None):
+    if octets is None or identifier is None or len(octets) > 16 or (dash and not _HARDWARE_TYPE.fullmatch(kind)):
         return None
     seconds = int(end)
     ends_at: float | None = seconds

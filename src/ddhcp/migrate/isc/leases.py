@@ -23,7 +23,7 @@ def read(text: str, name: str, model: ImportModel, now: float) -> list[Statement
         if statement.words[:1] == ["lease"] and statement.block is not None:
             try:
                 lease = _lease(statement.words[1], statement.block, now)
-            except (ValueError, IndexError):
+            except (ValueError, IndexError, OverflowError):
                 model.note(Location(name, statement.line), "", "malformed lease, skipped", Severity.SERVICE)
                 continue
             model.leases[lease.address] = lease
@@ -59,5 +59,5 @@ def _parse_expiry(words: list[str]) -> float | None:
     if words[1] == "never":
         return None
     if words[1] == "epoch":
-        return float(words[2])
+        return float(int(words[2]))
     return datetime.fromisoformat(f"{words[2].replace('/', '-')}T{words[3]}").replace(tzinfo=UTC).timestamp()
