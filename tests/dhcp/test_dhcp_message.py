@@ -122,7 +122,7 @@ class TestRoundTrip:
             message.op, message.htype, message.hlen, message.hops,
         )  # fmt: skip
         assert (reference.xid, reference.secs, int(reference.flags)) == (message.xid, message.secs, message.flags)
-        assert [address(reference.ciaddr), address(reference.yiaddr), address(reference.siaddr), address(reference.giaddr)] == [
+        assert list(map(address, (reference.ciaddr, reference.yiaddr, reference.siaddr, reference.giaddr))) == [
             message.ciaddr, message.yiaddr, message.siaddr, message.giaddr,
         ]  # fmt: skip
         assert (reference.sname, reference.file) == (message.sname, message.file)

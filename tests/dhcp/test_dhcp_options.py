@@ -122,6 +122,7 @@ def test_the_text_of_an_option_gives_the_same_bytes(code: int, value: bytes) -> 
     ("name", "value", "words"),
     [
         ("dns-server-s", "1.2.3.4", "unknown option 'dns-server-s'"),
+        pytest.param("dhcp-" * 5000, "00", "unknown option", id="repeated prefix"),
         ("255", "00", "option code 255"),
         ("dns-servers", "1.2.3", "option dns-servers (6) takes a list of IPv4 addresses: '1.2.3' is not an IPv4"),
         ("dns-servers", [], "a value is missing"),
@@ -160,7 +161,7 @@ def test_any_bytes_show_as_one_printable_line(code: int, value: bytes) -> None:
     assert format_option(code, value).isprintable()
 
 
-@given(st.sampled_from(sorted(code for code in OPTIONS if OPTIONS[code].kind is not Kind.FQDN)), st.binary(max_size=60))
+@given(st.sampled_from(sorted(OPTIONS)), st.binary(max_size=60))
 def test_formatted_values_round_trip(code: int, value: bytes) -> None:
     """A formatted value encodes to an equivalent value, or is rejected."""
     kind, text = OPTIONS[code].kind, format_option(code, value)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 
 from . import constants as c
-from ._domain_names import FQDN_ENCODED, decode_fqdn, decode_names
+from ._domain_names import decode_names
 from ._message import Message
 from ._option_definitions import Kind, kind_of, option_name
 from ._option_encoding import encode_option, encode_suboptions, encode_vendor
@@ -157,14 +157,6 @@ def _format_message_type(data: bytes) -> str:
     return c.MESSAGE_TYPE_NAMES.get(data[0], str(data[0]))
 
 
-def _format_fqdn(data: bytes) -> str:
-    fqdn = decode_fqdn(data)
-    if fqdn is None:
-        raise ValueError
-    flags = "".join(letter for bit, letter in ((1, "S"), (2, "O"), (FQDN_ENCODED, "E"), (8, "N")) if fqdn.flags & bit)
-    return f"{flags or '-'} {_format_name(fqdn.labels) if fqdn.labels else '-'}"
-
-
 _FORMATTERS: Mapping[Kind, Callable[[bytes], str]] = {
     Kind.ADDRESS: _dotted,
     Kind.ADDRESSES: _format_addresses,
@@ -184,6 +176,5 @@ _FORMATTERS: Mapping[Kind, Callable[[bytes], str]] = {
     Kind.SUBOPTIONS: _format_suboptions,
     Kind.VENDOR: _format_vendor,
     Kind.MESSAGE_TYPE: _format_message_type,
-    Kind.FQDN: _format_fqdn,
     Kind.BYTES: _format_hex,
 }

@@ -33,8 +33,8 @@ class Kind(enum.Enum):
     SUBOPTIONS = 'a list of sub-options ("1=0a0b"), or all of it in hexadecimal'
     VENDOR = 'a list of vendor data ("3561=0a0b", the enterprise number first), or all of it in hexadecimal'
     MESSAGE_TYPE = "a message type"
-    FQDN = "bytes in hexadecimal"
     BYTES = "bytes in hexadecimal"
+    FQDN = "bytes in hexadecimal"  # an alias of BYTES, because the values are equal
 
 
 @dataclass(slots=True, frozen=True)
@@ -238,6 +238,8 @@ def _code_of(name: str) -> int | None:
             return _CODES[each]
     if name.isascii() and name.isdecimal() and len(name) <= len(str(_MAX_CODE)):
         return int(name)
+    if len(name) > 2 * _MAX_NAME:  # bounds the recursion
+        return None
     for prefix in _PREFIXES:
         if name.startswith(prefix):
             return _code_of(name.removeprefix(prefix))

@@ -1,7 +1,6 @@
 """Encode option values from their configuration syntax.
 
-:func:`encode_option` is the inverse of :func:`~ddhcp.dhcp.format_option` for well-formed values of every option except
-81.
+:func:`encode_option` is the inverse of :func:`~ddhcp.dhcp.format_option` for well-formed values.
 """
 
 from __future__ import annotations
@@ -243,7 +242,6 @@ _ENCODERS: Mapping[Kind, Callable[[object], bytes]] = {
     Kind.SUBOPTIONS: encode_suboptions,
     Kind.VENDOR: encode_vendor,
     Kind.MESSAGE_TYPE: _encode_message_type,
-    Kind.FQDN: _encode_hex,
     Kind.BYTES: _encode_hex,
 }
 _SINGLE = frozenset(Kind) - {
