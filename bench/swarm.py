@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sysconfig
 import time
 from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+import ddhcp
 from bench.frames import FRAME_SIZE, SLOT_SIZE, ClientFrames
 from bench.loadgen import CLIENT_PORT, process_cpu_s
 from bench.network import inside, realms
@@ -54,11 +56,13 @@ class Swarm:
         command = [*daemon_command(), *self._options, "-N", str(ADDRESS.network), "-i", SWARM_INTERFACE]
         command += ["-c", INTERFACE, "-o", "lease-time=3600", "-C", str(self._socket(realm))]
         command += ["--store", str(self._directory / f"{realm}.sqlite")]
+        # The daemon may run with the system's interpreter, which does not know this virtual environment.
+        paths = os.pathsep.join([str(Path(ddhcp.__file__).parents[1]), sysconfig.get_path("purelib")])
         with self._log(realm).open("wb") as log:
             return subprocess.Popen(
                 inside(realm, command),
                 stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT,
-                env={**os.environ, "DDHCP_STATE_DIR": str(self._directory)},
+                env={"PYTHONPATH": paths, **os.environ, "DDHCP_STATE_DIR": str(self._directory)},
             )  # fmt: skip
 
     def _socket(self, realm: int) -> Path:
