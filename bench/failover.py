@@ -168,7 +168,7 @@ def measure(pair: Pair) -> Outcome:
             processes[0].kill()
             processes[0].wait()
             _measure_new_clients(lan, outcome)
-            lan.ask_everybody(old)
+            lan.rebind(old)
             lan.crowd.run(lambda: all(client.state == "BOUND" for client in old), SETTLED_S)
             outcome.kept = sum(client.state == "BOUND" and client.address == before[client.mac] for client in old)
             return outcome

@@ -31,7 +31,7 @@ from ddhcp.control_protocol.protocol import RUNTIME_DIR_VARIABLE  # noqa: E402
 from ddhcp.core import dotted  # noqa: E402
 from ddhcp.ctl.daemon_client import Daemon  # noqa: E402
 from ddhcp.testbed import kernel, layout  # noqa: E402
-from ddhcp.testbed.dhcpclient import Crowd, DhcpClient  # noqa: E402
+from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient  # noqa: E402
 from ddhcp.testbed.links import Netlink  # noqa: E402
 from ddhcp.testbed.mesh import Mesh  # noqa: E402
 from support.forwarder import Forwarder  # noqa: E402
@@ -86,7 +86,7 @@ def clients(realm: int) -> list[DhcpClient]:
     ]
 
 
-def run_clients(crowds: list[Crowd], seconds: float) -> None:
+def run_clients(crowds: list[ClientGroup], seconds: float) -> None:
     """Run all clients for ``seconds``."""
     until = time.monotonic() + seconds
     while time.monotonic() < until:
@@ -123,15 +123,15 @@ def running_mesh(directory: Path) -> Iterator[tuple[Mesh, str]]:
         daemon = Daemon(mesh.nodes[0].socket)
         daemon.ask("config-apply", toml=SETTINGS)
         daemon.ask("reserve-host", mac=clients(2)[1].mac.hex(":"), address="10.0.0.17", name="attic-printer")
-        crowds = [stack.enter_context(contextlib.closing(Crowd(LINKS[r], clients(r)))) for r in range(REALMS)]
-        denied = stack.enter_context(contextlib.closing(Crowd("clt0", [DhcpClient(DENIED, random.Random(0))])))
+        crowds = [stack.enter_context(contextlib.closing(ClientGroup(LINKS[r], clients(r)))) for r in range(REALMS)]
+        denied = stack.enter_context(contextlib.closing(ClientGroup("clt0", [DhcpClient(DENIED, random.Random(0))])))
         for crowd in (*crowds, denied):
             for client in crowd.clients.values():
                 client.start(time.monotonic())
                 run_clients([*crowds, denied], 0.4)
         run_clients([*crowds, denied], 6)
         mover = next(iter(crowds[0].clients.values()))
-        elsewhere = stack.enter_context(contextlib.closing(Crowd("clt2", [mover])))
+        elsewhere = stack.enter_context(contextlib.closing(ClientGroup("clt2", [mover])))
         mover.renew(time.monotonic())
         run_clients([elsewhere], 1)
         run_clients([*crowds[1:], denied], WARM_UP_S)

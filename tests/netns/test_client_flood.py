@@ -16,7 +16,7 @@ import pytest
 
 from ddhcp.core.pool import dotted
 from ddhcp.testbed import layout
-from ddhcp.testbed.dhcpclient import Crowd
+from ddhcp.testbed.dhcpclient import ClientGroup
 from ddhcp.testbed.lan import new_clients
 from ddhcp.testbed.mesh import Mesh
 
@@ -63,7 +63,7 @@ def test_existing_clients_keep_their_leases_during_a_flood(make_mesh: Callable[[
     node = mesh.start(0, "-L", "-t", "2", "-N", f"{dotted(POOL)}/24", *options)
     mesh.wait_for_blocks(PATIENCE_S)
     clients = new_clients(CLIENTS)
-    crowd = Crowd(layout.realm_bridge(0), clients)
+    crowd = ClientGroup(layout.realm_bridge(0), clients)
     filter_out_requests(crowd._socket)
     for client in clients:
         client.start(time.monotonic())

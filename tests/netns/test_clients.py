@@ -20,7 +20,7 @@ from scapy.layers.l2 import Ether
 
 from ddhcp.core.pool import dotted
 from ddhcp.testbed import kernel, layout
-from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
+from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.main import main as network_test
 from ddhcp.testbed.mesh import GRANTED, Capture, Mesh
 from ddhcp.testbed.programs import DHCLIENT, DHCPCD, REAL_PROGRAMS, UDHCPC, Program
@@ -267,7 +267,7 @@ def test_a_hundred_clients_hold_exactly_one_address_each(make_mesh: Callable[[in
     mesh = running_mesh(make_mesh, 1, "-L", "-t", str(TENTATIVE_S), "-b", "7", "-s", "20")
     rng = random.Random(1)
     clients = [DhcpClient(bytes((2, 0, 0, 0, 1, number)), rng) for number in range(100)]
-    crowd = Crowd("clt0", clients)
+    crowd = ClientGroup("clt0", clients)
     try:
         for client in clients:
             client.start(time.monotonic())

@@ -17,7 +17,7 @@ from playwright.sync_api import Browser, Locator, Page, Route, expect, sync_play
 
 from ddhcp.core import dotted
 from ddhcp.ctl.daemon_client import Daemon
-from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
+from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.programs import UDHCPC
 from ddhcp.testbed.waiting import wait_until
@@ -162,7 +162,7 @@ def test_a_client_hostname_is_escaped(site: Site, page: Page) -> None:
     expect(page).to_have_title("ddhcp roof")  # set by the first status response
     title = page.title()
     client = DhcpClient(b"\x02\0\0\0\0\x77", random.Random(1), hostname=HTML_INJECTION.encode())
-    with closing(Crowd("clt0", [client])) as crowd:
+    with closing(ClientGroup("clt0", [client])) as crowd:
         client.start(time.monotonic())
         assert crowd.run(lambda: client.address != 0, LEASE_PATIENCE_S)
     row = lease_row(page, dotted(client.address))
@@ -273,7 +273,7 @@ def test_the_page_fits_all_widths_and_remembers_its_theme(page: Page) -> None:
 def bind(realm: int, number: int, hostname: str = "") -> DhcpClient:
     """Get a lease for the client with MAC address 02:00:00:00:00:NUMBER."""
     client = DhcpClient(bytes((2, 0, 0, 0, 0, number)), random.Random(number), hostname=hostname.encode())
-    with closing(Crowd(f"clt{realm}", [client])) as crowd:
+    with closing(ClientGroup(f"clt{realm}", [client])) as crowd:
         client.start(time.monotonic())
         assert crowd.run(lambda: client.address != 0, 4 * LEASE_PATIENCE_S)
     return client

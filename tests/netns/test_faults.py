@@ -19,7 +19,7 @@ import pytest
 
 from ddhcp.core.pool import dotted
 from ddhcp.testbed import audit, layout
-from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
+from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.faults import WallClock, frozen, multicast_loss, one_way, partition, share_node_id
 from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.programs import REAL_PROGRAMS
@@ -51,7 +51,7 @@ class Population:
     """Simulated clients in all realms of a mesh. They act only during :meth:`run`."""
 
     def __init__(self, mesh: Mesh) -> None:
-        self._crowds = {realm: Crowd(layout.realm_bridge(realm), []) for realm in mesh.network.realm_numbers()}
+        self._crowds = {realm: ClientGroup(layout.realm_bridge(realm), []) for realm in mesh.network.realm_numbers()}
         self._rng = random.Random(1)
         self.clients: list[DhcpClient] = []
 
@@ -106,9 +106,11 @@ class Population:
         assert self.run(PATIENCE_S, lambda: all(client.state == "BOUND" for client in clients)), "not renewed"
         return {client.mac: client.address for client in clients}
 
-    def held(self) -> list[audit.Holding]:
+    def held(self) -> list[audit.LeasePeriod]:
         """Return the lease intervals that the clients recorded."""
-        return [h for c in self.clients for h in audit.holdings(c.mac.hex(":"), audit.crowd_records(c.changes))]
+        return [
+            h for c in self.clients for h in audit.holdings(c.mac.hex(":"), audit.builtin_client_records(c.changes))
+        ]
 
 
 @pytest.fixture
@@ -131,7 +133,7 @@ def make_site(make_mesh: Callable[[int], Mesh]) -> Iterator[Callable[..., tuple[
         for mesh, population in made:
             held = [*population.held(), *audit.client_holdings(mesh.clients)]
             assert held, "nobody ever had an address, so nothing was tested"
-            assert audit.held_twice(held) == []
+            assert audit.duplicate_assignments(held) == []
 
 
 def real_clients(mesh: Mesh, realm: int) -> dict[int, str]:
@@ -290,7 +292,7 @@ def test_a_duplicate_node_id_causes_no_duplicate_addresses(make_mesh: Callable[[
     population.close()
     held = population.held()
     assert held
-    assert audit.held_twice(held) == []
+    assert audit.duplicate_assignments(held) == []
 
 
 def test_wall_clock_steps_do_not_change_lease_expiry(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
@@ -321,4 +323,4 @@ def test_wall_clock_steps_do_not_change_lease_expiry(make_mesh: Callable[[int], 
     population.close()
     held = population.held()
     assert held
-    assert audit.held_twice(held) == []
+    assert audit.duplicate_assignments(held) == []

@@ -15,7 +15,7 @@ import pytest
 
 from ddhcp.core.pool import dotted
 from ddhcp.testbed import kernel, layout
-from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
+from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.waiting import wait_until
 
@@ -90,7 +90,7 @@ def test_clients_keep_their_addresses_across_the_migration(
     places = dict.fromkeys(("KEA_PIDFILE_DIR", "KEA_LOCKFILE_DIR"), str(tmp_path))
     old = in_realm(command, env={**os.environ, "PATH": f"{os.environ['PATH']}:/usr/sbin", **places})
     clients = make_clients(0, CLIENTS)
-    crowd = Crowd(layout.realm_bridge(0), clients)
+    crowd = ClientGroup(layout.realm_bridge(0), clients)
     for client in clients:
         client.start(time.monotonic())
     assert crowd.run(lambda: old.poll() is not None or all(client.address for client in clients), PATIENCE_S)

@@ -15,7 +15,7 @@ from test_dashboard import CHROMIUM, FLAGS, PATIENCE_MS, TOKEN
 from ddhcp.core import dotted
 from ddhcp.ctl.connection import CtlError
 from ddhcp.ctl.daemon_client import Daemon
-from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
+from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.layout import realm_bridge
 from ddhcp.testbed.mesh import Mesh
 from ddhcp.testbed.waiting import wait_until
@@ -45,7 +45,7 @@ class Deployment:
             self.ports.append(forwarder.port)
         mesh.wait_for_blocks(30)
         self.crowds = [
-            Crowd(realm_bridge(realm), [self._client(realm, number) for number in range(CLIENTS)])
+            ClientGroup(realm_bridge(realm), [self._client(realm, number) for number in range(CLIENTS)])
             for realm in range(len(NAMES))
         ]
         for crowd in self.crowds:

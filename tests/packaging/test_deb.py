@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 
 from ddhcp.testbed import kernel
-from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
+from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.waiting import wait_until
 from support.machine import Machine, NoInit, run
 
@@ -180,7 +180,7 @@ def test_service_life_cycle(machine: Machine, links: None, tmp_path: Path) -> No
     assert "ddhcp" in run_there(*read_names)
 
     denied = DhcpClient(bytes.fromhex(DENIED.replace(":", "")), random.Random(1))
-    with kernel.entered(Path("/run/netns/client")), closing(Crowd("clt0", [denied])) as crowd:
+    with kernel.entered(Path("/run/netns/client")), closing(ClientGroup("clt0", [denied])) as crowd:
         denied.start(time.monotonic())
         crowd.run(lambda: DENIED.upper() in run_there("ddhcpctl", "events"), TIMEOUT_S)
     assert "dhcp.deny" in run_there("ddhcpctl", "explain", DENIED)

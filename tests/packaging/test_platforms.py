@@ -17,7 +17,7 @@ import pytest
 import yaml
 from test_openwrt import absent_modules
 
-from ddhcp.testbed.dhcpclient import Crowd, DhcpClient
+from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient
 from ddhcp.testbed.waiting import wait_until
 from support.machine import run
 
@@ -72,7 +72,7 @@ def flags(directory: Path) -> list[str]:
 def lease(interface: str = "clt0") -> int:
     """Return the address that a client on the interface gets."""
     client = DhcpClient(bytes.fromhex(MAC.replace(":", "")), random.Random(1))
-    with closing(Crowd(interface, [client])) as crowd:
+    with closing(ClientGroup(interface, [client])) as crowd:
         client.start(time.monotonic())
         crowd.run(lambda: bool(client.address), TIMEOUT_S)
     assert client.address

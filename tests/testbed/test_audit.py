@@ -12,12 +12,12 @@ from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.testbed.audit import (
     TOLERANCE_S,
-    Holding,
+    LeasePeriod,
     LeaseRecord,
-    crowd_records,
+    builtin_client_records,
     dhclient_file,
     dhcpcd_file,
-    held_twice,
+    duplicate_assignments,
     holdings,
 )
 from ddhcp.testbed.dhcpclient import LeaseChange
@@ -58,25 +58,27 @@ def test_a_new_address_ends_the_previous_period() -> None:
 
 
 def test_an_address_with_two_clients_is_found_however_they_overlap() -> None:
-    long = Holding("a", MINE, 100, 200)
+    long = LeasePeriod("a", MINE, 100, 200)
     for since, until in ((90, 110), (110, 120), (190, 300), (90, 300)):
-        (line,) = held_twice([long, Holding("b", MINE, since, until)])
+        (line,) = duplicate_assignments([long, LeasePeriod("b", MINE, since, until)])
         assert "a held 10.0.0.8" in line
         assert "b held 10.0.0.8" in line
-    middle = [long, Holding("b", MINE, 110, 120), Holding("c", MINE, 150, 160)]
-    assert len(held_twice(middle)) == 2
+    middle = [long, LeasePeriod("b", MINE, 110, 120), LeasePeriod("c", MINE, 150, 160)]
+    assert len(duplicate_assignments(middle)) == 2
 
 
 def test_consecutive_or_unrelated_periods_are_not_duplicates() -> None:
-    first = Holding("a", MINE, 100, 200)
-    assert held_twice([first, Holding("b", MINE, 200, 300), Holding("b", YOURS, 100, 300)]) == []
-    assert held_twice([first, Holding("a", MINE, 150, 250)]) == [], "its program and its lease file tell the same"
-    assert held_twice([first, Holding("b", MINE, 200 - TOLERANCE_S / 2, 300)]) == []
+    first = LeasePeriod("a", MINE, 100, 200)
+    assert duplicate_assignments([first, LeasePeriod("b", MINE, 200, 300), LeasePeriod("b", YOURS, 100, 300)]) == []
+    assert duplicate_assignments([first, LeasePeriod("a", MINE, 150, 250)]) == [], (
+        "its program and its lease file tell the same"
+    )
+    assert duplicate_assignments([first, LeasePeriod("b", MINE, 200 - TOLERANCE_S / 2, 300)]) == []
 
 
 def test_events_of_built_in_clients_are_converted() -> None:
     now = time.monotonic()
-    (held,) = holdings("a", crowd_records([LeaseChange(now, "BOUND", 0x0A000008, lease_s=20)]))
+    (held,) = holdings("a", builtin_client_records([LeaseChange(now, "BOUND", 0x0A000008, lease_s=20)]))
     assert held.address == MINE
     assert held.since == pytest.approx(boot_time(), abs=5)
     assert held.until - held.since == 20

@@ -51,7 +51,7 @@ class LeaseRecord:
 
 
 @dataclass(frozen=True, slots=True)
-class Holding:
+class LeasePeriod:
     """``client`` held ``address`` from ``since`` until just before ``until``, in seconds since boot."""
 
     client: str
@@ -63,9 +63,9 @@ class Holding:
         return f"{self.client} held {self.address} from {self.since:.1f} to {self.until:.1f}"
 
 
-def holdings(client: str, records: Iterable[Record]) -> list[Holding]:
+def holdings(client: str, records: Iterable[Record]) -> list[LeasePeriod]:
     """Return the periods in which a client held an address, from its chronological records."""
-    held: list[Holding] = []
+    held: list[LeasePeriod] = []
     for record in records:
         last = held[-1] if held else None
         running = last is not None and last.until > record.at
@@ -78,13 +78,13 @@ def holdings(client: str, records: Iterable[Record]) -> list[Holding]:
                 continue
             if last is not None and running:
                 held[-1] = replace(last, until=record.at)
-            held.append(Holding(client, record.address, record.at, until))
+            held.append(LeasePeriod(client, record.address, record.at, until))
     return held
 
 
-def held_twice(held: Iterable[Holding], tolerance_s: float = TOLERANCE_S) -> list[str]:
+def duplicate_assignments(held: Iterable[LeasePeriod], tolerance_s: float = TOLERANCE_S) -> list[str]:
     """Describe each overlap longer than ``tolerance_s`` in which two clients held one address."""
-    by_address: dict[str, list[Holding]] = defaultdict(list)
+    by_address: dict[str, list[LeasePeriod]] = defaultdict(list)
     for holding in held:
         by_address[holding.address].append(holding)
     found = []
@@ -101,13 +101,13 @@ def held_twice(held: Iterable[Holding], tolerance_s: float = TOLERANCE_S) -> lis
 # --- sources of lease events ---
 
 
-def crowd_records(changes: Iterable[LeaseChange]) -> list[LeaseRecord]:
+def builtin_client_records(changes: Iterable[LeaseChange]) -> list[LeaseRecord]:
     """Convert a built-in client's events from monotonic time to boot time."""
     monotonic_to_boot_s = time.clock_gettime(time.CLOCK_BOOTTIME) - time.monotonic()
     return [LeaseRecord(c.at + monotonic_to_boot_s, c.reason, dotted(c.address), c.lease_s) for c in changes]
 
 
-def client_holdings(clients: Clients) -> list[Holding]:
+def client_holdings(clients: Clients) -> list[LeasePeriod]:
     """Return the periods in which each test client held an address, from their hook events and lease files."""
     held = []
     for number in clients.numbers():
@@ -126,7 +126,7 @@ _DHCLIENT_LEASE = re.compile(
 )
 
 
-def dhclient_file(client: str, path: Path) -> list[Holding]:
+def dhclient_file(client: str, path: Path) -> list[LeasePeriod]:
     """Parse a dhclient lease file (times in UTC). Each lease is held until the next, the last until it expires."""
     if not path.exists():
         return []
@@ -139,7 +139,7 @@ def dhclient_file(client: str, path: Path) -> list[Holding]:
     return holdings(client, records)
 
 
-def dhcpcd_file(client: str, path: Path) -> list[Holding]:
+def dhcpcd_file(client: str, path: Path) -> list[LeasePeriod]:
     """Parse a dhcpcd lease file, which contains the last raw ACK."""
     try:
         message = Message.decode(path.read_bytes())

@@ -1,7 +1,7 @@
 """The testbed's built-in DHCP client, for hosts without a real one and for load tests.
 
-:class:`Crowd` runs many clients on one interface. As a program, this module runs one client, like dhclient: ``python -m
-ddhcp.testbed.dhcpclient INTERFACE HOOK``. SIGUSR1 renews the lease; SIGUSR2 releases it and exits.
+:class:`ClientGroup` runs many clients on one interface. As a program, this module runs one client, like dhclient:
+``python -m ddhcp.testbed.dhcpclient INTERFACE HOOK``. SIGUSR1 renews the lease; SIGUSR2 releases it and exits.
 """
 
 from __future__ import annotations
@@ -163,7 +163,7 @@ class DhcpClient(LeaseClient[ServerReply]):
         self.changes.append(LeaseChange(now, "EXPIRE", self.address))
 
 
-class Crowd:
+class ClientGroup:
     """Runs many built-in DHCP clients on one interface, through one raw socket.
 
     ``answer_arp``: reply to ARP requests for the clients' addresses, which the kernel does not know.
@@ -273,7 +273,7 @@ def main() -> int:
     with Netlink() as netlink:
         mac = bytes.fromhex(netlink.links()[interface].mac.replace(":", ""))
     client = DhcpClient(mac, random.Random())
-    crowd = Crowd(interface, [client], answer_arp=False)
+    crowd = ClientGroup(interface, [client], answer_arp=False)
     wake, waker = os.pipe()
     os.set_blocking(waker, False)
     signal.set_wakeup_fd(waker)

@@ -9,7 +9,7 @@ from ipaddress import IPv4Address
 from subprocess import Popen
 
 from . import kernel, layout
-from .dhcpclient import Crowd, DhcpClient
+from .dhcpclient import ClientGroup, DhcpClient
 from .links import Netlink
 from .mesh import Mesh
 from .nodes import Node
@@ -27,7 +27,7 @@ class Lan:
         for realm in mesh.network.realm_numbers():
             self.addresses.append(str(IPv4Address(layout.GATEWAY) + realm))
             self._plug_in(realm)
-        self.crowd = Crowd(layout.realm_bridge(0), [])
+        self.crowd = ClientGroup(layout.realm_bridge(0), [])
 
     def _plug_in(self, realm: int) -> None:
         with Netlink() as main, Netlink(self.mesh.network.require_realm(realm)) as inside:
@@ -54,11 +54,11 @@ class Lan:
 
         return Popen(command, env=environment, preexec_fn=enter)
 
-    def unplug(self, realm: int, *, is_out: bool = True) -> None:
-        """Take a server's LAN link down, or bring it up again if ``is_out`` is false."""
+    def unplug(self, realm: int, *, is_down: bool = True) -> None:
+        """Take a server's LAN link down, or bring it up again if ``is_down`` is false."""
         with Netlink() as main:
             port = main.links()[layout.realm_uplink(realm)].index
-            (main.set_down if is_out else main.set_up)(port)
+            (main.set_down if is_down else main.set_up)(port)
 
     def switch_on(self, clients: Iterable[DhcpClient]) -> None:
         """Attach and start DHCP clients on the test LAN."""
@@ -79,7 +79,7 @@ class Lan:
             states = sorted({client.state for client in clients})
             raise TimeoutError(f"a lease for each client: not within {timeout_s:g} s; some are {', '.join(states)}")
 
-    def ask_everybody(self, clients: Iterable[DhcpClient]) -> None:
+    def rebind(self, clients: Iterable[DhcpClient]) -> None:
         """Make the clients rebind now."""
         for client in clients:
             client.rebind(time.monotonic())

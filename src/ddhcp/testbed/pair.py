@@ -118,7 +118,7 @@ class Pair:
     def _update_carriers(self) -> None:
         with Netlink() as main:
             for server in SERVERS:
-                self.lan.unplug(server, is_out=server in self._unpowered)
+                self.lan.unplug(server, is_down=server in self._unpowered)
                 (main.set_down if self._unpowered else main.set_up)(main.links()[layout.server_port(server)].index)
 
     # --- disks ----------------------------------------------------------------------------------
@@ -176,15 +176,15 @@ class Pair:
     def rebind(self, clients: Sequence[DhcpClient], timeout_s: float) -> list[DhcpClient]:
         """Wake the clients and make them rebind; return those that were renewed and never lost their lease."""
         self.lan.crowd.clients.update({client.mac: client for client in clients})
-        self.lan.ask_everybody(clients)
+        self.lan.rebind(clients)
         return [client for client in self.bound(clients, timeout_s) if not has_lost_lease(client)]
 
     def duplicates(self) -> list[str]:
         """Describe every case of two clients holding one address so far."""
         held = audit.client_holdings(self.lan.mesh.clients)
         for client in self.clients:
-            held += audit.holdings(client.mac.hex(":"), audit.crowd_records(client.changes))
-        return audit.held_twice(held)
+            held += audit.holdings(client.mac.hex(":"), audit.builtin_client_records(client.changes))
+        return audit.duplicate_assignments(held)
 
 
 def has_lost_lease(client: DhcpClient) -> bool:

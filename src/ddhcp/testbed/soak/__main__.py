@@ -51,7 +51,7 @@ def soak(minutes: float, clients: int, seed: int, logs: Path | None = None) -> i
         names = ", ".join(program.name for program in real.programs.values()) or "no real client"
         print(f"{REALMS} nodes, {clients} simulated clients, {names}; {minutes:g} minutes, seed {seed}", flush=True)
         _run(minutes * 60, crowd, [nodes.watch, real.watch], failure_log)
-        for shared in audit.held_twice([*crowd.held(), *audit.client_holdings(mesh.clients)]):
+        for shared in audit.duplicate_assignments([*crowd.held(), *audit.client_holdings(mesh.clients)]):
             failure_log.fail(shared)
         lines = nodes.finish()
     print(*lines, sep="\n")

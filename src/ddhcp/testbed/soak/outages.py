@@ -60,7 +60,9 @@ class OutageSequence:
         for number, name in real.items():
             self._check_client(name, mesh.clients.events(number))
         for client in pair.clients:
-            self._check_client(client.mac.hex(":"), audit.crowd_records(x for x in client.changes if x.address))
+            self._check_client(
+                client.mac.hex(":"), audit.builtin_client_records(x for x in client.changes if x.address)
+            )
         for duplicate in pair.duplicates():
             self._failure_log.fail(duplicate)
         for server, node in mesh.nodes.items():

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from ddhcp.core.pool import dotted
 
 from .. import audit, layout
-from ..dhcpclient import Crowd, DhcpClient, LeaseChange
+from ..dhcpclient import ClientGroup, DhcpClient, LeaseChange
 from ..mesh import GRANTED
 from . import LEASE_TIMEOUT_S, REALMS
 from .failures import FailureLog, LeaseTracker
@@ -41,7 +41,7 @@ class RoamingClients:
         self._rng = rng
         self._tracker = tracker
         self._failure_log = failure_log
-        self._crowds = [Crowd(layout.realm_bridge(realm), []) for realm in range(REALMS)]
+        self._crowds = [ClientGroup(layout.realm_bridge(realm), []) for realm in range(REALMS)]
         self.counts: Counter[str] = Counter()
         self._records: dict[str, list[audit.LeaseRecord]] = defaultdict(list)
         now = time.monotonic()
@@ -58,7 +58,7 @@ class RoamingClients:
         for crowd in self._crowds:
             crowd.close()
 
-    def held(self) -> list[audit.Holding]:
+    def held(self) -> list[audit.LeasePeriod]:
         """Return the leases that the clients recorded, for the duplicate address audit."""
         return [holding for name, records in self._records.items() for holding in audit.holdings(name, records)]
 
@@ -143,7 +143,7 @@ class RoamingClients:
         """Check the client's new lease events."""
         for change in roamer.client.changes:
             self._check_event(roamer, change)
-        self._records[roamer.name].extend(audit.crowd_records(roamer.client.changes))
+        self._records[roamer.name].extend(audit.builtin_client_records(roamer.client.changes))
         roamer.client.changes.clear()
         now, since = time.monotonic(), roamer.waiting_since
         if since is not None and now - since > LEASE_TIMEOUT_S:
