@@ -23,7 +23,7 @@ hypothesis.settings.load_profile("busy-machine")
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
-        "--rewrite-scenarios", action="store_true", help="write down what tests/scenarios/*.txt lead to now"
+        "--rewrite-scenarios", action="store_true", help="regenerate the expected output in tests/scenarios"
     )
 
 

@@ -34,7 +34,7 @@ def test_an_address_in_use_is_not_offered(make_mesh: Callable[[int], Mesh], tmp_
     mesh.clients.start(client, UDHCPC, tied=True)
     address = mesh.wait_for_lease(client, PATIENCE_S)
     assert address != TAKEN
-    wait_until(lambda: " address-in-use" in node.read_log(), PATIENCE_S, "the log to tell of the conflict")
+    wait_until(lambda: " address-in-use" in node.read_log(), PATIENCE_S, "the conflict to be logged")
     assert f"by={mesh.clients.get(squatter).mac.upper()}" in node.read_log()
 
 

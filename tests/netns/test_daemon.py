@@ -118,7 +118,7 @@ def receives_a_claim(node: Node) -> Callable[[], bool]:
     return lambda: node.statistics()["mcast.recv_updateclaim"] > before
 
 
-@pytest.mark.parametrize("how", ["down and up", "deleted and made again"])
+@pytest.mark.parametrize("how", ["down and up", "recreated"])
 def test_the_daemon_recovers_from_server_link_loss(make_mesh: Callable[[int], Mesh], how: str) -> None:
     mesh = make_mesh(2)
     for realm in range(2):
@@ -152,7 +152,7 @@ def test_the_daemon_recovers_from_server_link_loss(make_mesh: Callable[[int], Me
     assert mesh.wait_for_lease(client, PATIENCE_S, since=seen) == address, "the owner is reachable again"
 
 
-@pytest.mark.parametrize("how", ["down and up", "deleted and made again"])
+@pytest.mark.parametrize("how", ["down and up", "recreated"])
 def test_the_daemon_recovers_from_client_link_loss(make_mesh: Callable[[int], Mesh], how: str) -> None:
     mesh = make_mesh(1)
     mesh.start(0, *NODE)
@@ -161,7 +161,7 @@ def test_the_daemon_recovers_from_client_link_loss(make_mesh: Callable[[int], Me
         port = main.links()["clt0-up"].index
         if how == "down and up":
             main.set_down(port)
-            wait_until(lambda: not mesh.network.realm(0).complete, PATIENCE_S, "the carrier's going")
+            wait_until(lambda: not mesh.network.realm(0).complete, PATIENCE_S, "carrier loss")
             main.set_up(port)
         else:
             main.delete(port)

@@ -207,8 +207,8 @@ def test_exhausted_survivors_do_not_reallocate_a_dead_owners_leases(
 
 LINK_FAULTS = {
     "partition": lambda: partition((0, 1), (2,)),
-    "owner-unheard": lambda: one_way((0,), (1, 2)),
-    "owner-deaf": lambda: one_way((1, 2), (0,)),
+    "owner-cannot-send": lambda: one_way((0,), (1, 2)),
+    "owner-cannot-receive": lambda: one_way((1, 2), (0,)),
     "multicast-loss": lambda: multicast_loss(30),
 }
 
@@ -223,7 +223,7 @@ def test_clients_on_both_sides_of_a_faulty_link_keep_their_addresses(
     before = population.serve(settled)
     with LINK_FAULTS[fault]():
         newcomers = [client for realm in range(3) for client in population.arrive(realm, 4)]
-        if fault != "owner-deaf":  # forwarding to an owner that receives nothing has to time out first
+        if fault != "owner-cannot-receive":  # forwarding to an owner that receives nothing has to time out first
             move_and_keep(mesh, addresses, 2)
         assert population.renew(settled) == before
         population.run(FAULT_S)

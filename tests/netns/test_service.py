@@ -71,11 +71,11 @@ def test_the_daemon_detaches_reopens_its_log_and_cleans_up(
 
     log.rename(tmp_path / "log.1")
     os.kill(pid, signal.SIGHUP)
-    wait_until(log.exists, PATIENCE_S, "the log to be opened anew")
+    wait_until(log.exists, PATIENCE_S, "the log to be reopened")
     wait_until(lambda: "blocks-claimed" in events(log) + events(tmp_path / "log.1"), PATIENCE_S, "a block")
 
     os.kill(pid, signal.SIGTERM)
-    wait_until(lambda: not Path(f"/proc/{pid}").exists(), PATIENCE_S, "its end")
+    wait_until(lambda: not Path(f"/proc/{pid}").exists(), PATIENCE_S, "the daemon to exit")
     assert not (tmp_path / "ddhcp.pid").exists()
     assert not (tmp_path / "ctl" / "ddhcp.sock").exists()
     assert "stopped" in events(log)
@@ -118,7 +118,7 @@ def test_an_unprivileged_daemon_uses_the_default_paths(make_mesh: Callable[[int]
         assert (pid_file.parent / "ddhcp.sock").stat().st_uid == NOBODY
         assert [path.stat().st_uid for path in state.glob("ddhcp/*.sqlite")] == [NOBODY]
         os.kill(pid, signal.SIGTERM)
-        wait_until(lambda: not Path(f"/proc/{pid}").exists(), PATIENCE_S, "its end")
+        wait_until(lambda: not Path(f"/proc/{pid}").exists(), PATIENCE_S, "the daemon to exit")
         assert not pid_file.exists()
     finally:
         kernel.unmount(str(state))

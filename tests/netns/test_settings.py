@@ -198,7 +198,7 @@ def test_http_and_the_hosts_file_work_after_dropping_privileges(make_mesh: Calla
     node = mesh.start(0, *QUICK, *arguments, "--http", f"unix:{state}/http")
     node.socket = place / "run" / "s"
     mesh.wait_for_blocks(PATIENCE_S)
-    wait_until((state / "hosts").exists, PATIENCE_S, "the file of names")
+    wait_until((state / "hosts").exists, PATIENCE_S, "the hosts file")
     for path in ("/", "/app.js", "/metrics", "/api/v1/leases?search=x", "/api/v1/openapi.json"):
         with socket.socket(socket.AF_UNIX) as connection:
             connection.settimeout(PATIENCE_S)

@@ -34,7 +34,7 @@ def counter(mesh: Mesh, realm: int, name: str) -> int:
     return mesh.nodes[realm].statistics().get(name, 0)
 
 
-@pytest.mark.parametrize("has_key", [False, True], ids=["plain", "sealed"])
+@pytest.mark.parametrize("has_key", [False, True], ids=["no key", "key"])
 def test_a_client_keeps_its_address_when_its_owner_is_killed(
     make_mesh: Callable[[int], Mesh], tmp_path: Path, has_key: bool
 ) -> None:

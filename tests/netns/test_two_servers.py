@@ -61,7 +61,7 @@ def test_real_clients_keep_their_addresses_when_a_server_is_killed(lan: Lan) -> 
     mesh = lan.mesh
     clients = {mesh.join(0, program): program for program in REAL_PROGRAMS}
     before = {client: mesh.wait_for_lease(client, PATIENCE_S) for client in clients}
-    wait_until(lambda: sum(counters(lan, "swarm.replica_leases")) == len(clients), PATIENCE_S, "copies of the leases")
+    wait_until(lambda: sum(counters(lan, "swarm.replica_leases")) == len(clients), PATIENCE_S, "lease replication")
     busier = max((0, 1), key=lambda realm: mesh.nodes[realm].leased())
     seen = {client: len(mesh.clients.events(client)) for client in clients}
     mesh.nodes[busier].stop(signal.SIGKILL)
@@ -80,7 +80,7 @@ def test_clients_keep_their_addresses_while_a_server_is_unplugged(lan: Lan) -> N
     clients = new_clients(20)
     lan.lease(clients)
     before = addresses(clients)
-    wait_until(lambda: sum(counters(lan, "swarm.replica_leases")) == 20, PATIENCE_S, "copies of the leases")
+    wait_until(lambda: sum(counters(lan, "swarm.replica_leases")) == 20, PATIENCE_S, "lease replication")
     lan.unplug(1)
     lan.rebind(clients)
     lan.wait(clients)

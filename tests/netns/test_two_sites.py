@@ -65,7 +65,7 @@ def test_clients_of_two_sites_keep_their_addresses_during_an_etcd_outage(sites: 
     for realm in (1, 2):
         sites.members[realm].kill()
         sites.members[realm].wait()
-    wait_until(lambda: all(status(realm, sites)["is_away"] for realm in SITES), PATIENCE_S, "notice of that")
+    wait_until(lambda: all(status(realm, sites)["is_away"] for realm in SITES), PATIENCE_S, "the outage to be detected")
     assert_clients_are_served(move_to=0)
     for realm in (1, 2):
         sites.start_member(realm)

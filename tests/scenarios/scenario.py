@@ -1,24 +1,24 @@
-"""Runs scenario scripts: nodes, clients and peers on a link without faults of its own, in virtual time.
+"""Runs scenario scripts: nodes, clients and peers on a simulated link, in virtual time.
 
-A script is a list of steps. A step has comment lines (``#``), command lines, ``----``, and what the commands led to:
-every message, every change of a block's or a binding's state, everything stored, logged, counted as dropped or told to
-the hook. An empty line ends it. The commands:
+A script is a list of steps. A step has comment lines (``#``), command lines, ``----``, and the expected output:
+messages, state changes of blocks and bindings, store writes, log events, drop counters and hook calls.
+An empty line ends a step. The commands:
 
     swarm nodes=2 pool=10.0.0.0/24 block=16 [t=3] [T=60] [lease=300] [spare=2] [needless=300] [replicas=2] [learning]
-    start N...              nodes that come up now          stop N / crash N / restart N (with what it had stored)
+    start N...              start these nodes               stop N / crash N / restart N (from its store)
     run SECONDS             time passes                     link N up|down (its server link)
-    cut N M / mend          what N and M send to each other is lost / no more
-    lose COUNT              the next so many datagrams between nodes are lost
-    blocks                  what every node knows of the blocks
+    cut N M / heal          partition N from M / end all partitions
+    lose COUNT              drop the next COUNT datagrams between nodes
+    blocks                  print each node's block table
 
     A@N MESSAGE [ADDRESS]   client A, in the realm of node N, sends discover, select (a REQUEST that names a server),
                             reboot, renew (by unicast), rebind, release, decline or inform; ``ask`` is a REQUEST without
                             an address; ``join`` is a discover whose first offer it selects. ``server=ADDRESS``,
                             ``lease=SECONDS`` and ``xid=NUMBER`` set those fields.
-    low inquires BLOCK...   a peer that is no node of ours; the node id of ``low`` is below all, of ``high`` above all,
+    low inquires BLOCK...   a classic peer; the node id of ``low`` is below all, of ``high`` above all,
     low claims BLOCK for SECONDS                                  that of ``twin`` equals node 0's
-    low renews ADDRESS for A [big]; low releases ADDRESS for A [big]; low acks; low naks (the last question it got)
-    low says HEX            multicast of these bytes; ``low whispers HEX`` to node 0 alone
+    low renews ADDRESS for A [big]; low releases ADDRESS for A [big]; low acks; low naks (its last RENEWLEASE)
+    low multicasts HEX      send raw bytes; ``low unicasts HEX`` sends them to node 0
 
 A BLOCK is a number or ``n0.block``, node 0's first; an ADDRESS is dotted, or ``A.address``, the last that client A was
 offered or given, or BLOCK:OFFSET.
@@ -209,7 +209,7 @@ class World:
     def _do_cut(self, one: str, other: str) -> None:
         self._cuts |= {(int(one), int(other)), (int(other), int(one))}
 
-    def _do_mend(self) -> None:
+    def _do_heal(self) -> None:
         self._cuts.clear()
 
     def _do_lose(self, count: str) -> None:
@@ -293,7 +293,7 @@ class World:
             answer = codec.lease_message(command, request.address_field, request.xid, 0, request.chaddr)
             self._from_peer(name, answer, to=number)
         else:
-            self._from_peer(name, bytes.fromhex(rest[0]), to=0 if verb == "whispers" else None)
+            self._from_peer(name, bytes.fromhex(rest[0]), to=0 if verb == "unicasts" else None)
 
     def _owner(self, address: int) -> int:
         index = self.pool.index_of(address)

@@ -20,7 +20,7 @@ def test_scenario(path: Path, request: pytest.FixtureRequest) -> None:
         return
     for step, output in zip(steps, outputs, strict=True):
         assert output == step.expected, (
-            f"{path.name}, at {step.commands}: if this is meant to be so now, `make scenarios` writes it down"
+            f"{path.name}, at {step.commands}: if the change is intended, run `make scenarios`"
         )
 
 

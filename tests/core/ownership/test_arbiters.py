@@ -28,8 +28,8 @@ def address_of(number):
     return b"\xfe\x80" + bytes(13) + bytes((number + 1,))
 
 
-def keepers(node, index, now):
-    """The addresses of the keepers of a block, as a node sees it."""
+def arbiters(node, index, now):
+    """The addresses of the arbiters of a block, as a node sees it."""
     return node._components.arbitration._of(index, now)
 
 
@@ -49,13 +49,13 @@ def owners(swarm, index):
     return [number for number, node in enumerate(swarm.nodes) if index in node.own_blocks(swarm.now)]
 
 
-def kept_by_others(swarm, number):
+def arbitrated_by_others(swarm, number):
     """Return a block of which node ``number`` is not an arbiter, and its arbiters' numbers."""
     for index in range(POOL.block_count):
-        found = [swarm.addresses.index(address) for address in keepers(swarm.nodes[number], index, swarm.now)]
+        found = [swarm.addresses.index(address) for address in arbiters(swarm.nodes[number], index, swarm.now)]
         if number not in found:
             return index, found
-    raise AssertionError("every block is kept by that node")
+    raise AssertionError("every block is arbitrated by that node")
 
 
 # -- arbiter selection ---------------------------------------------------------------------------
@@ -64,7 +64,7 @@ def kept_by_others(swarm, number):
 def test_all_nodes_agree_on_two_arbiters_and_the_first_has_the_block_in_its_share():
     swarm = idle_swarm(7)
     for index in range(POOL.block_count):
-        (found,) = {keepers(node, index, swarm.now) for node in swarm.nodes}
+        (found,) = {arbiters(node, index, swarm.now) for node in swarm.nodes}
         assert len(set(found)) == 2
         share = [node._components.arbitration._placement.is_own_share(index, swarm.now) for node in swarm.nodes]
         assert share.index(True) == swarm.addresses.index(found[0])
@@ -73,13 +73,13 @@ def test_all_nodes_agree_on_two_arbiters_and_the_first_has_the_block_in_its_shar
 
 def test_a_dead_node_stays_arbiter_until_its_claims_expire():
     swarm = idle_swarm(4)
-    index, (first, second) = kept_by_others(swarm, 0)
+    index, (first, second) = arbitrated_by_others(swarm, 0)
     swarm.stopped.add(first)
     swarm.run_for(CLAIM_LIFETIME_S - 30)
-    assert swarm.addresses[first] in keepers(swarm.nodes[0], index, swarm.now)
+    assert swarm.addresses[first] in arbiters(swarm.nodes[0], index, swarm.now)
     swarm.run_for(60)
-    assert swarm.addresses[first] not in keepers(swarm.nodes[0], index, swarm.now)
-    assert swarm.addresses[second] in keepers(swarm.nodes[0], index, swarm.now)
+    assert swarm.addresses[first] not in arbiters(swarm.nodes[0], index, swarm.now)
+    assert swarm.addresses[second] in arbiters(swarm.nodes[0], index, swarm.now)
 
 
 # -- claiming ------------------------------------------------------------------------------------
@@ -87,7 +87,7 @@ def test_a_dead_node_stays_arbiter_until_its_claims_expire():
 
 def test_a_block_in_the_own_share_needs_no_consent():
     swarm = idle_swarm(4)
-    index = next(i for i in range(64) if keepers(swarm.nodes[0], i, swarm.now)[0] == swarm.addresses[0])
+    index = next(i for i in range(64) if arbiters(swarm.nodes[0], i, swarm.now)[0] == swarm.addresses[0])
     swarm.cut = lambda sender, receiver: True
     inquire(swarm, 0, index)
     swarm.run_for(4)
@@ -97,7 +97,7 @@ def test_a_block_in_the_own_share_needs_no_consent():
 @pytest.mark.parametrize("unreachable", [None, 0, 1])
 def test_a_block_outside_the_own_share_needs_consent_from_both_arbiters(unreachable):
     swarm = idle_swarm(5)
-    index, found = kept_by_others(swarm, 0)
+    index, found = arbitrated_by_others(swarm, 0)
     swarm.loses_multicasts = True  # a missing objection is not consent
     if unreachable is not None:
         silent = found[unreachable]
@@ -109,7 +109,7 @@ def test_a_block_outside_the_own_share_needs_consent_from_both_arbiters(unreacha
 
 def test_only_one_of_two_mutually_unreachable_inquirers_gets_the_block():
     swarm = idle_swarm(6)
-    index, found = kept_by_others(swarm, 0)
+    index, found = arbitrated_by_others(swarm, 0)
     rival = next(number for number in range(1, 6) if number not in found)
     swarm.cut = lambda sender, receiver: {sender, receiver} == {0, rival}
     for number in (0, rival):
@@ -125,7 +125,7 @@ def test_only_one_of_two_mutually_unreachable_inquirers_gets_the_block():
 def test_blocks_of_a_silent_arbiter_are_skipped_temporarily(waiting):
     swarm = idle_swarm(5, replace(CONFIG, spare_leases=1))
     swarm.nodes[0]._components.demand.change(0, waiting)
-    index, found = kept_by_others(swarm, 0)
+    index, found = arbitrated_by_others(swarm, 0)
     swarm.stopped.add(found[0])
     silent = swarm.addresses[found[0]]
     inquire(swarm, 0, index)
@@ -134,7 +134,7 @@ def test_blocks_of_a_silent_arbiter_are_skipped_temporarily(waiting):
     assert index not in swarm.nodes[0]._components.table.claiming
     chosen = choice.choose(POOL.block_count, swarm.now)
     assert len(chosen) > 20
-    assert not any(silent in keepers(swarm.nodes[0], other, swarm.now) for other in chosen)
+    assert not any(silent in arbiters(swarm.nodes[0], other, swarm.now) for other in chosen)
     swarm.run_until(since + CONSENT_WITHIN_S + SILENT_S + 1)
     assert index in choice.choose(POOL.block_count, swarm.now), "the arbiter may be back"
 
@@ -152,7 +152,7 @@ def test_clients_get_addresses_in_time_after_a_node_crashed():
 # -- consent -------------------------------------------------------------------------------------
 
 
-class Keeper:
+class Arbiter:
     """A single node that is an arbiter of block ``index``; the test plays its peers."""
 
     def __init__(self, claims=(), now=1000.0):
@@ -164,7 +164,7 @@ class Keeper:
         self.node.handle(e.ServerLinkUp(b"\x02\0\0\0\x01\0", address_of(0)), now)
         for number in (1, 2, 3):
             self.receive_hello(number, Hello(False, CAPABILITIES, bytes(8)))
-        own = (i for i in range(64) if keepers(self.node, i, now)[1] == address_of(0))
+        own = (i for i in range(64) if arbiters(self.node, i, now)[1] == address_of(0))
         self.index = next(own)
 
     def receive_hello(self, number, hello):
@@ -184,82 +184,82 @@ class Keeper:
         return [hello.blocks for is_answer, hello, _ in told if is_answer] == [(self.index,)]
 
 
-def test_a_keeper_consents_to_one_node_at_a_time():
-    keeper = Keeper()
-    assert keeper.consents_to(1)
-    assert keeper.consents_to(1), "the first reply may have been lost"
-    keeper.now += 60
-    assert not keeper.consents_to(2)
-    keeper.now += CLAIM_LIFETIME_S
-    assert keeper.consents_to(2), "the consent has expired"
+def test_an_arbiter_consents_to_one_node_at_a_time():
+    arbiter = Arbiter()
+    assert arbiter.consents_to(1)
+    assert arbiter.consents_to(1), "the first reply may have been lost"
+    arbiter.now += 60
+    assert not arbiter.consents_to(2)
+    arbiter.now += CLAIM_LIFETIME_S
+    assert arbiter.consents_to(2), "the consent has expired"
 
 
 def test_consent_is_persisted_before_sending_and_survives_a_restart():
-    keeper = Keeper()
-    told, effects = keeper.receive_hello(1, Hello(True, CAPABILITIES, bytes(8), blocks=(keeper.index,)))
+    arbiter = Arbiter()
+    told, effects = arbiter.receive_hello(1, Hello(True, CAPABILITIES, bytes(8), blocks=(arbiter.index,)))
     ((_, _, is_durable),) = told
     (row,) = [effect.claim for effect in effects if isinstance(effect, f.SaveClaim)]
     assert is_durable
-    again = Keeper((row,), now=1060.0)
-    assert again.index == keeper.index
+    again = Arbiter((row,), now=1060.0)
+    assert again.index == arbiter.index
     assert not again.consents_to(2)
     assert again.consents_to(1)
 
 
 def test_consent_is_revoked_when_the_grantee_denies_owning_the_block():
-    keeper = Keeper()
-    assert keeper.consents_to(1)
-    keeper.now += 5
-    told, _ = keeper.receive_hello(2, Hello(True, CAPABILITIES, bytes(8), blocks=(keeper.index,)))
+    arbiter = Arbiter()
+    assert arbiter.consents_to(1)
+    arbiter.now += 5
+    told, _ = arbiter.receive_hello(2, Hello(True, CAPABILITIES, bytes(8), blocks=(arbiter.index,)))
     (doubt,) = [hello for is_answer, hello, _ in told if not is_answer]
-    assert (doubt.wants_answer, doubt.are_doubted, doubt.blocks) == (True, True, (keeper.index,))
-    keeper.receive_hello(1, Hello(False, CAPABILITIES, bytes(8), blocks=(keeper.index,), are_doubted=True))
-    assert keeper.consents_to(2)
+    assert (doubt.wants_answer, doubt.are_doubted, doubt.blocks) == (True, True, (arbiter.index,))
+    arbiter.receive_hello(1, Hello(False, CAPABILITIES, bytes(8), blocks=(arbiter.index,), are_doubted=True))
+    assert arbiter.consents_to(2)
 
 
 def test_only_the_grantee_can_have_consent_revoked():
-    keeper = Keeper()
-    assert keeper.consents_to(1)
-    keeper.receive_hello(3, Hello(False, CAPABILITIES, bytes(8), blocks=(keeper.index,), are_doubted=True))
-    assert not keeper.consents_to(2)
+    arbiter = Arbiter()
+    assert arbiter.consents_to(1)
+    arbiter.receive_hello(3, Hello(False, CAPABILITIES, bytes(8), blocks=(arbiter.index,), are_doubted=True))
+    assert not arbiter.consents_to(2)
 
 
 def test_only_an_arbiter_consents():
-    keeper = Keeper()
-    keeper.index = next(i for i in range(64) if address_of(0) not in keepers(keeper.node, i, keeper.now))
-    assert not keeper.consents_to(1)
+    arbiter = Arbiter()
+    arbiter.index = next(i for i in range(64) if address_of(0) not in arbiters(arbiter.node, i, arbiter.now))
+    assert not arbiter.consents_to(1)
 
 
 def test_a_former_owner_consents_to_an_adoption_without_being_an_arbiter():
     """The adopter asks the former owner, which may have leases in the block, until it replies."""
-    keeper = Keeper()
-    other = next(i for i in range(64) if address_of(0) not in keepers(keeper.node, i, keeper.now))
-    told, _ = keeper.receive_hello(1, Hello(True, CAPABILITIES, bytes(8), blocks=(other,), are_owned=True))
+    arbiter = Arbiter()
+    other = next(i for i in range(64) if address_of(0) not in arbiters(arbiter.node, i, arbiter.now))
+    told, _ = arbiter.receive_hello(1, Hello(True, CAPABILITIES, bytes(8), blocks=(other,), are_owned=True))
     assert [hello.blocks for is_answer, hello, _ in told if is_answer] == [(other,)]
 
 
 def test_an_arbiter_does_not_select_a_block_it_consented_to():
-    keeper = Keeper()
-    keeper.index = next(i for i in range(64) if keepers(keeper.node, i, keeper.now)[0] == address_of(0))
-    choice = keeper.node._components.own_blocks._selector
-    assert keeper.index in choice.choose(64, keeper.now)
-    assert keeper.consents_to(1)
-    keeper.now += 60
-    while (at := keeper.node.deadline()) is not None and at < keeper.now:
-        keeper.node.handle(e.Wake(), at)
-    assert keeper.index not in choice.choose(64, keeper.now)
+    arbiter = Arbiter()
+    arbiter.index = next(i for i in range(64) if arbiters(arbiter.node, i, arbiter.now)[0] == address_of(0))
+    choice = arbiter.node._components.own_blocks._selector
+    assert arbiter.index in choice.choose(64, arbiter.now)
+    assert arbiter.consents_to(1)
+    arbiter.now += 60
+    while (at := arbiter.node.deadline()) is not None and at < arbiter.now:
+        arbiter.node.handle(e.Wake(), at)
+    assert arbiter.index not in choice.choose(64, arbiter.now)
 
 
 @pytest.mark.parametrize("number", [1, 2])
 def test_stored_consent_is_deleted_only_when_the_grantee_releases_the_block(number):
-    keeper = Keeper()
-    assert keeper.consents_to(1)
-    given_up = keeper.codecs[number].update_claim([(keeper.index, 0)])
-    keeper.node.handle(e.SwarmReceived(given_up, address_of(number), True), keeper.now)
+    arbiter = Arbiter()
+    assert arbiter.consents_to(1)
+    given_up = arbiter.codecs[number].update_claim([(arbiter.index, 0)])
+    arbiter.node.handle(e.SwarmReceived(given_up, address_of(number), True), arbiter.now)
     forgotten = []
-    while (at := keeper.node.deadline()) is not None and at < 1500:
-        forgotten += [x.index for x in keeper.node.handle(e.Wake(), at) if isinstance(x, f.ForgetClaim)]
-    assert forgotten == [keeper.index] * (number == 1)
+    while (at := arbiter.node.deadline()) is not None and at < 1500:
+        forgotten += [x.index for x in arbiter.node.handle(e.Wake(), at) if isinstance(x, f.ForgetClaim)]
+    assert forgotten == [arbiter.index] * (number == 1)
 
 
 # -- older versions ------------------------------------------------------------------------------
@@ -267,36 +267,36 @@ def test_stored_consent_is_deleted_only_when_the_grantee_releases_the_block(numb
 
 def test_older_versions_exchange_consent_with_every_node():
     """These versions predate arbiters."""
-    keeper, earlier = Keeper(), CAPABILITIES & ~CAN_KEEP
-    keeper.receive_hello(4, Hello(False, earlier, bytes(8)))
+    arbiter, earlier = Arbiter(), CAPABILITIES & ~CAN_KEEP
+    arbiter.receive_hello(4, Hello(False, earlier, bytes(8)))
     mine, theirs = [
-        i for i in range(64) if not {address_of(0), address_of(4)} & set(keepers(keeper.node, i, keeper.now))
+        i for i in range(64) if not {address_of(0), address_of(4)} & set(arbiters(arbiter.node, i, arbiter.now))
     ][:2]
-    keeper.index = theirs
-    assert keeper.consents_to(4, earlier)
-    keeper.node._components.claimer.want(mine, keeper.now)
-    effects = keeper.node.handle(e.Wake(), keeper.now)
+    arbiter.index = theirs
+    assert arbiter.consents_to(4, earlier)
+    arbiter.node._components.claimer.want(mine, arbiter.now)
+    effects = arbiter.node.handle(e.Wake(), arbiter.now)
     asked = {effect.destination for effect in effects if isinstance(effect, f.SendUnicast)}
-    assert asked == {address_of(4), *keepers(keeper.node, mine, keeper.now)}
+    assert asked == {address_of(4), *arbiters(arbiter.node, mine, arbiter.now)}
 
 
 def test_claims_are_relayed_to_older_versions_even_by_non_arbiters():
     """Older peers would report the owner as gone and adopt the block while the partitioned owner allocates."""
-    keeper = Keeper()
+    arbiter = Arbiter()
     for number in (1, 2, 3):
-        keeper.receive_hello(number, Hello(False, CAPABILITIES & ~CAN_KEEP, bytes(8)))
-    keeper.receive_hello(4, Hello(False, CAPABILITIES, bytes(8)))
+        arbiter.receive_hello(number, Hello(False, CAPABILITIES & ~CAN_KEEP, bytes(8)))
+    arbiter.receive_hello(4, Hello(False, CAPABILITIES, bytes(8)))
     everything = range(POOL.block_count)
-    empty = keeper.codecs[4].update_claim([(index, 60) for index in everything])
-    keeper.node.handle(e.SwarmReceived(empty, address_of(4), True), keeper.now)
-    keeper.now += 100
-    while (at := keeper.node.deadline()) is not None and at < keeper.now:
-        keeper.node.handle(e.Wake(), at)
-    inquiry = keeper.codecs[1].inquire(list(everything))
+    empty = arbiter.codecs[4].update_claim([(index, 60) for index in everything])
+    arbiter.node.handle(e.SwarmReceived(empty, address_of(4), True), arbiter.now)
+    arbiter.now += 100
+    while (at := arbiter.node.deadline()) is not None and at < arbiter.now:
+        arbiter.node.handle(e.Wake(), at)
+    inquiry = arbiter.codecs[1].inquire(list(everything))
     told = {}
-    for effect in keeper.node.handle(e.SwarmReceived(inquiry, address_of(1), True), keeper.now):
+    for effect in arbiter.node.handle(e.SwarmReceived(inquiry, address_of(1), True), arbiter.now):
         if isinstance(effect, f.SendUnicast) and effect.destination == address_of(1):
-            extension = keeper.codecs[0].decode(effect.data)[1]
+            extension = arbiter.codecs[0].decode(effect.data)[1]
             if isinstance(extension, Extension) and isinstance(read := read_extension(extension), Hearsay):
                 told |= {claim.index: claim.owner for claim in read.claims}
     assert told == dict.fromkeys(everything, address_of(4))

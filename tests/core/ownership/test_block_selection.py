@@ -34,7 +34,7 @@ class Chooser:
     def __init__(self, number: int, count: int, pool: Pool = SMALL, **config: object) -> None:
         parts = Components(NodeConfig(pool, **config), random.Random(number))
         parts.context.node_id, parts.context.address = node_id_of(number), address_of(number)
-        self.table, self.peers, self.keepers = parts.table, parts.peers, parts.arbitration
+        self.table, self.peers, self.arbiters = parts.table, parts.peers, parts.arbitration
         self.choice = parts.own_blocks._selector
         for other in range(count):
             if other != number:
@@ -93,8 +93,8 @@ def test_prefer_availability_selects_blocks_of_a_missing_arbiter(config: dict[st
 def test_a_missing_peer_restricts_selection_only_until_its_claims_expire() -> None:
     chooser = Chooser(0, 4)
     chooser.miss(2)
-    assert chooser.keepers.is_cautious(59.0)
-    assert not chooser.keepers.is_cautious(60.0)
+    assert chooser.arbiters.is_cautious(59.0)
+    assert not chooser.arbiters.is_cautious(60.0)
 
 
 def test_own_former_blocks_come_first_then_never_owned_then_the_longest_free() -> None:

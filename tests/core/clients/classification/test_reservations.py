@@ -34,7 +34,7 @@ def segment_with(*reservations: Reservation) -> Segment:
         (Reservation(duids=(SYSTEM[5:],), address=RESERVED), [(1, {"o61": SYSTEM}), (99, {"o61": SYSTEM})]),
         (Reservation(hostnames=(b"a",), address=RESERVED), [(1, {"o12": b"a", "o61": FIRMWARE}), (1, {"o12": b"a"})]),
     ],
-    ids=["firmware, then system", "one card, then the other", "client identifiers", "DUID on another card", "name"],
+    ids=["firmware, then system", "two MACs", "client identifiers", "DUID with another MAC", "name"],
 )  # fmt: skip
 def test_a_reserved_host_gets_its_address_while_its_own_older_lease_runs(host, stages):
     segment = segment_with(host)

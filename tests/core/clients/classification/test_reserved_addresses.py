@@ -36,7 +36,7 @@ RESERVED = address("10.0.0.77")
         "MAC beside DUID",
         "client id",
         "MAC as client id",
-        "the same unsent",
+        "MAC as implicit client id",
         "DUID",
         "name",
         "FQDN",

@@ -265,7 +265,7 @@ def test_classes_combine_with_and_or_and_not(
         lambda: Policy(subnets=(Subnet(FIRST, only=("nobody",)),)),
         lambda: ClientClass(KNOWN, vendor_prefixes=(b"x",)),
     ],
-    ids=["in a circle", "not there", "the name is taken"],
+    ids=["cycle", "undefined", "reserved name"],
 )
 def test_invalid_class_definitions_are_rejected(make: object) -> None:
     with pytest.raises(ConfigError):

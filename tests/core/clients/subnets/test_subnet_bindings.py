@@ -78,7 +78,7 @@ def test_bindings_survive_a_reload_that_changes_the_subnets():
     assert [lease_on(segment, link) for link in LINKS] == bound
 
 
-@pytest.mark.parametrize("replicas", [0, 1], ids=["by the registrars", "by what it was told"])
+@pytest.mark.parametrize("replicas", [0, 1], ids=["client directory", "replica"])
 def test_a_peer_finds_the_clients_binding_for_the_selected_subnet(replicas):
     config = NodeConfig(
         POOL, tentative_timeout_s=3, learning_phase=False, replicas=replicas,
