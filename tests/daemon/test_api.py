@@ -1,4 +1,4 @@
-"""What the API says about nodes of a virtual swarm, and what it has them do."""
+"""The management API's queries and commands, on nodes of a virtual swarm."""
 
 from __future__ import annotations
 
@@ -128,7 +128,7 @@ def problem_names(host: Host) -> set[str]:
     return {problem["name"] for problem in host.ask("status")["problems"]}  # type: ignore[attr-defined]
 
 
-def test_what_is_wrong_is_named(host: Host) -> None:
+def test_status_reports_store_hosts_file_and_block_problems(host: Host) -> None:
     host.store_error = "disk full"
     assert problem_names(host) == {"store-failing"}
     host.store_error, host.names_error = None, "Read-only file system"
@@ -138,21 +138,21 @@ def test_what_is_wrong_is_named(host: Host) -> None:
     assert problem_names(host) == {"disputes"}
 
 
-def test_a_node_alone_for_long_is_told(host: Host) -> None:
+def test_status_warns_after_a_long_time_without_peers(host: Host) -> None:
     host.swarm.cut = lambda sender, receiver: True
     host.uptime_s = 1000.0
     host.swarm.run_for(3 * CONFIG.block_timeout_s + 1)
     assert "no-peers" in problem_names(host)
 
 
-def test_equal_node_ids_are_told(host: Host) -> None:
+def test_status_reports_duplicate_node_ids(host: Host) -> None:
     node_id = host.swarm.nodes[0].view().node_id
     data = SwarmCodec(node_id, POOL.prefix, POOL.prefix_len, POOL.block_size).update_claim([(99, 60)])
     host.feed_event(e.SwarmReceived(data, CLASSIC, True))
     assert problem_names(host) == {"equal-node-ids"}
 
 
-def test_nodes_that_reserve_other_addresses_are_told(host: Host) -> None:
+def test_status_reports_peers_with_different_reservations(host: Host) -> None:
     policy = Policy(reservations=(Reservation((bytes((2, 0, 0, 0, 0, 9)),), address=POOL.prefix + 99),))
     host.swarm.feed(1, e.Reconfigure(replace(CONFIG, policy=policy)))
     host.swarm.run_for(1)
@@ -163,7 +163,7 @@ def test_nodes_that_reserve_other_addresses_are_told(host: Host) -> None:
     assert problem_names(host) == set()
 
 
-def test_a_pool_that_fills_up_is_told(host: Host) -> None:
+def test_status_reports_a_nearly_full_pool(host: Host) -> None:
     data = SwarmCodec(b"\x02" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
     free = [i for i in range(128) if host.swarm.nodes[0].inspect.block(i, host.swarm.now) is None]
     host.feed_event(e.SwarmReceived(data.update_claim([(i, 600) for i in free[:-5]]), CLASSIC, True))
@@ -195,8 +195,8 @@ def test_leases_are_found_by_address_hardware_address_and_name(host: Host) -> No
     assert host.all("leases", "leases", state="released") == []
 
 
-def test_a_name_of_the_configuration_goes_before_what_a_client_says(host: Host) -> None:
-    """Whatever a reservation recognises its host by, and from the moment that it is in force."""
+def test_a_reserved_host_name_overrides_the_clients_own(host: Host) -> None:
+    """This holds for every kind of reservation identifier, immediately after a reconfiguration."""
     first, second = lease(host.swarm, 0, 1, b"ESP_0A0B0C"), lease(host.swarm, 0, 2, b"laptop")
     hosts = (
         Reservation((client(1)[:6],), hostname=b"camera"),
@@ -214,9 +214,9 @@ def test_a_name_of_the_configuration_goes_before_what_a_client_says(host: Host) 
     assert host.ask("explain", subject=first)["lease"]["hostname"] == "ESP_0A0B0C"  # type: ignore[index]
 
 
-def test_peers_tell_ours_from_classic(host: Host) -> None:
+def test_the_peer_list_distinguishes_ddhcp_from_classic_nodes(host: Host) -> None:
     codec = SwarmCodec(b"\x09" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
-    for _ in range(HELLO_ATTEMPTS + 1):  # the first is asked together with others, a moment later
+    for _ in range(HELLO_ATTEMPTS + 1):  # the first HELLO is batched, and so delayed
         host.feed_event(e.SwarmReceived(codec.update_claim([(99, 200)]), CLASSIC, True))
         host.swarm.run_for(31)
     kinds = {row["address"]: row["kind"] for row in host.ask("peers")["peers"]}  # type: ignore[attr-defined]
@@ -235,7 +235,7 @@ def test_a_peers_lost_refreshes_are_estimated(host: Host) -> None:
 
     announce()
     period_s = next(peer for peer in host.swarm.nodes[0]._peers if peer.address == CLASSIC).expected_s
-    for share in (0.02, 0.8, 0.2, 1.0, 0.9):  # now and then earlier than it must: a new block was claimed
+    for share in (0.02, 0.8, 0.2, 1.0, 0.9):  # some announcements come early, as after a new claim
         host.swarm.run_for(share * period_s)
         announce()
     assert loss() == 0
@@ -247,7 +247,7 @@ def test_a_peers_lost_refreshes_are_estimated(host: Host) -> None:
     assert loss() == pytest.approx(1 / 9, abs=0.001)
 
 
-def test_explain_says_who_decides(host: Host) -> None:
+def test_explain_names_the_owner_of_an_address(host: Host) -> None:
     address = lease(host.swarm, 0, 1)
     ours = host.ask("explain", subject=address)
     assert ours["lease"]["mac"] == "02:00:00:00:02:01"  # type: ignore[index]
@@ -269,7 +269,7 @@ def test_explain_a_client(host: Host) -> None:
     assert "no lease" in " ".join(unknown["because"])  # type: ignore[arg-type]
 
 
-def test_a_client_that_roams_is_followed(host: Host) -> None:
+def test_a_lease_shows_the_node_to_which_its_client_roamed(host: Host) -> None:
     address = lease(host.swarm, 0, 1)
 
     def renew(node: int, xid: int) -> None:
@@ -286,7 +286,7 @@ def test_a_client_that_roams_is_followed(host: Host) -> None:
     assert host.ask("leases")["leases"][0]["at"] is None  # type: ignore[index]
 
 
-def test_copies_of_other_nodes_leases_are_listed_with_their_lessor(host: Host) -> None:
+def test_replicas_are_listed_with_their_owner(host: Host) -> None:
     address = lease(host.swarm, 0, 1, b"printer")
     host.swarm.run_for(5)
     (row,) = Host(host.swarm, 1).ask("leases", copies=True, search="printer")["leases"]  # type: ignore[misc]
@@ -294,12 +294,12 @@ def test_copies_of_other_nodes_leases_are_listed_with_their_lessor(host: Host) -
     assert Host(host.swarm, 1).ask("leases")["leases"] == []
 
 
-def test_release_frees_an_address_of_ours(host: Host) -> None:
+def test_release_frees_a_local_lease(host: Host) -> None:
     address = lease(host.swarm, 0, 1)
     assert host.ask("release", address=address) == {
         "api": 1, "released": address, "mac": "02:00:00:00:02:01"
     }  # fmt: skip
-    host.swarm.run_for(0.1)  # its replicas hear of it
+    host.swarm.run_for(0.1)  # for replication
     (row,) = host.ask("leases")["leases"]  # type: ignore[misc]
     assert row["state"] == "released"
     with pytest.raises(RequestError, match="not leased") as refusal:
@@ -307,7 +307,7 @@ def test_release_frees_an_address_of_ours(host: Host) -> None:
     assert refusal.value.kind == "not-found"
 
 
-def test_a_lease_that_went_to_another_client_is_not_ended_for_the_one_before(host: Host) -> None:
+def test_release_is_refused_if_the_lease_belongs_to_another_client(host: Host) -> None:
     address = lease(host.swarm, 0, 1)
     for holder in ({"mac": "02:00:00:00:02:02"}, {"mac": "02:00:00:00:02:01", "client_id": "0102"}):
         with pytest.raises(RequestError, match="another client by now: 02:00:00:00:02:01") as refusal:
@@ -318,7 +318,7 @@ def test_a_lease_that_went_to_another_client_is_not_ended_for_the_one_before(hos
     assert host.ask("release", address=address, mac="0200-0000-0201", client_id="")["released"] == address
 
 
-def test_a_held_address_is_leased_to_nobody_until_it_is_let_go(host: Host) -> None:
+def test_reserve_withholds_an_address_until_unreserve(host: Host) -> None:
     mine = next(row for row in host.ask("blocks")["blocks"] if row["state_name"] == "ours")  # type: ignore[attr-defined]
     first = int(IPv4Address(mine["first"]))
     addresses = [str(IPv4Address(first + i)) for i in range(32)]
@@ -340,7 +340,7 @@ def test_a_held_address_is_leased_to_nobody_until_it_is_let_go(host: Host) -> No
         host.ask("reserve", address="192.0.2.1")
 
 
-def test_a_held_lease_runs_out_and_its_address_stays_held(host: Host) -> None:
+def test_a_withheld_address_stays_withheld_after_its_lease_ends(host: Host) -> None:
     address = lease(host.swarm, 0, 1)
     host.ask("reserve", address=address)
     host.ask("release", address=address)
@@ -360,15 +360,15 @@ def test_a_refused_client_is_explained(host: Host) -> None:
     assert "another client holds the address" in found["because"][0]  # type: ignore[index]
 
 
-def test_what_came_before_is_told(host: Host) -> None:
+def test_explain_lists_recent_decisions(host: Host) -> None:
     address = lease(host.swarm, 0, 1)
     mac, other = "02:00:00:00:02:01", "02:00:00:00:02:02"
     host.swarm.run_for(5)
-    told = host.ask("explain", subject=mac)["decisions"]
-    assert [(row["message"], row["outcome"], row["address"]) for row in told] == [  # type: ignore[attr-defined]
+    reported = host.ask("explain", subject=mac)["decisions"]
+    assert [(row["message"], row["outcome"], row["address"]) for row in reported] == [  # type: ignore[attr-defined]
         ("DISCOVER", "asking", None), ("DISCOVER", "offered", address), ("REQUEST", "granted", address)
     ]  # fmt: skip
-    assert told[-1]["ago_s"] == pytest.approx(5, abs=1)  # type: ignore[index]
+    assert reported[-1]["ago_s"] == pytest.approx(5, abs=1)  # type: ignore[index]
     options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,)), 50: int(IPv4Address(address)).to_bytes(4, "big")}
     for xid in (9, 10):
         host.swarm.client_sends(0, Message(xid=xid, chaddr=client(2), options=options))
@@ -378,7 +378,7 @@ def test_what_came_before_is_told(host: Host) -> None:
     assert of_address[-1]["why"] == "another client holds the address"  # type: ignore[index]
 
 
-def test_a_renewal_that_another_node_asked_for_is_told() -> None:
+def test_explain_lists_renewals_forwarded_by_a_peer() -> None:
     host = Host(VirtualSwarm(3, replace(CONFIG, replicas=0)), 0)  # a replica would answer by itself
     host.swarm.run_for(5)
     address = lease(host.swarm, 0, 1)
@@ -387,13 +387,13 @@ def test_a_renewal_that_another_node_asked_for_is_told() -> None:
         request = Message(xid=70 + number, chaddr=client(number), ciaddr=int(IPv4Address(address)), options=options)
         host.swarm.client_sends(1, request, source=request.ciaddr)
         host.swarm.run_for(0.1)
-    told = host.ask("explain", subject=address)["decisions"]
-    assert [(row["mac"], row["message"], row["outcome"]) for row in told][-2:] == [  # type: ignore[attr-defined]
+    reported = host.ask("explain", subject=address)["decisions"]
+    assert [(row["mac"], row["message"], row["outcome"]) for row in reported][-2:] == [  # type: ignore[attr-defined]
         ("02:00:00:00:02:01", "RENEWLEASE", "granted"), ("02:00:00:00:02:02", "RENEWLEASE", "refused")
     ]  # fmt: skip
 
 
-def test_a_denied_client_is_told_to_be_denied_and_not_that_it_would_be_served() -> None:
+def test_explain_does_not_predict_an_offer_for_a_denied_client() -> None:
     swarm = VirtualSwarm(1, replace(CONFIG, policy=Policy(denied=frozenset({client(3)[:6]}))))
     swarm.run_for(5)
     host = Host(swarm, 0)
@@ -544,7 +544,7 @@ def test_events_are_numbered_and_bounded(host: Host) -> None:
     assert host.ask("events", after=MAX_EVENTS + 99)["events"] == []
 
 
-def test_values_of_events_are_plain_and_short(host: Host) -> None:
+def test_event_values_are_converted_to_json_types_and_truncated(host: Host) -> None:
     host.recent.add(
         logging.WARNING, "odd", {"raw": b"\xff\x00", "long": "x" * 999, "list": list(range(99)), "none": None}
     )
@@ -557,7 +557,7 @@ def test_values_of_events_are_plain_and_short(host: Host) -> None:
     assert abs(event["time"] - time.time()) < 60
 
 
-def test_a_listener_hears_of_every_event_until_it_leaves() -> None:
+def test_a_listener_gets_every_event_until_it_unsubscribes() -> None:
     recent = RecentEvents()
     heard: list[int] = []
     listener: Callable[[], None] = lambda: heard.append(recent.latest)  # noqa: E731
@@ -568,7 +568,7 @@ def test_a_listener_hears_of_every_event_until_it_leaves() -> None:
     assert heard == [1]
 
 
-def test_many_reservations_come_in_pages_and_each_is_known_by_its_name(host: Host) -> None:
+def test_reservations_are_paginated_and_found_by_name(host: Host) -> None:
     hosts = tuple(
         Reservation((b"\x02\0\0\x07" + number.to_bytes(2, "big"),), name=f"host-{number}") for number in range(2500)
     )

@@ -1,4 +1,4 @@
-"""docs/api.md against the API: no path, method or command that it leaves out or makes up."""
+"""docs/api.md lists exactly the API's paths, methods and commands."""
 
 from __future__ import annotations
 

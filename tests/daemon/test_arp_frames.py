@@ -1,4 +1,4 @@
-"""ARP probes as scapy reads them, and answers as scapy writes them."""
+"""Encoding of ARP probes and parsing of ARP frames, checked against scapy."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ OURS, THEIRS = bytes.fromhex("02000000aa01"), bytes.fromhex("020000000001")
 ADDRESS = 0x0A000005
 
 
-def test_a_probe_names_no_sender() -> None:
+def test_a_probe_has_a_zero_sender_address() -> None:
     """RFC 5227 2.1.1."""
     frame = Ether(probe_frame(OURS, ADDRESS))
     assert (frame.dst, frame.src) == ("ff:ff:ff:ff:ff:ff", OURS.hex(":"))
@@ -38,13 +38,13 @@ def arp(**fields: object) -> bytes:
     ],
     ids=["reply", "request", "announcement", "probe of another", "reply from nobody", "RARP", "token ring", "cut", ""],
 )
-def test_who_uses_an_address(frame: bytes, user: tuple[int, bytes] | None) -> None:
+def test_the_sender_of_an_arp_frame_is_parsed(frame: bytes, user: tuple[int, bytes] | None) -> None:
     assert parse_sender(frame, OURS) == user
 
 
-def test_two_servers_that_probe_one_address_do_not_take_each_other_for_its_user() -> None:
+def test_another_servers_probe_is_not_a_conflict() -> None:
     assert parse_sender(probe_frame(THEIRS, ADDRESS), OURS) is None
 
 
-def test_our_own_frames_are_no_answer() -> None:
+def test_own_frames_are_ignored() -> None:
     assert parse_sender(probe_frame(OURS, ADDRESS), OURS) is None

@@ -1,4 +1,4 @@
-"""Classes, subnets and ranges for some clients only, as a file has them."""
+"""Client classes, and subnets and ranges restricted to them, in the configuration file."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def policy(text: str) -> Policy:
     return make_policy(parse(text.encode(), "f.toml"))
 
 
-def test_what_a_file_says_of_classes() -> None:
+def test_classes_are_parsed() -> None:
     phones, pxe, guests = policy(FILE).classes
     assert phones.ranges == (AddressRange(0x0A000100, 0x0A00013F),)
     assert pxe.sent == (
@@ -53,13 +53,13 @@ def test_what_a_file_says_of_classes() -> None:
     assert (subnet.only, subnet.interface) == (("phones", "known"), "eth1")
 
 
-def test_what_is_printed_is_taken_again() -> None:
+def test_printed_classes_round_trip() -> None:
     settings = parse(FILE.encode(), "f.toml")
     assert make_policy(parse(effective(settings).encode(), "again.toml")) == make_policy(settings)
 
 
 @pytest.mark.parametrize(
-    ("wrong", "said"),
+    ("wrong", "output"),
     [
         ('any-of = "phone"', "class[1].any-of: no class phone is defined before this; there are known"),
         ('none-of = "knwon"', "class[1].none-of: no class knwon is defined before this; did you mean known?"),
@@ -69,7 +69,7 @@ def test_what_is_printed_is_taken_again() -> None:
         ("sends = 60", "class[1].sends: 60 is not a table of options; write it as { vendor-class"),
     ],
 )
-def test_classes_that_make_no_sense(wrong: str, said: str) -> None:
+def test_invalid_classes_are_rejected(wrong: str, output: str) -> None:
     with pytest.raises(StartError) as found:
         combine(parse(f'[[class]]\nname = "a"\n{wrong}\n'.encode(), "f.toml"), Settings())
-    assert said in str(found.value)
+    assert output in str(found.value)

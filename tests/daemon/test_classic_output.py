@@ -1,4 +1,4 @@
-"""The control socket's texts against those of a classic daemon, byte for byte."""
+"""Control socket responses, compared byte for byte with captures from ddhcpd."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def own(index: int) -> BlockView:
 
 
 def classic(name: str) -> str:
-    """A classic answer, its line ends untouched."""
+    """Return a captured ddhcpd response with its original line endings."""
     return (CAPTURES / name).read_bytes().decode()
 
 
@@ -67,7 +67,7 @@ def test_statistics_as_a_classic_daemon_prints_them() -> None:
     assert statistics_text(dict(sorted(stats.items()))) == text
 
 
-def test_statistics_keep_every_classic_line_and_put_ours_last_in_order() -> None:
+def test_statistics_list_the_classic_counters_first() -> None:
     lines = statistics_text({"swarm.drop.too-short": 2, "dhcp.recv_inform": 7}).splitlines()
     assert [line.split()[0] for line in lines[: len(CLASSIC_STATISTICS)]] == list(CLASSIC_STATISTICS)
     assert lines[len(CLASSIC_STATISTICS) :] == ["dhcp.recv_inform 7", "swarm.drop.too-short 2"]
@@ -77,7 +77,7 @@ def test_a_node_without_blocks_still_has_the_table() -> None:
     assert blocks_text(NODE, []).endswith("\tclaim\tleases\ttimeout\n\nblocks in use: 0\n")
 
 
-def test_blocks_that_are_only_spoken_of_are_not_in_use() -> None:
+def test_tentative_and_claiming_blocks_do_not_count_as_in_use() -> None:
     tentative, claiming = foreign(1, state=1), foreign(2, state=3)
     text = blocks_text(NODE, [tentative, claiming, own(3)])
     assert "1\t1\t0000000000000000\t0\t-\t60\n" in text

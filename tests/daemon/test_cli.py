@@ -42,7 +42,7 @@ def test_short_and_long_spellings_mean_the_same() -> None:
     assert (config.lease_time_s, config.options) == (300, {6: bytes([10, 0, 0, 53])})
 
 
-def test_every_flag_that_a_setting_has_is_one_of_the_command_line() -> None:
+def test_the_parser_accepts_the_flags_of_every_setting() -> None:
     known = {flag for action in build_parser()._actions for flag in action.option_strings}
     assert {flag for setting in schema.SETTINGS for flag in setting.flags} <= known
 
@@ -71,7 +71,7 @@ def test_the_server_identifier_may_be_named_as_with_the_classic_daemon() -> None
 
 
 @pytest.mark.parametrize(
-    ("line", "says"),
+    ("line", "expected"),
     [
         ("-t", "-t"),
         ("-t x", "whole number"),
@@ -98,16 +98,14 @@ def test_the_server_identifier_may_be_named_as_with_the_classic_daemon() -> None
         ("--check-config --print-config", "--print-config"),
     ],
 )
-def test_nonsense_is_refused_in_one_line(line: str, says: str) -> None:
+def test_invalid_arguments_are_rejected_in_one_line(line: str, expected: str) -> None:
     with pytest.raises(StartError) as refused:
         parsed(line)
-    assert says in str(refused.value)
+    assert expected in str(refused.value)
     assert "\n" not in str(refused.value)
 
 
-def test_paths_stay_right_when_the_daemon_changes_its_directory(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_relative_paths_are_made_absolute(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     given = parsed("-C s --store db --pid-file p --log-file l")
     here = str(tmp_path)
@@ -125,7 +123,7 @@ def test_the_help_names_every_option(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "/tmp/50%/ddhcp.sock" in text
 
 
-def test_the_store_is_named_by_interface_and_pool(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_the_default_store_path_depends_on_interface_and_user(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     pool = Pool(0x0A000000, 20, 8)
     monkeypatch.setenv("DDHCP_RUNTIME_DIR", str(tmp_path))
     assert default_store_path("server0", pool) == tmp_path / "server0.sqlite"
@@ -145,20 +143,26 @@ def test_the_configuration_can_be_checked_without_running(tmp_path: Path, capsys
     assert capsys.readouterr().out.count("valid") == 2
     path.write_text('network = "10.0.0.0/16"\nspare = 1\nblock-bits = 9\n[[subnet]]\n')
     assert main(["--check-config", str(path)]) == 2
-    told = capsys.readouterr().err.splitlines()
-    assert [line.rpartition("/")[2].split(": ")[0] for line in told] == ["ddhcp.toml:2", "ddhcp.toml:3", "ddhcp.toml:4"]
-    assert all(line.startswith("ddhcp: ") for line in told)
+    reported = capsys.readouterr().err.splitlines()
+    assert [line.rpartition("/")[2].split(": ")[0] for line in reported] == [
+        "ddhcp.toml:2",
+        "ddhcp.toml:3",
+        "ddhcp.toml:4",
+    ]
+    assert all(line.startswith("ddhcp: ") for line in reported)
     assert parse(["--check-config"]).config == DEFAULT_PATH
 
 
-def test_what_does_not_fit_the_pool_is_found_by_a_check(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_config_warns_about_a_reservation_outside_the_pool(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     path = tmp_path / "ddhcp.toml"
     path.write_text('network = "10.0.0.0/16"\n[[reservation]]\nmac = "02:00:00:00:00:01"\naddress = "10.1.0.1"\n')
     assert main(["--check-config", str(path)]) == 0, "the network of the absent interface may contain it"
     assert f"warning: {path}:2: reservation[1]: host 02:00:00:00:00:01: 10.1.0.1" in capsys.readouterr().err
 
 
-def test_what_the_machine_does_not_have_is_told_at_its_key(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_config_reports_missing_files_at_their_keys(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "ddhcp.toml"
     path.write_text(
         'network = "10.0.0.0/16"\n[swarm]\nkey-file = "/no/key"\n[hook]\ncommand = "/no/hook"\n'

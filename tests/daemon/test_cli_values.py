@@ -1,4 +1,4 @@
-"""Bad values on the command line, one by one and together: one line each, before anything is opened."""
+"""Invalid command-line values and combinations are rejected in one line, before anything is opened."""
 
 from __future__ import annotations
 
@@ -39,17 +39,15 @@ def test_a_bad_value_is_refused_in_one_line(line: str) -> None:
 
 
 @pytest.mark.parametrize(("line", "about"), _REFUSED_LATER)
-def test_values_that_do_not_fit_together_stop_the_start(
-    line: str, about: str, capsys: pytest.CaptureFixture[str]
-) -> None:
-    # Were the values accepted, the start would still fail, and say so about a place called none.
+def test_incompatible_values_prevent_startup(line: str, about: str, capsys: pytest.CaptureFixture[str]) -> None:
+    # If the values were accepted, startup would fail on the unusable paths instead.
     assert main(["-S", "-i", "lo", "--store", "/dev/null/none", "-C", "/dev/null/none", *shlex.split(line)]) == 2
-    told = capsys.readouterr()
-    assert told.out == ""
-    assert told.err.startswith("ddhcp: ")
-    assert told.err.count("\n") == 1
-    assert about in told.err
-    assert "/none" not in told.err
+    reported = capsys.readouterr()
+    assert reported.out == ""
+    assert reported.err.startswith("ddhcp: ")
+    assert reported.err.count("\n") == 1
+    assert about in reported.err
+    assert "/none" not in reported.err
 
 
 def test_the_default_store_depends_on_the_interface_but_not_on_the_pool(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,4 +1,4 @@
-"""The clients of all nodes, as any one of them tells them."""
+"""Any node lists the clients of all nodes."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from ddhcp.dhcp import constants as c
 NAMES = ("roof-west", "cellar", "yard")
 
 
-class Together:
-    """Nodes whose daemons hear each other."""
+class VirtualCluster:
+    """Three virtual nodes that exchange management messages."""
 
     def __init__(self, config: NodeConfig = CONFIG) -> None:
         self.swarm = VirtualSwarm(3, config)
@@ -33,7 +33,7 @@ class Together:
         self.swarm.run_for(10)
 
     def ask(self, node: int, **arguments: object) -> dict[str, object]:
-        """The answer to a question for clients, when it is there."""
+        """Request the leases of all nodes, and advance time until the response arrives."""
         answer = self.hosts[node].api.answer({"command": "leases", "everywhere": True, **arguments})
         if not isinstance(answer, Deferred):
             return answer
@@ -55,18 +55,18 @@ class Together:
 
 
 @pytest.fixture
-def together() -> Together:
-    return Together()
+def cluster() -> VirtualCluster:
+    return VirtualCluster()
 
 
 def rows(answer: dict[str, object]) -> dict[object, dict[str, object]]:
     return {row["hostname"]: row for row in answer["leases"]}  # type: ignore[attr-defined]
 
 
-def test_every_node_tells_the_clients_of_all(together: Together) -> None:
-    addresses = [lease(together.swarm, node, node + 1, name) for node, name in enumerate((b"phone", b"printer", b"tv"))]
+def test_every_node_lists_the_clients_of_all_nodes(cluster: VirtualCluster) -> None:
+    addresses = [lease(cluster.swarm, node, node + 1, name) for node, name in enumerate((b"phone", b"printer", b"tv"))]
     for node in range(3):
-        answer = together.ask(node)
+        answer = cluster.ask(node)
         found = rows(answer)
         assert [found[name]["address"] for name in ("phone", "printer", "tv")] == addresses
         assert [found[name]["node"] for name in ("phone", "printer", "tv")] == list(NAMES)
@@ -75,75 +75,75 @@ def test_every_node_tells_the_clients_of_all(together: Together) -> None:
         }  # fmt: skip
 
 
-def test_a_client_that_walks_is_where_it_is_now(together: Together) -> None:
-    address = lease(together.swarm, 0, 1, b"phone")
-    together.swarm.run_for(50)
-    together.move(address, 1, 1)
-    together.swarm.run_for(20)
+def test_a_roaming_client_is_listed_at_its_current_node(cluster: VirtualCluster) -> None:
+    address = lease(cluster.swarm, 0, 1, b"phone")
+    cluster.swarm.run_for(50)
+    cluster.move(address, 1, 1)
+    cluster.swarm.run_for(20)
     for node in range(3):
-        phone = rows(together.ask(node))["phone"]
+        phone = rows(cluster.ask(node))["phone"]
         assert phone["node"] == "cellar"
         assert phone["address"] == address
         assert phone["there_s"] == phone["heard_ago_s"] == pytest.approx(22, abs=2)
 
 
-def test_a_node_that_does_not_answer_is_named(together: Together) -> None:
-    lease(together.swarm, 1, 1, b"phone")
-    together.swarm.cut = lambda sender, receiver: 2 in (sender, receiver)
-    answer = together.ask(0)
+def test_a_node_that_does_not_answer_is_named(cluster: VirtualCluster) -> None:
+    lease(cluster.swarm, 1, 1, b"phone")
+    cluster.swarm.cut = lambda sender, receiver: 2 in (sender, receiver)
+    answer = cluster.ask(0)
     while answer["nodes"]["waiting"]:  # type: ignore[index]
-        answer = together.ask(0)
+        answer = cluster.ask(0)
     assert "phone" in rows(answer)
     assert answer["nodes"]["missing"] == [{"address": "fe80::3", "name": "yard", "why": "silent"}]  # type: ignore[index]
-    states = {peer["name"]: peer["state"] for peer in together.hosts[0].ask("peers")["peers"]}  # type: ignore[attr-defined]
+    states = {peer["name"]: peer["state"] for peer in cluster.hosts[0].ask("peers")["peers"]}  # type: ignore[attr-defined]
     assert states == {"cellar": "up", "yard": "silent"}
 
 
-def test_the_clients_of_a_dead_node_are_known_to_those_that_keep_copies(together: Together) -> None:
-    address = lease(together.swarm, 1, 1, b"phone")
-    together.swarm.run_for(5)
-    together.swarm.cut = lambda sender, receiver: 1 in (sender, receiver)
-    answer = together.ask(0)
+def test_a_dead_nodes_clients_are_listed_from_replicas(cluster: VirtualCluster) -> None:
+    address = lease(cluster.swarm, 1, 1, b"phone")
+    cluster.swarm.run_for(5)
+    cluster.swarm.cut = lambda sender, receiver: 1 in (sender, receiver)
+    answer = cluster.ask(0)
     while answer["nodes"]["waiting"]:  # type: ignore[index]
-        answer = together.ask(0)
+        answer = cluster.ask(0)
     phone = rows(answer)["phone"]
     assert (phone["address"], phone["lessor_name"], phone["node"]) == (address, "cellar", None)
 
 
-def test_a_node_that_keeps_its_leases_to_itself_says_so(together: Together) -> None:
-    lease(together.swarm, 1, 1, b"phone")
-    together.hosts[1].api.cluster.shares_leases = False
-    answer = together.ask(0)
+def test_a_node_that_does_not_share_its_leases_is_reported_as_private(cluster: VirtualCluster) -> None:
+    lease(cluster.swarm, 1, 1, b"phone")
+    cluster.hosts[1].api.cluster.shares_leases = False
+    answer = cluster.ask(0)
     assert "phone" not in rows(answer)
     assert [node["why"] for node in answer["nodes"]["missing"]] == ["private"]  # type: ignore[index]
 
 
-def test_pages_go_through_own_and_foreign_clients_in_the_order_of_addresses(together: Together) -> None:
-    addresses = [lease(together.swarm, number % 3, number) for number in range(1, 20)]
-    answer = together.ask(0, limit=4)
+def test_pages_merge_local_and_remote_clients_in_address_order(cluster: VirtualCluster) -> None:
+    addresses = [lease(cluster.swarm, number % 3, number) for number in range(1, 20)]
+    answer = cluster.ask(0, limit=4)
     found = answer["leases"]
     while answer["next"] is not None:
-        answer = together.ask(0, limit=4, after=answer["next"])
+        answer = cluster.ask(0, limit=4, after=answer["next"])
         found += answer["leases"]  # type: ignore[operator]
-    told = [row["address"] for row in found]  # type: ignore[attr-defined]
-    assert told == sorted(addresses, key=lambda text: tuple(map(int, text.split("."))))
+    reported = [row["address"] for row in found]  # type: ignore[attr-defined]
+    assert reported == sorted(addresses, key=lambda text: tuple(map(int, text.split("."))))
 
 
-def test_clients_can_be_counted_without_being_told(together: Together) -> None:
-    addresses = [lease(together.swarm, number % 3, number) for number in range(1, 20)]
-    answer = together.ask(0, limit=4, count=True)
+def test_clients_can_be_counted_without_listing_them(cluster: VirtualCluster) -> None:
+    addresses = [lease(cluster.swarm, number % 3, number) for number in range(1, 20)]
+    answer = cluster.ask(0, limit=4, count=True)
     counts = [answer["count"]]
     while answer["next"] is not None:
         assert answer["leases"] == []
-        answer = together.ask(0, limit=4, count=True, after=answer["next"])
+        answer = cluster.ask(0, limit=4, count=True, after=answer["next"])
         counts.append(answer["count"])
     assert sum(counts) == len(addresses)  # type: ignore[arg-type]
 
 
-def test_whoever_asks_without_end_is_not_answered_without_end(together: Together) -> None:
-    exchange, asker = together.hosts[1].api.cluster, together.swarm.addresses[0]
-    before = together.hosts[1].node.statistics().get("direct.send_memo", 0)
+def test_replies_to_lease_queries_are_rate_limited(cluster: VirtualCluster) -> None:
+    exchange, asker = cluster.hosts[1].api.cluster, cluster.swarm.addresses[0]
+    before = cluster.hosts[1].node.statistics().get("direct.send_memo", 0)
     for _ in range(3 * BURST):
-        exchange.receive(HeardMemo(write(ClientsRequest(1, 0)), asker, is_trusted=True), together.swarm.now)
-        exchange.receive(HeardMemo(b"\xffnonsense", asker, is_trusted=True), together.swarm.now)
-    assert together.hosts[1].node.statistics()["direct.send_memo"] - before == BURST
+        exchange.receive(HeardMemo(write(ClientsRequest(1, 0)), asker, is_trusted=True), cluster.swarm.now)
+        exchange.receive(HeardMemo(b"\xffnonsense", asker, is_trusted=True), cluster.swarm.now)
+    assert cluster.hosts[1].node.statistics()["direct.send_memo"] - before == BURST

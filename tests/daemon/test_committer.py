@@ -21,7 +21,7 @@ from ddhcp.store.committer import Batch, Committer
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.writer import Writer, WriterThread, make_writer
 
-PATIENCE_S = 30
+TIMEOUT_S = 30
 _WRITER = """
 import select, sys
 from pathlib import Path
@@ -49,7 +49,7 @@ while True:
 
 @pytest.fixture(params=[Writer, WriterThread])
 def writer(request: pytest.FixtureRequest) -> type[Writer]:
-    """What commits, on a large machine and on a small one."""
+    """The store writer class: a process, or a thread as on small machines."""
     kind: type[Writer] = request.param
     return kind
 
@@ -68,10 +68,10 @@ def send(number: int) -> SendMulticast:
 
 
 def until(committer: Committer, is_enough: Callable[[list[Batch]], bool]) -> list[Batch]:
-    """The batches that come through until there are enough."""
+    """Collect completed batches until ``is_enough`` holds."""
     batches: list[Batch] = []
     while not is_enough(batches):
-        ready, _, _ = select.select([committer.fileno()], [], [], PATIENCE_S)
+        ready, _, _ = select.select([committer.fileno()], [], [], TIMEOUT_S)
         assert ready, "the commit never ended"
         batches += committer.take_done()
     return batches
@@ -87,7 +87,7 @@ def sent(batches: list[Batch]) -> list[object]:
     return [effect for batch in batches if batch.error is None for effect in batch.waiting]
 
 
-def test_what_may_leave_is_on_disk_and_in_order(tmp_path: Path, writer: type[Writer]) -> None:
+def test_replies_are_released_in_order_after_their_commit(tmp_path: Path, writer: type[Writer]) -> None:
     path = tmp_path / "leases.sqlite"
     committer = committing_to(path, writer)
     for number in range(1, 101):
@@ -155,7 +155,7 @@ def test_a_full_disk_withholds_answers_until_there_is_room(small_disk: Path, wri
     committer.close()
 
 
-def test_a_disk_that_stays_full_does_not_keep_the_process(tmp_path: Path, writer: type[Writer]) -> None:
+def test_a_failing_commit_does_not_block_shutdown(tmp_path: Path, writer: type[Writer]) -> None:
     path = tmp_path / "leases.sqlite"
     committer = committing_to(path, writer)
     with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as intruder:
@@ -163,7 +163,7 @@ def test_a_disk_that_stays_full_does_not_keep_the_process(tmp_path: Path, writer
         committer.put([SaveLease(lease(1))], [send(1)])
         committer.close()
     assert addresses(path) == set()
-    SqliteStore(path).close()  # the lock was given back
+    SqliteStore(path).close()  # the lock was released
 
 
 @pytest.mark.parametrize(("processors", "megabytes"), [({0}, 4096), ({0, 1}, 256)])
@@ -175,10 +175,10 @@ def test_a_small_machine_has_no_second_process(
     others = children()
     writer = make_writer()
     assert children() == others
-    assert writer.end(PATIENCE_S)
+    assert writer.end(TIMEOUT_S)
 
 
-def test_without_the_process_that_writes_nothing_is_acknowledged_any_more(tmp_path: Path) -> None:
+def test_nothing_is_acknowledged_after_the_writer_dies(tmp_path: Path) -> None:
     path = tmp_path / "leases.sqlite"
     others = children()
     committer = Committer(SqliteStore(path))
@@ -195,10 +195,10 @@ def test_without_the_process_that_writes_nothing_is_acknowledged_any_more(tmp_pa
     committer.close()
     assert writer not in children()
     assert 3 not in addresses(path)
-    SqliteStore(path).close()  # the lock was given back
+    SqliteStore(path).close()  # the lock was released
 
 
-def test_the_process_that_writes_ends_with_the_daemon_and_holds_nothing_of_it(tmp_path: Path) -> None:
+def test_the_writer_dies_with_the_daemon_and_inherits_no_lock_or_pipe(tmp_path: Path) -> None:
     path = tmp_path / "leases.sqlite"
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
     with subprocess.Popen(
@@ -211,19 +211,19 @@ def test_the_process_that_writes_ends_with_the_daemon_and_holds_nothing_of_it(tm
         assert not any("lock" in name or "pipe" in name for name in held)
         ended = os.pidfd_open(writer)
         daemon.send_signal(signal.SIGKILL)
-        ready, _, _ = select.select([ended], [], [], PATIENCE_S)
+        ready, _, _ = select.select([ended], [], [], TIMEOUT_S)
         assert ready
         os.close(ended)
 
 
 def children(pid: int | None = None) -> set[int]:
-    """The processes that one, or this one, has started and that have not been waited for."""
+    """Return the unreaped children of ``pid``, by default of this process."""
     tasks = Path(f"/proc/{os.getpid() if pid is None else pid}/task").iterdir()
     return {int(child) for task in tasks for child in (task / "children").read_text().split()}
 
 
 @pytest.mark.parametrize("acknowledged", [1, 50, 200])
-def test_whatever_was_acknowledged_survives_kill_9(tmp_path: Path, writer: type[Writer], acknowledged: int) -> None:
+def test_acknowledged_leases_survive_sigkill(tmp_path: Path, writer: type[Writer], acknowledged: int) -> None:
     path = tmp_path / "leases.sqlite"
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
     command = [sys.executable, "-c", _WRITER, str(path), writer.__name__]
@@ -231,7 +231,7 @@ def test_whatever_was_acknowledged_survives_kill_9(tmp_path: Path, writer: type[
         assert daemon.stdout is not None
         lines = [daemon.stdout.readline() for _ in range(acknowledged)]
         daemon.send_signal(signal.SIGKILL)
-        lines += daemon.stdout.readlines()  # what it had said before it died
+        lines += daemon.stdout.readlines()  # output from before the kill
     numbers = {int(line) for line in lines if line.endswith(b"\n")}
     assert len(numbers) >= acknowledged
     store = SqliteStore(path)

@@ -1,4 +1,4 @@
-"""``--check-config`` finds what the start would refuse, and tells what would be other than it is written."""
+"""``--check-config`` reports startup errors and warns about doubtful settings."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ ALONE = 'network = "10.0.0.0/16"\nclient-interfaces = []\n'
 
 @pytest.fixture
 def check(tmp_path, capsys):
-    """Checks a file with this text, and returns the exit status and what was said, by line and key."""
+    """Return a function that checks a configuration text, and returns the exit status and standard error."""
 
     def run(text, *arguments):
         path = tmp_path / "f.toml"
@@ -29,17 +29,17 @@ def check(tmp_path, capsys):
     return run
 
 
-def test_files_that_the_start_would_refuse(check, tmp_path):
+def test_a_bad_token_log_file_or_user_is_an_error(check, tmp_path):
     (tmp_path / "token").write_text("short")
     (tmp_path / "token").chmod(0o600)
-    status, said = check(
+    status, output = check(
         f'{ALONE}[http]\nlisten = 8067\ntoken-file = "{tmp_path}/token"\n[log]\nfile = "{tmp_path}/none/log"\n'
         '[process]\nuser = "nobody-of-that-name"\n'
     )
     assert status == 2
-    assert f"ddhcp: f.toml:5: http.token-file: token file {tmp_path}/token must contain one word of 16" in said
-    assert f"ddhcp: f.toml:7: log.file: the directory {tmp_path}/none does not exist; make it with: mkdir -p" in said
-    assert "ddhcp: f.toml:9: process.user: there is no user 'nobody-of-that-name'" in said
+    assert f"ddhcp: f.toml:5: http.token-file: token file {tmp_path}/token must contain one word of 16" in output
+    assert f"ddhcp: f.toml:7: log.file: the directory {tmp_path}/none does not exist; make it with: mkdir -p" in output
+    assert "ddhcp: f.toml:9: process.user: there is no user 'nobody-of-that-name'" in output
     assert check(ALONE, "--log-file", str(tmp_path)) == (
         2, f"ddhcp: --log-file: {tmp_path} is a directory; name a file in it\n",
     )  # fmt: skip
@@ -48,15 +48,15 @@ def test_files_that_the_start_would_refuse(check, tmp_path):
 def test_certificates_that_cannot_be_read(check, tmp_path):
     (tmp_path / "key").write_text("a key for all of these nodes")
     (tmp_path / "key").chmod(0o600)
-    status, said = check(
+    status, output = check(
         f'{ALONE}[swarm]\nkey-file = "{tmp_path}/key"\n'
         f'[registry]\nendpoints = ["https://127.0.0.1:2379"]\nca-file = "{tmp_path}/ca"\n'
     )
     assert status == 2
-    assert f"registry: {tmp_path}/ca: No such file or directory" in said
+    assert f"registry: {tmp_path}/ca: No such file or directory" in output
 
 
-def test_a_check_makes_no_files(check, tmp_path):
+def test_check_config_creates_no_files(check, tmp_path):
     paths = "\n".join(
         f'[{table}]\n{key} = "{tmp_path}/{table}"'
         for table, key in (("log", "file"), ("store", "path"), ("control", "socket"), ("process", "pid-file"))
@@ -66,28 +66,28 @@ def test_a_check_makes_no_files(check, tmp_path):
 
 
 def test_long_leases_cause_no_warning(check):
-    status, said = check(
+    status, output = check(
         f'{ALONE}[dhcp]\nlease-time = "1 day"\n[[reservation]]\nmac = "02:00:00:00:00:01"\nmax-lease-time = "1w"\n'
     )
     assert status == 0
-    assert said == ""
+    assert output == ""
 
 
-def test_an_http_interface_that_answers_nobody_is_told(check):
+def test_http_that_denies_all_requests_is_a_warning(check):
     text = f'{ALONE}http.listen = "192.0.2.1:8067"\n'
-    status, said = check(text)
+    status, output = check(text)
     assert status == 0
-    assert said.startswith(
+    assert output.startswith(
         "ddhcp: warning: f.toml:3: http.listen: all requests will be denied; set a token with --http-"
     )
     assert check(f"{text}http.open = true\n") == (0, "")
     assert check(f"{ALONE}http.listen = 8067\n") == (0, "")
 
 
-def test_name_servers_that_are_none_are_told(check):
-    status, said = check(f'{ALONE}[options]\nname-servers = "10.0.0.1"\n')
+def test_the_obsolete_name_servers_option_is_a_warning(check):
+    status, output = check(f'{ALONE}[options]\nname-servers = "10.0.0.1"\n')
     assert status == 0
-    assert "f.toml:3: options: name-servers (5) is the obsolete" in said
+    assert "f.toml:3: options: name-servers (5) is the obsolete" in output
 
 
 def interface(name, *addresses):
@@ -99,7 +99,7 @@ ENTRY = '[[reservation]]\nmac = "02:00:00:00:00:01"\naddress = "10.0.1.5"\noptio
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "expected"),
     [
         ('[options]\ngateway = ["10.0.0.1", "10.0.1.1"]', ""),
         (
@@ -113,34 +113,34 @@ ENTRY = '[[reservation]]\nmac = "02:00:00:00:00:01"\naddress = "10.0.1.5"\noptio
         ('[[class]]\nname = "a"\nvendor-class = "a"\noptions = { 3 = "10.9.0.1" }', "router 10.9.0.1 is not in"),
     ],
 )
-def test_a_router_outside_its_clients_network_is_a_warning(text, says):
+def test_a_router_outside_its_clients_network_is_a_warning(text, expected):
     settings = parse(text.encode(), "f.toml")
     clients = [interface("client0", "10.0.0.1/24"), interface("client1", "10.0.1.1/24")]
     config = node_config(settings, IPv4Network("10.0.0.0/22"), clients)
-    told = "\n".join(locate_problems(settings, network_warnings(settings, config, clients)))
-    assert says in told
-    assert bool(says) is bool(told)
+    reported = "\n".join(locate_problems(settings, network_warnings(settings, config, clients)))
+    assert expected in reported
+    assert bool(expected) is bool(reported)
 
 
-def test_a_router_beyond_the_pool_is_right_in_a_wider_network():
-    """Two servers on an ordinary LAN lease a part of it; and an interface may have an address without a network."""
+def test_a_router_outside_the_pool_but_on_the_link_is_accepted():
+    """The pool may be only a part of the LAN, and an interface may have a /32 address."""
     settings = parse(b'[options]\nrouters = "192.168.1.1"', "f.toml")
     for network, address in (("192.168.1.128/25", "192.168.1.2/24"), ("192.168.0.0/16", "192.168.9.2/32")):
         clients = [interface("eth0", address)]
         assert not network_warnings(settings, node_config(settings, IPv4Network(network), clients), clients)
 
 
-def test_an_interface_that_is_not_here_is_told_and_its_network_not_made_up(check):
-    status, said = check(
+def test_a_missing_interface_is_a_warning_and_its_network_is_not_guessed(check):
+    status, output = check(
         'client-interfaces = ["none0"]\n[[reservation]]\nmac = "02:00:00:00:00:01"\naddress = "192.168.1.9"\n'
     )
     assert status == 0, "the file is right on the machine that has the interface"
-    assert "ddhcp: warning: f.toml:1: client-interfaces: none0 is not on this machine" in said
-    assert "192.168.1.9" not in said
+    assert "ddhcp: warning: f.toml:1: client-interfaces: none0 is not on this machine" in output
+    assert "192.168.1.9" not in output
 
 
 @pytest.mark.parametrize("arguments", [(), ("-d",), ("-S", "-v", "-o43:3:1.2.0", "-o3:0:", "-o67:2:65.10")])
-def test_what_is_printed_is_a_valid_file_that_means_the_same(tmp_path, capsys, arguments):
+def test_print_config_output_round_trips(tmp_path, capsys, arguments):
     def printed(path, *more):
         capsys.readouterr()
         assert main(["--print-config", "-F", str(path), *more]) == 0
@@ -169,7 +169,7 @@ def test_the_example_with_all_settings_is_printed_as_a_valid_file(tmp_path, caps
     }
 
 
-def test_why_an_interface_has_no_ipv6(tmp_path):
+def test_a_missing_link_local_address_is_diagnosed(tmp_path):
     assert "IPv6 is disabled in the kernel" in diagnose_link_local("a", 1500, tmp_path / "none")
     (tmp_path / "a").mkdir()
     assert "(yet)" in diagnose_link_local("a", 1500, tmp_path)
@@ -181,7 +181,7 @@ def test_why_an_interface_has_no_ipv6(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("pool", "addresses", "told"),
+    ("pool", "addresses", "reported"),
     [
         ("10.0.0.0/24", ["10.0.0.1/24"], []),
         ("10.0.0.0/24", ["10.0.0.1/24", "10.0.1.1/24"], ["add a [[subnet]] for it"]),
@@ -192,9 +192,9 @@ def test_why_an_interface_has_no_ipv6(tmp_path):
         ("10.0.0.0/24", ["192.168.0.1/24 10.0.0.1/24"], []),
     ],
 )  # fmt: skip
-def test_client_interfaces_that_do_not_fit_the_pool(pool, addresses, told):
+def test_client_interfaces_that_do_not_fit_the_pool(pool, addresses, reported):
     clients = [interface(f"client{number}", *text.split()) for number, text in enumerate(addresses)]
     config = node_config(parse(f'network = "{pool}"'.encode(), "f.toml"), IPv4Network(pool))
     found = network_mismatches(config, clients, len(clients))
-    assert len(found) == len(told)
-    assert all(found[at].text.endswith(text) for at, text in enumerate(told))
+    assert len(found) == len(reported)
+    assert all(found[at].text.endswith(text) for at, text in enumerate(reported))

@@ -1,4 +1,4 @@
-"""The control socket against clients that send garbage, too much or too slowly, and against bugs of our own."""
+"""The control socket with malformed, oversized and slow requests, and with exceptions in the handler."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def answer(request: Request) -> str:
 
 
 class Server:
-    """A control socket and just enough of a loop; ``now`` is the clock."""
+    """A control socket with a minimal event loop; ``now`` is the clock."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -43,7 +43,7 @@ class Server:
         self.control = ControlSocket(path, self.selector, answer)
 
     def turn(self) -> None:
-        """Handle what is ready now."""
+        """Run the ready callbacks once."""
         watched = self.selector.get_map()
         for key, _ in self.selector.select(0):
             if watched.get(key.fd) == key:
@@ -59,7 +59,7 @@ class Server:
         return client
 
     def read(self, client: socket.socket) -> bytes:
-        """What the client is told up to the end."""
+        """Read from a client connection until the daemon closes it."""
         received = b""
         for _ in range(10_000):
             self.turn()
@@ -110,7 +110,7 @@ def server(make_server: Callable[[Path], Server], tmp_path: Path) -> Server:
     return make_server(tmp_path / "run" / "ddhcp.sock")
 
 
-def test_its_modes_do_not_depend_on_the_umask(make_server: Callable[[Path], Server], tmp_path: Path) -> None:
+def test_socket_permissions_do_not_depend_on_the_umask(make_server: Callable[[Path], Server], tmp_path: Path) -> None:
     before = os.umask(0)
     try:
         server = make_server(tmp_path / "run" / "ddhcp.sock")
@@ -135,16 +135,16 @@ def test_garbage_gets_at_most_one_line(server: Server, garbage: bytes) -> None:
     with server.connect() as client:
         client.send(garbage)
         client.shutdown(socket.SHUT_WR)
-        told = server.read(client)
-    assert told.count(b"\n") == bool(garbage)
-    assert told == b"blocks\n" or told.startswith(b"error: ") or not garbage
+        reported = server.read(client)
+    assert reported.count(b"\n") == bool(garbage)
+    assert reported == b"blocks\n" or reported.startswith(b"error: ") or not garbage
     assert server.errors == []
 
 
 @pytest.mark.parametrize(
     "brackets", [b"[" * 4000, b'{"command":' * 360, b'{"command":"status","address":' + b"[" * 3900]
 )
-def test_i32_brackets_without_end(server: Server, brackets: bytes) -> None:
+def test_i32_deeply_nested_json_is_rejected(server: Server, brackets: bytes) -> None:
     """CVE-2026-3608: depth that would overflow a stack."""
     with server.connect() as client:
         client.send(bytes([Command.JSON]) + brackets)
@@ -153,7 +153,7 @@ def test_i32_brackets_without_end(server: Server, brackets: bytes) -> None:
     assert server.errors == []
 
 
-def test_endless_input_is_cut_off(server: Server) -> None:
+def test_an_oversized_request_is_rejected(server: Server) -> None:
     """I32: size and depth of a request are bounded before anything reads it."""
     with server.connect() as client:
         sent = 0
@@ -166,7 +166,7 @@ def test_endless_input_is_cut_off(server: Server) -> None:
         assert server.read(client) == b"error: request longer than %d bytes\n" % MAX_REQUEST
 
 
-def test_a_full_house_does_not_look_at_the_door(server: Server) -> None:
+def test_the_listener_is_not_polled_at_the_connection_limit(server: Server) -> None:
     with contextlib.ExitStack() as stack:
         deaf = [stack.enter_context(server.connect()) for _ in range(MAX_CONNECTIONS)]
         for client in deaf:
@@ -181,7 +181,7 @@ def test_a_full_house_does_not_look_at_the_door(server: Server) -> None:
         assert server.read(late) == b"blocks\n"
 
 
-def test_who_asks_nothing_makes_room_for_those_who_do(server: Server) -> None:
+def test_idle_connections_are_evicted_for_new_clients(server: Server) -> None:
     with contextlib.ExitStack() as stack:
         for _ in range(3 * MAX_CONNECTIONS):
             stack.enter_context(server.connect())
@@ -194,7 +194,7 @@ def test_who_asks_nothing_makes_room_for_those_who_do(server: Server) -> None:
 
 
 @pytest.mark.parametrize("sent", [b"", b"\x03\x03", _LONG], ids=["mute", "half", "deaf"])
-def test_a_client_that_takes_too_long_is_ended(server: Server, sent: bytes) -> None:
+def test_a_slow_client_times_out(server: Server, sent: bytes) -> None:
     with server.connect() as client:
         client.send(sent)
         server.turn()
@@ -210,7 +210,7 @@ def test_a_client_that_takes_too_long_is_ended(server: Server, sent: bytes) -> N
             pass
 
 
-def test_without_a_file_descriptor_to_spare_the_listener_rests_instead_of_spinning(server: Server) -> None:
+def test_the_listener_backs_off_when_descriptors_run_out(server: Server) -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with server.connect() as client:
         lowest_free = os.dup(client.fileno())
@@ -228,14 +228,14 @@ def test_without_a_file_descriptor_to_spare_the_listener_rests_instead_of_spinni
         assert server.control.deadline() is None
 
 
-def test_an_answer_that_fails_for_a_bug_ends_its_connection_and_no_other(server: Server) -> None:
+def test_a_handler_exception_closes_only_its_own_connection(server: Server) -> None:
     assert server.ask(_BUGGY) == b""
     assert len(server.errors) == 1, "it reached the loop's guard, once"
     assert server.control.deadline() is None
     assert server.ask(_GOOD) == b"blocks\n"
 
 
-def test_closing_removes_our_socket_but_no_successors(make_server: Callable[[Path], Server], tmp_path: Path) -> None:
+def test_close_does_not_remove_another_daemons_socket(make_server: Callable[[Path], Server], tmp_path: Path) -> None:
     path = tmp_path / "ddhcp.sock"
     first = make_server(path)
     with first.connect() as client:

@@ -49,7 +49,7 @@ def test_everything_arrives_in_order_and_in_several_batches(pair: tuple[socket.s
     assert received == sent
 
 
-def test_nothing_waits_after_a_flush(pair: tuple[socket.socket, socket.socket]) -> None:
+def test_flush_empties_the_queue(pair: tuple[socket.socket, socket.socket]) -> None:
     sender, receiver = pair
     queue, slots = SendQueue(sender, 4, 100, NAME.size), Slots(4, 100)
     queue.add(b"once", name_of(receiver))
@@ -59,7 +59,7 @@ def test_nothing_waits_after_a_flush(pair: tuple[socket.socket, socket.socket]) 
     assert payloads(slots, receiver) == []
 
 
-def test_one_that_cannot_be_sent_costs_no_other(pair: tuple[socket.socket, socket.socket]) -> None:
+def test_a_failed_datagram_does_not_affect_the_rest_of_its_batch(pair: tuple[socket.socket, socket.socket]) -> None:
     sender, receiver = pair
     queue, slots = SendQueue(sender, 8, 100, NAME.size), Slots(8, 100)
     nowhere = NAME.pack(socket.htons(socket.AF_INET), 0, 0x7F000001)  # no port
@@ -85,7 +85,7 @@ def test_a_datagram_longer_than_its_slot_is_marked(pair: tuple[socket.socket, so
     assert [bool(flags & socket.MSG_TRUNC) for _, flags, _ in slots.receive(receiver.fileno())] == [True, False]
 
 
-def test_control_data_comes_along_each_time(pair: tuple[socket.socket, socket.socket]) -> None:
+def test_ancillary_data_is_received_with_every_batch(pair: tuple[socket.socket, socket.socket]) -> None:
     sender, receiver = pair
     receiver.setsockopt(socket.IPPROTO_IP, 8, 1)  # IP_PKTINFO
     slots = Slots(2, 10, NAME.size, socket.CMSG_SPACE(12))
@@ -102,11 +102,11 @@ def test_a_broken_descriptor_is_an_error() -> None:
         Slots(1, 10).receive(-1)
 
 
-def test_what_cannot_be_sent_may_go_another_way(pair: tuple[socket.socket, socket.socket]) -> None:
-    fallbackd: list[tuple[bytes, bytes]] = []
+def test_a_failed_datagram_is_passed_to_the_fallback(pair: tuple[socket.socket, socket.socket]) -> None:
+    retried: list[tuple[bytes, bytes]] = []
 
     def fallback(payload: bytes, name: bytes) -> bool:
-        fallbackd.append((payload, name))
+        retried.append((payload, name))
         return payload == b"b"
 
     queue = SendQueue(pair[0], 8, 100, NAME.size, fallback=fallback)
@@ -114,4 +114,4 @@ def test_what_cannot_be_sent_may_go_another_way(pair: tuple[socket.socket, socke
     for payload in (b"b", b"c"):
         queue.add(payload, nowhere)
     assert [error.errno for error in queue.flush()] == [errno.EINVAL]
-    assert fallbackd == [(b"b", nowhere), (b"c", nowhere)]
+    assert retried == [(b"b", nowhere), (b"c", nowhere)]

@@ -155,7 +155,7 @@ def test_an_outage_has_a_bounded_backlog_and_loses_nothing(dns: FakeDns, monkeyp
     assert reconciler.status == DdnsStatus(registered=1)
 
 
-def test_a_failing_zone_and_a_conflict_hold_up_nobody_else(dns: FakeDns) -> None:
+def test_a_failing_zone_and_a_conflict_do_not_block_other_updates(dns: FakeDns) -> None:
     dns.errors = {"bad": UpdateError("refused"), "www.lan": Conflict("www.lan")}
     reconciler = dns.start(name("pc", "bad"), name("www"), name("pc"))
     reconciler.step(5)

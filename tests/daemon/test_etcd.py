@@ -1,4 +1,4 @@
-"""The client of the registry, with a real etcd that wants TLS and a password."""
+"""The registry client against a real etcd that requires TLS and a password."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ DOWN = f"https://127.0.0.1:{free_port()}"  # advertised by the cluster, but noth
 
 @pytest.fixture(scope="module")
 def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, ssl.SSLContext]]:
-    """Its URL, and whom to trust."""
+    """Start etcd, and yield its URL and an SSL context that trusts it."""
     place = tmp_path_factory.mktemp("etcd")
     key, certificate = place / "key.pem", place / "cert.pem"
     subprocess.run(
@@ -76,7 +76,7 @@ def is_ready(etcd: Etcd) -> bool:
 
 
 def set_up_user(url: str, context: ssl.SSLContext) -> None:
-    """As the operator does with etcdctl."""
+    """Create the root user and enable authentication in etcd."""
     etcd = Etcd((url,), context)
     name, password = USER
     etcd.cluster.call("auth/user/add", {"name": name, "password": password})
@@ -93,7 +93,7 @@ def etcd(member: tuple[str, ssl.SSLContext]) -> Etcd:
     return Etcd((DOWN, url), context, USER)
 
 
-def test_a_block_is_one_nodes_until_that_gives_it_back_or_hands_it_over(etcd: Etcd) -> None:
+def test_a_block_has_one_owner_until_it_is_released_or_handed_over(etcd: Etcd) -> None:
     first, second = Session(etcd, POOL, FIRST), Session(etcd, POOL, SECOND)
     assert set(first.handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY)))).standing) == {1, 2}
     answer = second.handle(AskRegistry(1, 60, ((1, NOBODY), (3, NOBODY))))
@@ -105,7 +105,7 @@ def test_a_block_is_one_nodes_until_that_gives_it_back_or_hands_it_over(etcd: Et
     assert first.handle(AskRegistry(3, 60)).standing == ()
 
 
-def test_who_was_restarted_gets_back_what_it_remembers_and_nothing_else(etcd: Etcd) -> None:
+def test_a_restarted_node_reclaims_only_the_blocks_in_its_store(etcd: Etcd) -> None:
     pool = Pool(0x0A010000, 16, 32)
     Session(etcd, pool, FIRST).handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY))))
     answer = Session(etcd, pool, FIRST).handle(AskRegistry(1, 60, ((1, FIRST), (2, NOBODY))))
@@ -113,7 +113,7 @@ def test_who_was_restarted_gets_back_what_it_remembers_and_nothing_else(etcd: Et
     assert [index for index, _, _ in answer.refused] == [2]
 
 
-def test_entries_stand_for_longer_when_leases_become_longer(etcd: Etcd) -> None:
+def test_the_claim_ttl_grows_with_the_lease_time(etcd: Etcd) -> None:
     client = Session(etcd, Pool(0x0A020000, 16, 32), FIRST)
     assert client.handle(AskRegistry(1, 60, ((1, NOBODY),))).ttl_s == 60
     longer = client.handle(AskRegistry(2, 600))
@@ -219,17 +219,17 @@ def test_versions_exclude_each_other_and_an_upgrade_keeps_its_blocks(etcd: Etcd,
 
 
 def test_a_block_can_be_handed_to_version_0_2(etcd: Etcd) -> None:
-    giver = Session(etcd, POOL, SECOND)
-    giver.handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY))))
+    previous_owner = Session(etcd, POOL, SECOND)
+    previous_owner.handle(AskRegistry(1, 60, ((1, NOBODY), (2, NOBODY))))
     assert all(claim_as_0_2(etcd, index, is_handover=True) for index in (1, 2))
-    result = giver.handle(AskRegistry(2, 60, ((1, SECOND),)))
+    result = previous_owner.handle(AskRegistry(2, 60, ((1, SECOND),)))
     assert (result.standing, set(result.nodes)) == ((), {FIRST, SECOND})
     assert Session(etcd, POOL, FIRST).handle(AskRegistry(1, 60, ((1, FIRST),))).standing == (1,)
-    giver.handle(AskRegistry(3, 60))
+    previous_owner.handle(AskRegistry(3, 60))
     assert [entry.value.split()[0] for entry in etcd.changed("ddhcp/blocks/")[0]] == ["10.1.0.1"]
 
 
-def test_a_change_that_was_delayed_changes_nothing(etcd: Etcd) -> None:
+def test_a_write_with_a_stale_revision_is_rejected(etcd: Etcd) -> None:
     def change(revision: int, value: str | None) -> bool:
         return etcd.commit([KeyRange("ddhcp/late")], revision, {"ddhcp/late": value}, 0)
 
@@ -241,8 +241,8 @@ def test_a_change_that_was_delayed_changes_nothing(etcd: Etcd) -> None:
     assert etcd.get("ddhcp/late").value == "two"
 
 
-class Forgetful(BaseHTTPRequestHandler):
-    """A member without keys, which closes each connection after two requests and says nothing of that."""
+class ClosingEtcd(BaseHTTPRequestHandler):
+    """A fake, empty etcd that closes each connection after two requests without notice."""
 
     protocol_version = "HTTP/1.1"
     connections: ClassVar[list[int]] = []
@@ -262,19 +262,19 @@ class Forgetful(BaseHTTPRequestHandler):
         self.close_connection = self.connections[-1] == 2
 
     def log_message(self, format: str, *arguments: object) -> None:
-        """Say nothing."""
+        """Suppress request logging."""
 
 
-def test_a_connection_is_kept_and_made_anew_when_it_was_closed_while_idle() -> None:
-    with ThreadingHTTPServer(("127.0.0.1", 0), Forgetful) as server:
+def test_a_connection_is_reused_and_reopened_after_an_idle_close() -> None:
+    with ThreadingHTTPServer(("127.0.0.1", 0), ClosingEtcd) as server:
         threading.Thread(target=server.serve_forever).start()
         etcd = Etcd((f"http://127.0.0.1:{server.server_port}",))
         assert [etcd.get("ddhcp").revision for _ in range(4)] == [0] * 4
-        assert Forgetful.connections == [2, 2]
+        assert ClosingEtcd.connections == [2, 2]
         server.shutdown()
 
 
-def test_only_the_settings_say_whom_to_ask_and_whom_to_trust(
+def test_proxy_variables_and_system_cas_are_ignored(
     member: tuple[str, ssl.SSLContext], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     url, context = member
@@ -283,13 +283,13 @@ def test_only_the_settings_say_whom_to_ask_and_whom_to_trust(
     assert context.cert_store_stats()["x509"] == 1
 
 
-def test_nodes_with_blocks_of_another_size_are_kept_out(etcd: Etcd) -> None:
+def test_a_node_with_another_block_size_is_rejected(etcd: Etcd) -> None:
     Session(etcd, Pool(0x0A030000, 16, 32), FIRST).handle(AskRegistry(1, 60))
     with pytest.raises(EtcdError, match=r"10\.1\.0\.1 has blocks of 32 addresses, this node of 64"):
         Session(etcd, Pool(0x0A030000, 16, 64), SECOND).handle(AskRegistry(1, 60))
 
 
-def test_what_etcd_refuses_is_told_in_one_line(member: tuple[str, ssl.SSLContext]) -> None:
+def test_etcd_errors_are_reported_in_one_line(member: tuple[str, ssl.SSLContext]) -> None:
     url, context = member
     for endpoint, trusted, user, why in (
         (url, context, ("root", "wrong"), "authentication failed"),

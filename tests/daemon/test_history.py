@@ -1,4 +1,4 @@
-"""Who had which address when: for as long as the operator wants, and not at all unless he does."""
+"""The lease history: recording, retention, and queries across nodes."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 from test_api import CONFIG, client
 from test_api import lease as grant
-from test_client_list import Together
+from test_client_list import VirtualCluster
 from test_shared_reservations import command, pass_time
-from test_store import committed, remembered
+from test_store import committed, load_store
 
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core.effects import HeardMemo, SaveHost, SavePast, StoreEffect
@@ -47,7 +47,7 @@ def seen(
     return SavePast(StoredPast(ADDRESS, mac, at, at if is_end else until), kept_since)
 
 
-def test_who_had_an_address_at_a_moment(tmp_path: Path) -> None:
+def test_history_is_queried_by_address_mac_and_time(tmp_path: Path) -> None:
     path = tmp_path / "store"
     committed(path, seen(100), seen(150), seen(200, is_end=True), seen(300, PRINTER))
     committed(path, seen(350, PRINTER))
@@ -57,28 +57,28 @@ def test_who_had_an_address_at_a_moment(tmp_path: Path) -> None:
     assert [past.mac for past in read_history(path, ADDRESS, None)] == [PRINTER, PHONE]
 
 
-def test_an_address_that_goes_to_somebody_else_was_had_until_it_was_last_heard(tmp_path: Path) -> None:
+def test_a_reassignment_ends_the_previous_lease_at_its_last_renewal(tmp_path: Path) -> None:
     committed(tmp_path / "store", seen(100), seen(150), seen(300, PRINTER))
     assert read_history(tmp_path / "store", ADDRESS, None)[1] == HistoryRow(ADDRESS, PHONE, 100, 150, 150)
 
 
-def test_nothing_is_kept_for_longer_than_it_may_be(tmp_path: Path) -> None:
+def test_rows_older_than_the_retention_time_are_pruned(tmp_path: Path) -> None:
     path = tmp_path / "store"
     committed(path, seen(100), seen(200, is_end=True), seen(300, PRINTER, kept_since=250))
     assert [past.mac for past in read_history(path, ADDRESS, None)] == [PRINTER]
-    assert remembered(path).has_history
+    assert load_store(path).has_history
     committed(path, SavePast(None, math.inf))
-    assert not remembered(path).has_history
+    assert not load_store(path).has_history
 
 
-def test_it_gets_to_the_writing_process_as_it_is() -> None:
+def test_history_changes_round_trip_to_the_writer() -> None:
     effects: list[StoreEffect] = [
         seen(100), SavePast(None, math.inf), SaveHost(StoredHost(PHONE, None, b"x", 1, bytes(8), is_removed=True))
     ]  # fmt: skip
     assert unpack(pack(effects)) == effects
 
 
-def test_a_lease_of_another_node_is_taken_to_have_ended_when_nothing_is_heard_of_it(tmp_path: Path) -> None:
+def test_a_peers_lease_ends_at_its_estimated_expiry_unless_renewed(tmp_path: Path) -> None:
     path = tmp_path / "store"
     committed(path, seen(100, until=400), seen(300, until=600), seen(900, until=1200))
     assert [(past.began_at, past.ended_at) for past in read_history(path, PHONE, None)] == [(900, 1200), (100, 600)]
@@ -89,7 +89,7 @@ def node() -> Node:
     return Node(NodeConfig(Pool(0x0A000000, 20, 32)), random.Random(1))
 
 
-def exchange() -> ClusterDispatcher:
+def dispatcher() -> ClusterDispatcher:
     return ClusterDispatcher(node(), lambda event: None, lambda: HostNames(()), unstarted_manager())
 
 
@@ -108,9 +108,9 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     return clock
 
 
-def test_a_client_that_renews_often_is_not_written_down_each_time(clock: Clock) -> None:
+def test_history_writes_for_a_renewing_client_are_rate_limited(clock: Clock) -> None:
     saved: list[SavePast] = []
-    history = History(node(), saved.append, None, BackgroundTasks(lambda *_: None, lambda _: None), exchange())
+    history = History(node(), saved.append, None, BackgroundTasks(lambda *_: None, lambda _: None), dispatcher())
     history.record(("lease", "10.0.3.7", "02:00:00:00:00:01"))
     assert saved == []
     history.set_retention(3600, 0.0, has_history=False)
@@ -129,15 +129,15 @@ def test_a_client_that_renews_often_is_not_written_down_each_time(clock: Clock) 
     assert history.deadline() == math.inf
 
 
-def test_without_a_record_it_is_said_how_to_get_one() -> None:
-    history = History(node(), lambda _: None, None, BackgroundTasks(lambda *_: None, lambda _: None), exchange())
+def test_a_query_with_history_disabled_names_the_setting() -> None:
+    history = History(node(), lambda _: None, None, BackgroundTasks(lambda *_: None, lambda _: None), dispatcher())
     with pytest.raises(RequestError, match=r"store\.history"):
         history.answer({"subject": "10.0.3.7"})
     with pytest.raises(RequestError, match="neither"):
         history.answer({"subject": "yesterday"})
 
 
-def test_a_store_of_the_released_version_is_taken_over(tmp_path: Path) -> None:
+def test_a_store_of_format_4_is_migrated(tmp_path: Path) -> None:
     path = tmp_path / "store"
     with closing(sqlite3.connect(path)) as db, db:
         db.executescript(f"{''.join(MIGRATIONS[:4])} pragma application_id = {APPLICATION_ID}; pragma user_version = 4")
@@ -147,44 +147,44 @@ def test_a_store_of_the_released_version_is_taken_over(tmp_path: Path) -> None:
     assert [row.address for row in store.load().leases] == [ADDRESS]
     store.commit([SaveHost(host), seen(100)])
     store.close()
-    found = remembered(path)
+    found = load_store(path)
     assert (found.hosts, found.skipped, found.has_history) == ([host], 0, True)
     with closing(sqlite3.connect(path)) as db:
         assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (7,)
 
 
-def asked_of_others(config: NodeConfig) -> tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]:
-    """What two other nodes answer, of which the second is then cut off."""
-    together = Together(config)
-    pass_time(together, 30)
-    for number, host in enumerate(together.hosts):
+def query_peer_history(config: NodeConfig) -> tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]:
+    """Query the lease history of two peers, of which the second is unreachable."""
+    cluster = VirtualCluster(config)
+    pass_time(cluster, 30)
+    for number, host in enumerate(cluster.hosts):
         seen_there = HistoryRow(ADDRESS, PHONE, 100 + number, 200, None if number == 1 else 300)
         host.api.cluster.read_history = lambda subject, at, row=seen_there: settled([row] if subject == ADDRESS else [])  # type: ignore[misc]
-    together.swarm.cut = lambda sender, receiver: 2 in (sender, receiver)
+    cluster.swarm.cut = lambda sender, receiver: 2 in (sender, receiver)
     found: list[Any] = []
-    together.hosts[0].api.cluster.query_history(ADDRESS, 0, together.swarm.now).then(found.append)
-    pass_time(together, 3)
+    cluster.hosts[0].api.cluster.query_history(ADDRESS, 0, cluster.swarm.now).then(found.append)
+    pass_time(cluster, 3)
     (answer,) = found
     return answer  # type: ignore[no-any-return]
 
 
-def test_any_node_that_has_the_key_is_told_what_others_remember() -> None:
+def test_authenticated_peers_share_their_history() -> None:
     key = Key.derive(b"0123456789abcdef0123456789abcdef")
-    answers, silent = asked_of_others(replace(CONFIG, keys=KeyRing(key, (key,))))
+    answers, silent = query_peer_history(replace(CONFIG, keys=KeyRing(key, (key,))))
     assert list(answers.values()) == [(HistoryRow(ADDRESS, PHONE, 101, 200, None),)]
     assert len(silent) == 1
 
 
-def test_without_a_key_the_past_stays_at_its_node() -> None:
-    assert asked_of_others(CONFIG) == ({}, set())
-    together = Together()
-    node = together.hosts[1]
+def test_history_is_not_shared_without_a_swarm_key() -> None:
+    assert query_peer_history(CONFIG) == ({}, set())
+    cluster = VirtualCluster()
+    node = cluster.hosts[1]
     node.api.cluster.read_history = lambda subject, at: pytest.fail("a stranger asked")
-    question = HeardMemo(write(HistoryRequest(1, ADDRESS, 0)), together.swarm.addresses[0], is_trusted=True)
-    node.api.cluster.receive(question, together.swarm.now)
+    request = HeardMemo(write(HistoryRequest(1, ADDRESS, 0)), cluster.swarm.addresses[0], is_trusted=True)
+    node.api.cluster.receive(request, cluster.swarm.now)
 
 
-def test_of_a_thousand_nodes_a_few_are_asked_at_a_time() -> None:
+def test_polling_a_thousand_nodes_is_rate_limited() -> None:
     polls: Polls[int] = Polls()
     asked: list[tuple[bytes, int]] = []
     nodes = [number.to_bytes(16, "big") for number in range(1000)]
@@ -203,19 +203,19 @@ def test_of_a_thousand_nodes_a_few_are_asked_at_a_time() -> None:
 
 
 @pytest.mark.parametrize("subject", [ADDRESS, PHONE])
-def test_questions_about_the_past_are_read_as_they_were_written(subject: int | bytes) -> None:
+def test_history_messages_round_trip(subject: int | bytes) -> None:
     asked = HistoryRequest(7, subject, 1_700_000_000)
     assert read(write(asked)) == asked
-    told = HistoryReply(
+    reported = HistoryReply(
         7, (HistoryRow(ADDRESS, PHONE, 1, 2, None), HistoryRow(ADDRESS, PRINTER, 1, 2, 3)) * (HISTORY_PER_MESSAGE // 2)
     )
-    assert read(write(told)) == told
+    assert read(write(reported)) == reported
 
 
 def test_a_row_ends_with_its_lease_although_its_node_missed_the_release(monkeypatch: pytest.MonkeyPatch) -> None:
-    together = Together()
-    monkeypatch.setattr(module, "boot_time", lambda: together.swarm.now)
-    address, host = grant(together.swarm, 1, 1), together.hosts[0]
+    cluster = VirtualCluster()
+    monkeypatch.setattr(module, "boot_time", lambda: cluster.swarm.now)
+    address, host = grant(cluster.swarm, 1, 1), cluster.hosts[0]
     history = History(
         host.node, lambda _: None, None, BackgroundTasks(lambda *_: None, lambda _: None), host.api.cluster
     )
@@ -223,7 +223,7 @@ def test_a_row_ends_with_its_lease_although_its_node_missed_the_release(monkeypa
     row = HistoryRow(int(IPv4Address(address)), client(1)[:6], 100, 200, None)
     monkeypatch.setattr(history, "read", lambda subject, at: settled([row]))
     monkeypatch.setattr(host, "history", history.answer, raising=False)
-    assert command(together, host, "history", subject=address)["history"][0]["ended_at"] is None
-    command(together, together.hosts[1], "release", address=address)
-    pass_time(together, 2)
-    assert command(together, host, "history", subject=address)["history"][0]["ended_at"] == 200
+    assert command(cluster, host, "history", subject=address)["history"][0]["ended_at"] is None
+    command(cluster, cluster.hosts[1], "release", address=address)
+    pass_time(cluster, 2)
+    assert command(cluster, host, "history", subject=address)["history"][0]["ended_at"] == 200

@@ -1,4 +1,4 @@
-"""Which hook calls wait: none that matters is lost for one that does not, and each client's last word is told last."""
+"""The hook queue: priorities, deduplication and overflow."""
 
 from __future__ import annotations
 
@@ -30,22 +30,21 @@ CALLS = st.lists(
 
 
 @given(CALLS)
-def test_without_repeats_a_script_ends_up_with_the_same(calls: list[tuple[str, str, str]]) -> None:
-    """A script that keeps the last thing said of an address, or of a hardware address, cannot tell the difference."""
+def test_deduplication_preserves_the_last_call_per_address_and_mac(calls: list[tuple[str, str, str]]) -> None:
     queue = HookQueue()
     for arguments in calls:
         assert not queue.put(call(*arguments))
-    told = drained(queue)
+    reported = drained(queue)
     for subject in (*ADDRESSES, *MACS):
         for kinds in (LOW_PRIORITY, {"lease", "release"}):
-            said, heard = (
-                [each for each in of if subject in each and each[0] in kinds] for of in (calls, told)
+            queued, delivered = (
+                [each for each in of if subject in each and each[0] in kinds] for of in (calls, reported)
             )  # fmt: skip
-            assert said[-1:] == heard[-1:]
-            assert len(heard) <= len(said)
+            assert queued[-1:] == delivered[-1:]
+            assert len(delivered) <= len(queued)
 
 
-def test_repeats_of_what_waits_are_left_out() -> None:
+def test_duplicates_of_queued_calls_are_skipped() -> None:
     queue = HookQueue()
     for _ in range(100):
         queue.put(call("inform", ADDRESSES[0], MACS[0]))
@@ -53,20 +52,20 @@ def test_repeats_of_what_waits_are_left_out() -> None:
     assert drained(queue) == [("lease", ADDRESSES[0], MACS[0]), ("inform", ADDRESSES[0], MACS[0])]
 
 
-def test_calls_are_numbered_and_a_gap_tells_of_lost_ones(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_dropped_calls_leave_gaps_in_the_sequence_numbers(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ddhcp.daemon.hooks.queue.MAX_QUEUED", 3)
     queue = HookQueue()
-    given_up = [
+    dropped = [
         queue.put(call(event, str(number), str(number)))
         for number, event in enumerate(("inform", "lease", "release", "lease", "release", "release", "inform", "lease"))
     ]
-    assert given_up == [False, False, False, True, True, True, True, True]
+    assert dropped == [False, False, False, True, True, True, True, True]
     taken = [queue.take(low_priority=True) for _ in range(3)]
     assert [each.values["sequence"] for each in taken if each is not None] == ["3", "5", "6"]
     assert len(queue) == 0
 
 
-def test_those_that_anybody_can_cause_wait_until_they_may() -> None:
+def test_low_priority_calls_are_taken_only_when_allowed() -> None:
     queue = HookQueue()
     queue.put(call("inform", ADDRESSES[0], MACS[0]))
     assert queue.take(low_priority=False) is None

@@ -1,4 +1,4 @@
-"""Hooks as real processes: no shell, a few at a time, none for ever, none left behind."""
+"""Hooks as real processes: arguments, concurrency limit, timeout and reaping."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ from ddhcp.daemon.logs.setup import EventFormatter
 from ddhcp.errors import StartError
 from ddhcp.settings.hook_events import EVENTS
 
-PATIENCE_S = 30
+TIMEOUT_S = 30
 
 
 class Lines(logging.Handler):
-    """Keeps what is logged."""
+    """Collects formatted log lines."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -44,7 +44,7 @@ def lines() -> Lines:
 
 @pytest.fixture
 def make_hooks(lines: Lines, tmp_path: Path) -> Iterator[Callable[[str], Hooks]]:
-    """Makes hooks that run a shell script; what still runs at the end of the test is killed."""
+    """Yield a factory for hooks that run a shell script, and kill the remaining processes afterwards."""
     made: list[Hooks] = []
 
     def make(script: str) -> Hooks:
@@ -64,7 +64,7 @@ def make_hooks(lines: Lines, tmp_path: Path) -> Iterator[Callable[[str], Hooks]]
 
 def ended(hooks: Hooks, descriptor: int) -> None:
     """Wait until a hook has ended, as the loop does."""
-    assert select.select([descriptor], [], [], PATIENCE_S)[0], "the hook never ended"
+    assert select.select([descriptor], [], [], TIMEOUT_S)[0], "the hook never ended"
     hooks.reap(descriptor)
 
 
@@ -77,7 +77,7 @@ def run_all(hooks: Hooks) -> int:
         most = max(most, len(running))
         if not running:
             return most
-        ready, _, _ = select.select(running, [], [], PATIENCE_S)
+        ready, _, _ = select.select(running, [], [], TIMEOUT_S)
         assert ready, "no hook ever ended"
         for descriptor in ready:
             hooks.reap(descriptor)
@@ -88,7 +88,7 @@ def children() -> set[int]:
     return {int(pid) for pid in Path(f"/proc/self/task/{os.getpid()}/children").read_text().split()}
 
 
-def test_arguments_reach_the_hook_as_they_are(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
+def test_arguments_reach_the_hook_unchanged(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
     hooks = make_hooks(f'for argument; do printf "%s\\n" "$argument"; done > {tmp_path}/said')
     mac = f"02:00; touch {tmp_path}/harm; $(touch {tmp_path}/harm) `id` | & * 'x\""
     hooks.call(("lease", "10.0.0.5", mac, ""))
@@ -110,7 +110,7 @@ def test_a_hook_gets_none_of_the_daemons_descriptors(make_hooks: Callable[[str],
     assert [os.readlink(tmp_path / f"fd{number}") for number in range(3)] == ["/dev/null"] * 3
 
 
-def test_calls_start_in_order_and_only_so_many_run_at_once(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
+def test_calls_start_in_order_up_to_the_concurrency_limit(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "gate")
     hooks = make_hooks(f'read line < {tmp_path}/gate; echo "$1" > "{tmp_path}/$1.done"')
     for number in range(MAX_RUNNING + 3):
@@ -152,7 +152,7 @@ def test_a_hook_that_runs_too_long_is_killed_with_its_children(
     before = boot_time()
     hooks.call(("lease",))
     (descriptor,) = hooks.start_queued()
-    assert select.select([reader], [], [], PATIENCE_S)[0]
+    assert select.select([reader], [], [], TIMEOUT_S)[0]
     assert os.read(reader, 10) == b"up\n"
     due = hooks.deadline()
     assert due is not None
@@ -162,14 +162,14 @@ def test_a_hook_that_runs_too_long_is_killed_with_its_children(
     hooks.kill_overdue(due)
     ended(hooks, descriptor)
     with contextlib.suppress(BlockingIOError):
-        assert select.select([reader], [], [], PATIENCE_S)[0]
+        assert select.select([reader], [], [], TIMEOUT_S)[0]
         assert os.read(reader, 10) == b"", "whoever held the pipe is gone, the sleeping child too"
     os.close(reader)
     assert [line.split()[:2] for line in lines.lines] == [["warning", "hook-killed"]]
     assert hooks.deadline() is None
 
 
-def test_a_kill_that_has_to_wait_does_not_keep_the_loop_busy(make_hooks: Callable[[str], Hooks]) -> None:
+def test_killing_a_hook_advances_the_deadline(make_hooks: Callable[[str], Hooks]) -> None:
     hooks = make_hooks("sleep 3600")
     hooks.call(("lease",))
     hooks.start_queued()
@@ -192,7 +192,7 @@ def test_a_flood_of_calls_drops_the_oldest(make_hooks: Callable[[str], Hooks], l
     assert {int(path.stem) for path in tmp_path.glob("*.done")} == set(range(100, 100 + MAX_RUNNING))
 
 
-def test_a_hook_that_vanished_is_logged_and_the_next_call_goes_on(
+def test_a_missing_hook_is_logged_and_later_calls_still_run(
     make_hooks: Callable[[str], Hooks], lines: Lines, tmp_path: Path
 ) -> None:
     hooks = make_hooks("exit 0")
@@ -228,11 +228,11 @@ def test_a_command_that_cannot_run_stops_the_start(text: str) -> None:
         ("", 0o755, True),
         ("#!/bin/sh", 0o644, True),
         ("#! /usr/bin/env bash", 0o644, True),
-        ("#!/bin/sh", 0o755, False),  # it says itself how it is to be run
+        ("#!/bin/sh", 0o755, False),  # the shebang decides
         ("#!/bin/sh -e", 0o755, True),
     ],
 )
-def test_a_script_needs_neither_a_mode_bit_nor_a_first_line(
+def test_a_shell_script_needs_no_execute_bit_or_shebang(
     tmp_path: Path, lines: Lines, first_line: str, mode: int, stops_at_an_error: bool
 ) -> None:
     script = tmp_path / "my hook"
@@ -246,7 +246,7 @@ def test_a_script_needs_neither_a_mode_bit_nor_a_first_line(
 
 
 @pytest.mark.parametrize("content", [b"\x7fELF\x02\x01\x01\0", b"#!/usr/bin/python3\nimport os\n"])
-def test_what_no_shell_understands_needs_its_mode_bit(tmp_path: Path, content: bytes) -> None:
+def test_a_non_shell_program_needs_the_execute_bit(tmp_path: Path, content: bytes) -> None:
     program = tmp_path / "hook"
     program.write_bytes(content)
     program.chmod(0o644)
@@ -256,7 +256,7 @@ def test_what_no_shell_understands_needs_its_mode_bit(tmp_path: Path, content: b
     assert parse_command(f"{program} -x") == [str(program), "-x"]
 
 
-def test_a_flood_of_questions_keeps_no_other_client_from_its_hook(
+def test_an_inform_flood_does_not_starve_lease_hooks(
     make_hooks: Callable[[str], Hooks], lines: Lines, tmp_path: Path
 ) -> None:
     hooks = make_hooks(f'echo "$1 $2" >> {tmp_path}/told')
@@ -267,59 +267,57 @@ def test_a_flood_of_questions_keeps_no_other_client_from_its_hook(
         hooks.call((*call.split(), "02:00:00:00:00:01"))
     started = hooks.start_queued()
     assert len(started) == MAX_RUNNING, "the leases go first"
-    told: list[str] = []
-    while not set(leased) <= set(told):
+    reported: list[str] = []
+    while not set(leased) <= set(reported):
         for descriptor in started:
             ended(hooks, descriptor)
         started = hooks.start_queued()
-        told = (tmp_path / "told").read_text().splitlines()
-    assert len(told) <= len(leased) + MAX_RUNNING, "before most of the questions"
+        reported = (tmp_path / "told").read_text().splitlines()
+    assert len(reported) <= len(leased) + MAX_RUNNING, "before most of the INFORM calls"
     for descriptor in started:
         ended(hooks, descriptor)
 
 
-def test_what_waits_when_the_daemon_stops_is_run(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
+def test_queued_calls_run_at_shutdown(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
     hooks = make_hooks(f'echo "$2" >> {tmp_path}/told')
     for number in range(5 * MAX_RUNNING):
         hooks.call(("release", str(number), "02:00:00:00:00:01"))
     reader, writer = os.pipe()
-    hooks.finish(reader, PATIENCE_S)
+    hooks.finish(reader, TIMEOUT_S)
     assert len((tmp_path / "told").read_text().split()) == 5 * MAX_RUNNING
     os.close(reader)
     os.close(writer)
 
 
-def test_at_a_stop_more_run_at_once_of_any_kind(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
+def test_the_concurrency_limit_rises_at_shutdown(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
     here = tmp_path / "here"
     hooks = make_hooks(f"echo >> {here}; until [ $(wc -l < {here}) -ge {MAX_RUNNING_AT_STOP} ]; do sleep 0.1; done")
     for number in range(MAX_RUNNING_AT_STOP):
         hooks.call(("inform", str(number), "02:00:00:00:00:01"))
     reader, writer = os.pipe()
-    hooks.finish(reader, PATIENCE_S)
+    hooks.finish(reader, TIMEOUT_S)
     assert children() == set(), "none waits for others that do not run"
     os.close(reader)
     os.close(writer)
 
 
-def test_a_stop_waits_no_longer_than_it_is_let_and_tells_what_is_left(
-    make_hooks: Callable[[str], Hooks], lines: Lines
-) -> None:
+def test_an_interrupted_shutdown_logs_unfinished_hooks(make_hooks: Callable[[str], Hooks], lines: Lines) -> None:
     hooks = make_hooks("sleep 3600")
     for number in range(MAX_RUNNING_AT_STOP + 3):
         hooks.call(("release", str(number), "02:00:00:00:00:01"))
     reader, writer = os.pipe()
-    os.write(writer, b"again")  # who stops the daemon twice does not want to wait
-    hooks.finish(reader, PATIENCE_S)
+    os.write(writer, b"again")  # a second signal ends the wait
+    hooks.finish(reader, TIMEOUT_S)
     hooks.finish(reader, 0.0)
     assert lines.lines == [f"warning hooks-unfinished waiting=3 running={MAX_RUNNING_AT_STOP}"] * 2
     os.close(reader)
     os.close(writer)
 
 
-# -- what is told besides the classic calls --------------------------------------------------------------------
+# --- optional events ------------------------------------------------------------------------------------------
 
 
-TELL = 'env | grep ^DDHCP_ | sort > "$0.env"; cat > "$0.json"; echo "$@" > "$0.arguments"'
+RECORDING_SCRIPT = 'env | grep ^DDHCP_ | sort > "$0.env"; cat > "$0.json"; echo "$@" > "$0.arguments"'
 
 
 def run_one(hooks: Hooks) -> None:
@@ -327,21 +325,19 @@ def run_one(hooks: Hooks) -> None:
     ended(hooks, descriptor)
 
 
-def test_an_event_comes_with_its_values(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
-    hooks = make_hooks(TELL)
+def test_event_fields_are_passed_in_environment_and_stdin(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
+    hooks = make_hooks(RECORDING_SCRIPT)
     hooks.events = frozenset({"claim"})
     hooks.call_for_event("blocks-claimed", {"blocks": [3, 7]})
     run_one(hooks)
     assert (tmp_path / "hook.arguments").read_text() == "claim\n"
     assert (tmp_path / "hook.env").read_text() == "DDHCP_BLOCKS=3 7\nDDHCP_EVENT=claim\nDDHCP_SEQUENCE=1\n"
-    told = json.loads((tmp_path / "hook.json").read_text())
-    assert (told["event"], told["log_event"], told["blocks"]) == ("claim", "blocks-claimed", [3, 7])
+    reported = json.loads((tmp_path / "hook.json").read_text())
+    assert (reported["event"], reported["log_event"], reported["blocks"]) == ("claim", "blocks-claimed", [3, 7])
 
 
-def test_a_classic_call_has_its_arguments_and_nothing_to_read(
-    make_hooks: Callable[[str], Hooks], tmp_path: Path
-) -> None:
-    hooks = make_hooks(TELL)
+def test_a_classic_call_has_arguments_and_empty_stdin(make_hooks: Callable[[str], Hooks], tmp_path: Path) -> None:
+    hooks = make_hooks(RECORDING_SCRIPT)
     hooks.call(("lease", "10.0.0.5", "02:00:00:00:00:01"))
     run_one(hooks)
     assert (tmp_path / "hook.arguments").read_text() == "lease 10.0.0.5 02:00:00:00:00:01\n"
@@ -349,10 +345,10 @@ def test_a_classic_call_has_its_arguments_and_nothing_to_read(
     assert "DDHCP_ADDRESS=10.0.0.5\n" in (tmp_path / "hook.env").read_text()
 
 
-def test_a_list_that_no_variable_can_hold_is_on_standard_input(
+def test_a_list_too_long_for_the_environment_is_only_on_stdin(
     make_hooks: Callable[[str], Hooks], tmp_path: Path
 ) -> None:
-    hooks = make_hooks(TELL)
+    hooks = make_hooks(RECORDING_SCRIPT)
     hooks.events = frozenset({"unclaim"})
     blocks = list(range(100_000, 130_000))
     hooks.call_for_event("blocks-given-up", {"blocks": blocks})
@@ -361,8 +357,8 @@ def test_a_list_that_no_variable_can_hold_is_on_standard_input(
     assert "DDHCP_BLOCKS" not in (tmp_path / "hook.env").read_text()
 
 
-def test_only_what_was_asked_for_is_told(make_hooks: Callable[[str], Hooks]) -> None:
-    hooks = make_hooks(TELL)
+def test_only_enabled_events_call_the_hook(make_hooks: Callable[[str], Hooks]) -> None:
+    hooks = make_hooks(RECORDING_SCRIPT)
     hooks.call_for_event("blocks-claimed", {"blocks": [3]})
     hooks.events = frozenset({"peer-up"})
     hooks.call_for_event("blocks-claimed", {"blocks": [3]})
@@ -370,5 +366,5 @@ def test_only_what_was_asked_for_is_told(make_hooks: Callable[[str], Hooks]) -> 
     assert hooks.start_queued() == []
 
 
-def test_every_event_that_a_hook_may_be_told_is_logged_under_that_name() -> None:
+def test_every_hook_event_maps_to_a_log_event() -> None:
     assert set(EVENTS) <= {event.name for event in LOG_EVENTS}

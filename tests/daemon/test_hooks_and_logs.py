@@ -1,4 +1,4 @@
-"""Hooks are bounded, without a shell and leave no zombies; the log is one escaped line per event and no flood."""
+"""Limits of hook processes, and escaping, rate limit and rotation of the log file."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from ddhcp.daemon.logs.event_log import MAX_ITEMS, MAX_LINES_PER_EVENT, EventLog
 from ddhcp.daemon.logs.setup import make_handler
 from ddhcp.errors import StartError
 
-PATIENCE_S = 10
+TIMEOUT_S = 10
 
 
 def file_log(path: Path, level: int = logging.INFO, *, as_json: bool = False) -> EventLog:
@@ -31,11 +31,11 @@ def log(tmp_path: Path) -> EventLog:
 
 
 def run_all(hooks: Hooks) -> int:
-    """Run until the queue is empty; how many processes ran at once at most."""
+    """Run all queued hooks, and return the peak number of concurrent processes."""
     running = hooks.start_queued()
     most = len(running)
     while running:
-        ready, _, _ = select.select(running, [], [], PATIENCE_S)
+        ready, _, _ = select.select(running, [], [], TIMEOUT_S)
         assert ready, "a hook never ended"
         for descriptor in ready:
             hooks.reap(descriptor)
@@ -45,7 +45,7 @@ def run_all(hooks: Hooks) -> int:
     return most
 
 
-def test_arguments_reach_the_program_and_no_shell(tmp_path: Path, log: EventLog) -> None:
+def test_arguments_are_not_interpreted_by_a_shell(tmp_path: Path, log: EventLog) -> None:
     hook = tmp_path / "hook"
     hook.write_text('#!/bin/sh\nprintf "%s|" "$@" > "$1"\n')
     hook.chmod(0o755)
@@ -55,7 +55,7 @@ def test_arguments_reach_the_program_and_no_shell(tmp_path: Path, log: EventLog)
     assert (tmp_path / "out put").read_text() == f"{tmp_path}/out put|lease|10.0.0.5|$(touch pwned); `id`|"
 
 
-def test_few_run_at_once_and_none_is_left_behind(log: EventLog) -> None:
+def test_concurrency_is_limited_and_all_hooks_are_reaped(log: EventLog) -> None:
     hooks = Hooks(parse_command("true"), log)
     for _ in range(MAX_RUNNING * 3):
         hooks.call(("endlearning",))
@@ -79,7 +79,7 @@ def test_a_hook_that_hangs_is_killed(log: EventLog, tmp_path: Path) -> None:
     assert deadline is not None
     assert deadline <= boot_time() + MAX_RUN_S
     hooks.kill_overdue(deadline)
-    ready, _, _ = select.select([descriptor], [], [], PATIENCE_S)
+    ready, _, _ = select.select([descriptor], [], [], TIMEOUT_S)
     assert ready
     hooks.reap(descriptor)
     assert hooks.deadline() is None
@@ -92,7 +92,7 @@ def test_a_command_that_cannot_run_is_refused(text: str) -> None:
         parse_command(text)
 
 
-def test_a_relative_command_keeps_its_place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_relative_command_is_made_absolute(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "hook").touch(0o755)
     monkeypatch.chdir(tmp_path)
     assert parse_command("./hook -x") == [str(tmp_path / "hook"), "-x"]
@@ -135,7 +135,7 @@ def test_a_long_list_is_cut_and_the_rest_counted(tmp_path: Path) -> None:
     assert (line["blocks"], line["left_out"]) == (list(range(MAX_ITEMS)), 25_000 - MAX_ITEMS)
 
 
-def test_the_level_decides_and_may_change(tmp_path: Path) -> None:
+def test_the_log_level_can_change_at_run_time(tmp_path: Path) -> None:
     log = file_log(tmp_path / "log")
     log.write(logging.DEBUG, "before")
     log.level = logging.DEBUG
@@ -145,7 +145,7 @@ def test_the_level_decides_and_may_change(tmp_path: Path) -> None:
     assert "after" in text
 
 
-def test_a_rotated_file_is_opened_anew_and_a_lost_one_stops_nothing(tmp_path: Path) -> None:
+def test_the_log_file_is_reopened_after_rotation_or_loss(tmp_path: Path) -> None:
     directory = tmp_path / "logs"
     directory.mkdir()
     log = file_log(directory / "log")

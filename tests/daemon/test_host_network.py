@@ -1,4 +1,4 @@
-"""What clients may use of this machine, read from the kernel's tables and the resolver's files."""
+"""Detection of the host's gateway, DNS servers and forwarding state, for default DHCP options."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def number(text):
         (None, None, []),
     ],
 )
-def test_the_name_servers_that_others_can_reach(tmp_path, first, second, servers):
+def test_only_resolvers_reachable_by_clients_are_returned(tmp_path, first, second, servers):
     files = tmp_path / "resolv.conf", tmp_path / "resolved"
     for path, text in zip(files, (first, second), strict=True):
         if text is not None:
@@ -36,7 +36,7 @@ def test_the_name_servers_that_others_can_reach(tmp_path, first, second, servers
 
 @pytest.fixture
 def uplink(isolated):
-    """An interface with two addresses and a default route, in a network of the test's own."""
+    """An interface with two addresses, in a private network namespace."""
     with IPRoute() as route:
         route.link("add", kind="veth", ifname="around0", peer={"ifname": "around0b"})
         index = socket.if_nametoindex("around0")
@@ -48,7 +48,7 @@ def uplink(isolated):
         route.link("del", index=index)
 
 
-def test_the_default_route_by_this_interface(uplink):
+def test_the_default_gateway_must_be_on_the_interface(uplink):
     route, index = uplink
     assert default_gateway(index) == 0
     route.route("add", dst="default", gateway="10.77.0.254")
@@ -56,7 +56,7 @@ def test_the_default_route_by_this_interface(uplink):
     assert default_gateway(index + 100) == 0
 
 
-def test_a_name_server_at_one_address_or_at_all(uplink):
+def test_a_local_dns_server_is_detected_on_a_specific_or_wildcard_address(uplink):
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.bind(("10.77.0.1", 53))
         assert [is_name_server(number(text)) for text in ("10.77.0.1", "10.78.0.1")] == [True, False]
@@ -69,7 +69,7 @@ def test_a_name_server_at_one_address_or_at_all(uplink):
             assert is_name_server(number("10.78.0.1"))
 
 
-def test_whether_packets_are_forwarded(uplink):
+def test_ip_forwarding_is_detected(uplink):
     for value in ("1", "0"):
         with open("/proc/sys/net/ipv4/conf/around0/forwarding", "w") as file:
             file.write(value)

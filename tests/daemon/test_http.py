@@ -1,4 +1,4 @@
-"""HTTP as clients meet it, over real sockets, good and bad ones."""
+"""The HTTP server over real sockets, with valid and invalid requests."""
 
 from __future__ import annotations
 
@@ -42,11 +42,11 @@ from support.bridged import BridgedNode
 POOL = Pool(0x0A000000, 20, 32)
 TOKEN = "a-token-that-nobody-guesses"
 PEER = b"\xfe\x80" + bytes(13) + b"\x99"
-PATIENCE_S = 20
+TIMEOUT_S = 20
 
 
 class Daemon(BridgedNode):
-    """A node without clients, and what it measured."""
+    """A node without clients, with latency histograms."""
 
     def __init__(self) -> None:
         node = Node(NodeConfig(POOL, learning_phase=False, serves_clients=False), random.Random(1))
@@ -92,8 +92,8 @@ def server(serve: Serve) -> HttpServer:
 def ask(
     server: HttpServer, path: str, method: str = "GET", body: bytes | None = None, **headers: str
 ) -> tuple[int, Any, dict[str, str]]:
-    """(status, the body as JSON if it is, headers) of one request."""
-    connection = http.client.HTTPConnection(*server.address[:2], timeout=PATIENCE_S)
+    """Send a request, and return the status, the body (parsed if it is JSON) and the headers."""
+    connection = http.client.HTTPConnection(*server.address[:2], timeout=TIMEOUT_S)
     with contextlib.closing(connection):
         connection.request(method, path, body, {name.replace("_", "-"): value for name, value in headers.items()})
         response = connection.getresponse()
@@ -107,11 +107,11 @@ def act(server: HttpServer, path: str, method: str, body: bytes | None = None) -
     return ask(server, path, method, body, Authorization=f"Bearer {TOKEN}")
 
 
-# -- questions -----------------------------------------------------------------------------------------------
+# --- queries ------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("name", ["status", "blocks", "leases", "peers", "events", "options", "map", "history"])
-def test_every_question_is_answered(server: HttpServer, name: str) -> None:
+def test_read_endpoints_respond(server: HttpServer, name: str) -> None:
     status, answer, headers = ask(server, f"/api/v1/{name}")
     assert (status, answer["api"]) == (200, 1)
     assert headers["cache-control"] == "no-store"
@@ -147,17 +147,17 @@ def test_bad_requests_are_refused_with_a_reason(server: HttpServer, path: str, s
     assert answer["error"]["text"]
 
 
-def test_what_is_ready_and_what_is_not(server: HttpServer, daemon: Daemon) -> None:
+def test_readiness_fails_while_the_store_fails(server: HttpServer, daemon: Daemon) -> None:
     assert ask(server, "/healthz")[0] == 200
     assert ask(server, "/readyz")[:2] == (200, {"ready": True, "state": "ok", "problems": []})
     daemon.store_error = "disk full"
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while (found := ask(server, "/readyz"))[0] == 200 and time.monotonic() < deadline:
         pass  # a status may be kept for a moment
     assert (found[0], found[1]["state"], found[1]["problems"][0]["name"]) == (503, "failing", "store-failing")
 
 
-def test_a_map_of_many_steps_is_put_together(server: HttpServer, daemon: Daemon) -> None:
+def test_the_block_map_covers_the_pool_or_a_window(server: HttpServer, daemon: Daemon) -> None:
     codec = SwarmCodec(b"\x09" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
     daemon.feed_event(e.SwarmReceived(codec.update_claim([(i, 600) for i in range(0, 128, 2)]), PEER, True))
     answer = ask(server, "/api/v1/map?cells=32")[1]
@@ -224,22 +224,22 @@ def test_reading_needs_get(server: HttpServer) -> None:
     assert act(server, "/api/v1/status", "POST")[0] == 405
 
 
-# -- what keeps strangers out --------------------------------------------------------------------------------
+# --- request guards -----------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("host", ["evil.example", "localhost.evil.example", "", "mesh.example.evil", "127.0.0.1.evil"])
-def test_a_name_that_is_not_ours_is_not_served(server: HttpServer, host: str) -> None:
+def test_an_unknown_host_header_is_rejected(server: HttpServer, host: str) -> None:
     status, answer, _ = ask(server, "/api/v1/status", Host=host)
     assert (status, answer["error"]["kind"]) == (421, "unknown-host")
 
 
 @pytest.mark.parametrize("host", ["localhost:8067", "127.0.0.1", "[::1]:8067", "MESH.example:80", "192.0.2.7:8067"])
-def test_names_of_ours(server: HttpServer, host: str) -> None:
+def test_addresses_localhost_and_configured_host_names_are_accepted(server: HttpServer, host: str) -> None:
     assert ask(server, "/api/v1/status", Host=host)[0] == 200
     assert host_is_known(host, {"mesh.example"})
 
 
-def test_every_answer_forbids_foreign_resources(server: HttpServer) -> None:
+def test_every_response_has_security_headers(server: HttpServer) -> None:
     for path in ("/", "/metrics", "/api/v1/status", "/nothing"):
         headers = ask(server, path)[2]
         assert "default-src 'none'" in headers["content-security-policy"]
@@ -248,8 +248,8 @@ def test_every_answer_forbids_foreign_resources(server: HttpServer) -> None:
 
 
 def exchange(server: HttpServer, data: bytes) -> bytes:
-    """Everything that comes back on one connection until the other end closes it."""
-    with socket.create_connection(server.address[:2], timeout=PATIENCE_S) as connection:
+    """Send raw bytes, and read until the server closes the connection."""
+    with socket.create_connection(server.address[:2], timeout=TIMEOUT_S) as connection:
         connection.sendall(data)
         received = b""
         with contextlib.suppress(ConnectionResetError):
@@ -277,13 +277,13 @@ def test_a_long_body_is_refused(server: HttpServer) -> None:
     ],
     ids=["endless head", "TLS", "endless line", "negative length"],
 )
-def test_what_is_no_request_ends_the_connection(server: HttpServer, data: bytes) -> None:
+def test_a_malformed_request_closes_the_connection(server: HttpServer, data: bytes) -> None:
     answer = exchange(server, data + b"\r\n\r\n")
     assert answer == b"" or b" 400 " in answer.split(b"\r\n")[0] or b" 413 " in answer.split(b"\r\n")[0]
     assert ask(server, "/healthz")[0] == 200
 
 
-def test_who_never_finishes_a_request_is_cut_off(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_incomplete_request_times_out(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ddhcp.daemon.http.connection.HEADER_TIMEOUT_S", 0.3)
     monkeypatch.setattr("ddhcp.daemon.http.connection.CHECK_EVERY_S", 0.1)
     server = serve()
@@ -291,7 +291,7 @@ def test_who_never_finishes_a_request_is_cut_off(serve: Serve, monkeypatch: pyte
     assert exchange(server, b"") == b""
 
 
-def test_who_takes_nothing_of_the_answers_is_cut_off(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_client_that_stops_reading_times_out(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ddhcp.daemon.http.connection.SEND_TIMEOUT_S", 0.3)
     monkeypatch.setattr("ddhcp.daemon.http.connection.CHECK_EVERY_S", 0.1)
     server = serve()
@@ -301,28 +301,27 @@ def test_who_takes_nothing_of_the_answers_is_cut_off(serve: Serve, monkeypatch: 
         deaf.sendall(b"GET /api/v1/openapi.json HTTP/1.1\r\nHost: localhost\r\n\r\n" * 1000)
         ended = select.poll()
         ended.register(deaf, select.POLLERR)
-        assert ended.poll(PATIENCE_S * 1000), "the connection is still there"
+        assert ended.poll(TIMEOUT_S * 1000), "the connection is still there"
     assert ask(server, "/healthz")[0] == 200
 
 
-def test_idle_connections_take_nothing_from_the_rest_of_the_daemon(server: HttpServer, daemon: Daemon) -> None:
-    """However many there are: who has something to ask gets an answer, and there are descriptors for everybody."""
+def test_idle_connections_neither_block_requests_nor_exhaust_descriptors(server: HttpServer, daemon: Daemon) -> None:
     before = len(os.listdir("/proc/self/fd"))
     with contextlib.ExitStack() as stack:
         for _ in range(4 * MAX_CONNECTIONS):
-            stack.enter_context(socket.create_connection(server.address, timeout=PATIENCE_S))
+            stack.enter_context(socket.create_connection(server.address, timeout=TIMEOUT_S))
         assert ask(server, "/healthz")[0] == 200
         ours = len(os.listdir("/proc/self/fd")) - before - 4 * MAX_CONNECTIONS
         assert ours <= MAX_CONNECTIONS + BACKLOG
     assert [event.name for event in daemon.log.recent.last(100)] == ["http-serving"]
 
 
-def test_a_unix_socket_is_the_owners_alone(serve: Serve, tmp_path: Path) -> None:
+def test_the_unix_socket_is_private_and_removed_on_close(serve: Serve, tmp_path: Path) -> None:
     path = tmp_path / "sub" / "http.sock"
     server = serve(f"unix:{path}")
     assert path.stat().st_mode & 0o777 == 0o600
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
-        connection.settimeout(PATIENCE_S)
+        connection.settimeout(TIMEOUT_S)
         connection.connect(str(path))
         connection.sendall(b"GET /healthz HTTP/1.1\r\nHost: whatever\r\nConnection: close\r\n\r\n")
         assert connection.recv(65536).startswith(b"HTTP/1.1 200")
@@ -332,12 +331,12 @@ def test_a_unix_socket_is_the_owners_alone(serve: Serve, tmp_path: Path) -> None
     assert not path.exists()
 
 
-def test_an_address_that_is_taken_is_told(serve: Serve, server: HttpServer) -> None:
+def test_a_listen_address_in_use_prevents_startup(serve: Serve, server: HttpServer) -> None:
     with pytest.raises(StartError, match="choose another"):
         serve(f"127.0.0.1:{server.address[1]}")
 
 
-# -- who may read --------------------------------------------------------------------------------------------
+# --- read access --------------------------------------------------------------------------------------------
 
 
 READER = "a-token-for-reading-alone"
@@ -362,7 +361,9 @@ def basic(password: str) -> str:
         (Access(is_open=False), "Bearer ", 403),
     ],
 )
-def test_where_reading_needs_a_token(serve: Serve, access: Access, authorization: str, status: int) -> None:
+def test_reading_requires_a_valid_token_unless_open(
+    serve: Serve, access: Access, authorization: str, status: int
+) -> None:
     server = serve(access=access)
     for path in ("/", "/metrics", "/api/v1/leases", "/api/v1/events", "/nothing"):
         found, _, headers = ask(server, path, Authorization=authorization)
@@ -372,7 +373,9 @@ def test_where_reading_needs_a_token(serve: Serve, access: Access, authorization
 
 
 @pytest.mark.parametrize("authorization", [basic(TOKEN), f"Bearer {READER}", basic(READER)])
-def test_what_a_browser_sends_by_itself_changes_nothing(serve: Serve, daemon: Daemon, authorization: str) -> None:
+def test_basic_credentials_and_the_read_token_permit_no_changes(
+    serve: Serve, daemon: Daemon, authorization: str
+) -> None:
     server = serve(access=Access(TOKEN, READER, is_open=False))
     assert ask(server, "/api/v1/drain", "POST", Authorization=authorization)[0] == 401
     assert not daemon.drained.is_set()
@@ -382,17 +385,17 @@ def test_what_a_browser_sends_by_itself_changes_nothing(serve: Serve, daemon: Da
 
 
 class Stream:
-    """A follower of events."""
+    """A client of the server-sent event stream."""
 
     def __init__(self, server: HttpServer, last: str | None = None) -> None:
-        self.connection = http.client.HTTPConnection(*server.address[:2], timeout=PATIENCE_S)
+        self.connection = http.client.HTTPConnection(*server.address[:2], timeout=TIMEOUT_S)
         self.connection.request("GET", "/api/v1/events/stream", headers={"Last-Event-ID": last} if last else {})
         self.response = self.connection.getresponse()
         assert self.response.status == 200
         assert self.response.getheader("content-type", "").startswith("text/event-stream")
 
     def next(self) -> tuple[str, dict[str, Any]]:
-        """The id and the datum of the next event."""
+        """Return the ID and the data of the next event."""
         found: dict[str, str] = {}
         while True:
             line = self.response.readline().decode().rstrip("\n")
@@ -407,9 +410,9 @@ class Stream:
         self.connection.close()
 
 
-def test_events_arrive_as_they_happen_and_a_broken_stream_goes_on(server: HttpServer, daemon: Daemon) -> None:
+def test_the_event_stream_is_live_and_resumes_after_a_reconnect(server: HttpServer, daemon: Daemon) -> None:
     with contextlib.closing(Stream(server)) as stream:
-        stream.response.readline()  # it is open, so that what follows is new
+        stream.response.readline()  # wait until the stream is open
         daemon.log.write(logging.INFO, "first", {"name": "<img src=x onerror=alert(1)>"})
         number, event = stream.next()
         assert (event["event"], event["fields"]) == ("first", {"name": "<img src=x onerror=alert(1)>"})
@@ -420,24 +423,24 @@ def test_events_arrive_as_they_happen_and_a_broken_stream_goes_on(server: HttpSe
         assert stream.next()[1]["seq"] == 1
 
 
-def test_no_more_streams_are_open_than_the_limit_says_if_they_come_at_once(server: HttpServer) -> None:
+def test_the_stream_limit_holds_for_simultaneous_requests(server: HttpServer) -> None:
     with contextlib.ExitStack() as stack:
         asking = []
         for _ in range(3 * MAX_STREAMS):
-            connection = stack.enter_context(socket.create_connection(server.address, timeout=PATIENCE_S))
+            connection = stack.enter_context(socket.create_connection(server.address, timeout=TIMEOUT_S))
             connection.sendall(b"GET /api/v1/events/stream HTTP/1.1\r\nHost: localhost\r\n\r\n")
             asking.append(connection)
         statuses = [connection.recv(12) for connection in asking]
     assert statuses.count(b"HTTP/1.1 200") == MAX_STREAMS
     assert statuses.count(b"HTTP/1.1 503") == 2 * MAX_STREAMS
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline:
         with contextlib.suppress(AssertionError), contextlib.closing(Stream(server)):
             return  # those that ended made room
     raise AssertionError("no stream can be had any more")
 
 
-def test_streams_are_few_and_end_with_the_daemon(server: HttpServer) -> None:
+def test_streams_are_limited_and_closed_at_shutdown(server: HttpServer) -> None:
     with contextlib.ExitStack() as stack:
         streams = [stack.enter_context(contextlib.closing(Stream(server))) for _ in range(16)]
         for stream in streams:
@@ -450,7 +453,7 @@ def test_streams_are_few_and_end_with_the_daemon(server: HttpServer) -> None:
 # -- metrics -------------------------------------------------------------------------------------------------
 
 
-def test_metrics_are_what_prometheus_reads(server: HttpServer, daemon: Daemon) -> None:
+def test_metrics_are_in_the_prometheus_text_format(server: HttpServer, daemon: Daemon) -> None:
     daemon.histograms["handling"].observe(0.0003)
     daemon.histograms["handling"].observe(9.0)
     _, text, headers = ask(server, "/metrics")
@@ -465,7 +468,7 @@ def test_metrics_are_what_prometheus_reads(server: HttpServer, daemon: Daemon) -
     assert set(problems.values()) == {0}
 
 
-def test_no_counter_is_lost_on_its_way_to_prometheus() -> None:
+def test_every_counter_maps_to_a_metric() -> None:
     names = [
         "mcast.recv_pkg", "direct.send_byte", "mcast.send_updateclaim", "direct.recv_renewlease", "dhcp.recv_pkg",
         "dhcp.send_byte", "dhcp.recv_discover", "dhcp.no_address", "dhcp.drop.relayed", "swarm.drop.own",
@@ -476,7 +479,7 @@ def test_no_counter_is_lost_on_its_way_to_prometheus() -> None:
     assert sum(sum(values.values()) for values in vars(found).values()) == len(names)
 
 
-# -- its parts -----------------------------------------------------------------------------------------------
+# --- components ---------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -488,13 +491,13 @@ def test_no_counter_is_lost_on_its_way_to_prometheus() -> None:
         ("unix:/run/x", ListenAddress(None, 0, "/run/x")),
     ],
 )
-def test_where_to_listen(text: str, listen: ListenAddress) -> None:
+def test_listen_addresses_are_parsed(text: str, listen: ListenAddress) -> None:
     assert parse_listen(text) == listen
     assert parse_listen(str(listen)) == listen
 
 
 @pytest.mark.parametrize("text", ["", "localhost:80", "1.2.3.4:x", "1.2.3.4:70000", "unix:", ":", "1.2.3:80", "80:"])
-def test_nowhere_to_listen(text: str) -> None:
+def test_invalid_listen_addresses_are_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=r"port|ADDRESS|unix"):
         parse_listen(text)
 
@@ -526,7 +529,7 @@ def test_a_token_file(tmp_path: Path) -> None:
     assert read_token(str(path)) == TOKEN
 
 
-def test_a_rush_of_questions_is_refused_not_queued_for_ever() -> None:
+def test_the_request_queue_rejects_requests_when_full_or_closed() -> None:
     log = EventLog(logging.NullHandler(), logging.INFO)
     node = Node(NodeConfig(POOL), random.Random(1))
     request_queue = RequestQueue(Api(node, Daemon, log.recent))  # type: ignore[arg-type]
@@ -537,7 +540,7 @@ def test_a_rush_of_questions_is_refused_not_queued_for_ever() -> None:
         request_queue.submit({"command": "events"}, answers.append)
     request_queue.run(0.0)
     assert 0 < len(answers) < MAX_WAITING
-    assert select.select([request_queue.fileno()], [], [], 0)[0]  # the rest has its turn later
+    assert select.select([request_queue.fileno()], [], [], 0)[0]  # the rest runs in later iterations
     request_queue.close()
     assert len(answers) == MAX_WAITING
     assert isinstance(answers[-1], Busy)
@@ -551,7 +554,7 @@ def a_millisecond_of_work() -> None:
         pass
 
 
-def test_questions_have_a_share_of_a_busy_loop() -> None:
+def test_requests_are_throttled_while_the_loop_is_busy() -> None:
     request_queue = RequestQueue(Api(Node(NodeConfig(POOL), random.Random(1)), Daemon, RecentEvents()))  # type: ignore[arg-type]
     answers: list[object] = []
     for _ in range(3):
@@ -570,22 +573,22 @@ def test_questions_have_a_share_of_a_busy_loop() -> None:
     request_queue.close()
 
 
-def test_a_head_that_comes_in_one_piece_is_measured_too(server: HttpServer) -> None:
+def test_the_header_limit_applies_to_a_single_read(server: HttpServer) -> None:
     assert ask(server, "/api/v1/status", X_long="x" * 15000)[0] == 200
     assert ask(server, "/api/v1/status", X_long="x" * 20000)[0] == 431
     assert ask(server, "/api/v1/status", **{f"x{number}": "" for number in range(1500)})[0] == 200
     assert ask(server, "/api/v1/status", **{f"x{number}": "" for number in range(2500)})[0] == 431
 
 
-def test_who_sends_nonsense_or_hangs_up_writes_nothing_into_the_log(
+def test_malformed_and_aborted_requests_are_not_logged(
     server: HttpServer, daemon: Daemon, capfd: pytest.CaptureFixture[str]
 ) -> None:
     address = server.address[:2]
-    for said in (b"\x16\x03\x01\0\0hello\r\n\r\n", b"GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\n\r\n"):
-        with socket.create_connection(address, timeout=PATIENCE_S) as connection:
-            connection.sendall(said)
+    for data in (b"\x16\x03\x01\0\0hello\r\n\r\n", b"GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\n\r\n"):
+        with socket.create_connection(address, timeout=TIMEOUT_S) as connection:
+            connection.sendall(data)
             assert connection.recv(1000)
-    with socket.create_connection(address, timeout=PATIENCE_S) as connection:
+    with socket.create_connection(address, timeout=TIMEOUT_S) as connection:
         head = f"PUT /api/v1/options/6 HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {TOKEN}\r\n"
         connection.sendall(f"{head}Content-Length: 100\r\nExpect: 100-continue\r\n\r\n".encode())
         assert b"100" in connection.recv(1000), "it is reading the body"

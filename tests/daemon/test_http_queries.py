@@ -17,10 +17,10 @@ CLIENTS = 3000
 
 
 class Loop(RequestQueue):
-    """Answers for a swarm of many clients, as soon as it is not held up. ``told``: how many it has told."""
+    """A fake event loop with many leases. Requests are delayed while ``waiting`` is a list."""
 
     def __init__(self) -> None:
-        self.told = 0
+        self.rows_returned = 0
         self.waiting: list[Callable[[], None]] | None = None
 
     def submit(self, arguments: dict[str, object], done: Callable[[Any], None]) -> None:
@@ -30,7 +30,7 @@ class Loop(RequestQueue):
             self.waiting.append(lambda: done(self._answer(**arguments)))
 
     def process_backlog(self) -> None:
-        """Answer what waits, and hold nothing up any more."""
+        """Answer the delayed requests, and stop delaying."""
         waiting, self.waiting = self.waiting, None
         for answer in waiting or ():
             answer()
@@ -39,7 +39,7 @@ class Loop(RequestQueue):
         first = int(IPv4Address(after))
         found = range(first, min(FIRST + CLIENTS, first + limit))
         rows = [] if count else [{"address": dotted(at), "mac": "02:00:00:00:00:01", "state": "leased"} for at in found]
-        self.told += len(rows)
+        self.rows_returned += len(rows)
         following = dotted(found.stop) if found.stop < FIRST + CLIENTS else None
         return {"leases": rows, "count": len(found), "next": following, "nodes": {"waiting": 0}}
 
@@ -51,21 +51,21 @@ def clients(of: Queries, **changes: Any) -> Any:
     )
 
 
-def test_the_first_clients_are_shown_without_a_look_at_all_others() -> None:
+def test_the_first_page_does_not_fetch_all_clients() -> None:
     loop = Loop()
     found = asyncio.run(clients(Queries(loop, RecentEvents()), skip=5))
     assert [row["address"] for row in found["clients"]] == [dotted(FIRST + n) for n in range(5, 15)]
     assert found["total"] == CLIENTS
-    assert loop.told < CLIENTS / 5
+    assert loop.rows_returned < CLIENTS / 5
 
 
-def test_clients_in_another_order_are_the_first_of_all() -> None:
+def test_a_descending_page_is_sorted_over_all_clients() -> None:
     found = asyncio.run(clients(Queries(Loop(), RecentEvents()), descending=True))
     assert found["clients"][0]["address"] == dotted(FIRST + CLIENTS - 1)
     assert found["total"] == CLIENTS
 
 
-def test_who_asks_again_before_there_is_an_answer_waits_for_the_same(monkeypatch: Any) -> None:
+def test_concurrent_identical_requests_share_one_query(monkeypatch: Any) -> None:
     monkeypatch.setattr("ddhcp.daemon.http.queries.CLIENTS_TTL_S", 0.0)
 
     async def ask_twice() -> list[Any]:
@@ -77,7 +77,7 @@ def test_who_asks_again_before_there_is_an_answer_waits_for_the_same(monkeypatch
             await asyncio.sleep(0)
         loop.process_backlog()
         found = await asyncio.gather(*asking)
-        assert loop.told == CLIENTS + 1
+        assert loop.rows_returned == CLIENTS + 1
         return found
 
     first, second = asyncio.run(ask_twice())
@@ -89,4 +89,4 @@ def test_the_subnet_filter_scans_only_that_subnet() -> None:
     found = asyncio.run(clients(Queries(loop, RecentEvents()), subnet="10.0.5.0/24", limit=1000))
     assert [row["address"] for row in found["clients"]] == [f"10.0.5.{n}" for n in range(256)]
     assert found["total"] == 256
-    assert loop.told < CLIENTS / 5
+    assert loop.rows_returned < CLIENTS / 5

@@ -1,4 +1,4 @@
-"""Interfaces as the kernel has them, and notice of their changes."""
+"""Querying and monitoring network interfaces over netlink."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from pyroute2 import IPRoute
 from ddhcp.daemon.links.interfaces import ChangeMonitor, get_interface
 from ddhcp.testbed.waiting import wait_until
 
-PATIENCE_S = 10
+TIMEOUT_S = 10
 MAC = "02:00:00:00:0e:01"
 
 
 @pytest.fixture
 def netlink(isolated: None) -> Iterator[IPRoute]:
-    """Netlink in a network of the test's own, in which the interfaces that it makes with ``edge`` names are removed."""
+    """Yield a netlink socket in a private namespace, and delete the ``edge*`` interfaces afterwards."""
     with IPRoute() as route:
         yield route
         for link in route.get_links():
@@ -35,7 +35,7 @@ def sysctl(interface: str, name: str, value: int) -> None:
 
 
 def make_pair(netlink: IPRoute, name: str = "edge0") -> int:
-    """A cable from ``name`` to ``name`` + b, both ends up; the index of the first."""
+    """Create a veth pair ``name`` and ``name`` + "b", bring both up, and return the index of the first."""
     netlink.link("add", kind="veth", ifname=name, address=MAC, mtu=1400, peer={"ifname": f"{name}b"})
     sysctl(name, "accept_dad", 0)
     for end in (name, f"{name}b"):
@@ -47,7 +47,7 @@ def number(address: str) -> int:
     return int(ipaddress.IPv4Address(address))
 
 
-def test_what_there_is_to_know(netlink: IPRoute) -> None:
+def test_interface_attributes_and_addresses_are_read(netlink: IPRoute) -> None:
     index = make_pair(netlink)
     for address in ("10.9.0.7", "10.9.0.8", "192.168.3.1"):
         netlink.addr("add", index=index, address=address, prefixlen=20)
@@ -58,7 +58,7 @@ def test_what_there_is_to_know(netlink: IPRoute) -> None:
     assert (found.name, found.index, found.mtu, found.is_up) == ("edge0", index, 1400, True)
     assert found.mac == bytes.fromhex(MAC.replace(":", ""))
     assert found.ipv4 == (number("10.9.0.7"), 20), "the first one"
-    assert found.more_ipv4 == ((number("192.168.3.1"), 20), (number("10.9.0.8"), 20)), "as the kernel tells them"
+    assert found.more_ipv4 == ((number("192.168.3.1"), 20), (number("10.9.0.8"), 20)), "in the kernel's order"
     assert found.link_local == socket.inet_pton(socket.AF_INET6, "fe80::ff:fe00:e01")
 
 
@@ -71,7 +71,7 @@ def test_an_interface_without_addresses(netlink: IPRoute) -> None:
 
 
 @pytest.mark.parametrize("name", ["edge1", "", "a name longer than any", "näme", "edge0/", "\udc80"])
-def test_what_is_not_there(netlink: IPRoute, name: str) -> None:
+def test_a_missing_interface_is_none(netlink: IPRoute, name: str) -> None:
     make_pair(netlink)
     assert get_interface(name) is None
 
@@ -118,11 +118,11 @@ def test_many_addresses_elsewhere_do_not_matter(netlink: IPRoute) -> None:
     assert other.ipv4 == (number("10.10.0.1"), 16)
 
 
-# -- notice -------------------------------------------------------------------------------------------------------
+# --- change monitor ----------------------------------------------------------------------------------------------
 
 
 def noticed(monitor: ChangeMonitor) -> set[int] | None:
-    ready, _, _ = select.select([monitor.fileno()], [], [], PATIENCE_S)
+    ready, _, _ = select.select([monitor.fileno()], [], [], TIMEOUT_S)
     assert ready, "no notice"
     return monitor.drain()
 
@@ -162,7 +162,7 @@ def test_a_port_that_leaves_its_bridge_is_not_deleted(netlink: IPRoute) -> None:
         assert noticed(monitor) == set()
 
 
-def test_lost_notices_are_told(netlink: IPRoute) -> None:
+def test_a_notification_overflow_is_reported(netlink: IPRoute) -> None:
     index = make_pair(netlink)
     with closing(ChangeMonitor()) as monitor:
         for host in range(1, 2000):  # more than the socket holds
@@ -174,7 +174,7 @@ def test_lost_notices_are_told(netlink: IPRoute) -> None:
         assert another in (noticed(monitor) or ()), "it goes on after that"
 
 
-def test_nothing_stays_open(netlink: IPRoute) -> None:
+def test_no_descriptors_leak(netlink: IPRoute) -> None:
     make_pair(netlink)
     before = os.listdir("/proc/self/fd")
     for name in ("edge0", "edge1", "lo"):

@@ -1,4 +1,4 @@
-"""Lines in systemd's journal: with their fields, and with nothing raw from the network."""
+"""Logging to the systemd journal: structured fields and escaping."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def written_to(journald: socket.socket) -> EventLog:
 
 
 def fields(datagram: bytes) -> dict[str, str]:
-    """The fields of a datagram, by the journal's own rules."""
+    """Parse a datagram of the journal's native protocol."""
     found = {}
     while datagram:
         head, _, rest = datagram.partition(b"\n")
@@ -58,7 +58,7 @@ def test_every_field_can_be_searched_for(journald: socket.socket) -> None:
 
 
 @pytest.mark.parametrize("value", ["a\nPRIORITY=0", b"\x1b[2J\n", "\x00", "\u2028"])
-def test_nothing_from_the_network_makes_a_field_or_a_control_character(
+def test_untrusted_values_cannot_inject_fields_or_control_characters(
     value: str | bytes, journald: socket.socket
 ) -> None:
     written_to(journald).write(logging.INFO, "client-ignored", {"reason": value})
@@ -79,16 +79,14 @@ def test_a_traceback_is_one_field(journald: socket.socket) -> None:
     assert "DDHCP_X" not in found
 
 
-def test_a_journal_that_is_away_costs_nothing_but_the_fields(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_logging_falls_back_to_stderr_without_a_journal(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     handler = JournalHandler(str(tmp_path / "nobody"))
     handler.setFormatter(EventFormatter(with_time=False))
     EventLog(handler, logging.INFO).write(logging.INFO, "started", {"version": "1"})
     assert capsys.readouterr().err == "info started version=1\n"
 
 
-def test_the_journal_is_used_where_standard_error_leads_there(
+def test_the_journal_is_used_if_stderr_is_connected_to_it(
     journald: socket.socket, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     with (tmp_path / "stderr").open("w") as stream:

@@ -1,4 +1,4 @@
-"""Asking all nodes for their clients: at a bounded pace, whatever they answer, and naming those that do not."""
+"""The lease query to all nodes: rate limit, paging, invalid replies and unreachable nodes."""
 
 from __future__ import annotations
 
@@ -24,30 +24,30 @@ class Nodes:
 
     def __init__(self, clients: dict[bytes, list[Client]]) -> None:
         self.clients = clients
-        self.mute: set[bytes] = set()
+        self.unreachable: set[bytes] = set()
         self.now = 0.0
         self.asked: list[float] = []
         self._answers: list[tuple[float, bytes, ClientsReply]] = []
         self.lease_query = LeaseQuery(lambda now: map(Target, clients), self._ask)
 
-    def _ask(self, address: bytes, memo: ClientsRequest) -> None:
+    def _ask(self, address: bytes, request: ClientsRequest) -> None:
         self.asked.append(self.now)
-        if address in self.mute:
+        if address in self.unreachable:
             return
-        rest = [each for each in self.clients[address] if each.address >= memo.first]
+        rest = [each for each in self.clients[address] if each.address >= request.first]
         following = rest[PAGE].address if len(rest) > PAGE else 0
-        self._answers.append((self.now + DELAY_S, address, ClientsReply(memo.number, tuple(rest[:PAGE]), following)))
+        self._answers.append((self.now + DELAY_S, address, ClientsReply(request.number, tuple(rest[:PAGE]), following)))
 
     def round(self) -> QueryResult:
-        """Want to know, and let time pass until all is said."""
+        """Start a query, and advance time until it has finished."""
         self.lease_query.refresh(self.now)
         while self.lease_query._open:
             heard_at = min((at for at, _, _ in self._answers), default=math.inf)
             self.now = max(self.now, min(heard_at, self.lease_query.deadline()))
             due = [each for each in self._answers if each[0] <= self.now]
             self._answers = [each for each in self._answers if each[0] > self.now]
-            for _, address, told in due:
-                self.lease_query.handle_reply(address, told, self.now)
+            for _, address, reported in due:
+                self.lease_query.handle_reply(address, reported, self.now)
             self.lease_query.run(self.now)
         assert self.lease_query.result is not None
         return self.lease_query.result
@@ -62,7 +62,7 @@ def nodes(count: int, each: int) -> Nodes:
     )
 
 
-def test_a_thousand_nodes_tell_twenty_thousand_clients_at_a_bounded_pace() -> None:
+def test_querying_a_thousand_nodes_is_rate_limited() -> None:
     many = nodes(1000, 20)
     found = many.round()
     assert len(found.clients) == 20_000
@@ -72,29 +72,29 @@ def test_a_thousand_nodes_tell_twenty_thousand_clients_at_a_bounded_pace() -> No
         assert sum(began <= at < began + 1 for at in many.asked) <= REQUESTS_PER_S + BURST
 
 
-def test_a_node_with_many_clients_tells_them_page_by_page() -> None:
+def test_a_long_lease_list_is_fetched_in_pages() -> None:
     found = nodes(1, 1000).round()
-    assert [told.client.address for told in found.clients] == list(range(0x0A000000 + 1000, 0x0A000000 + 2000))
+    assert [reported.client.address for reported in found.clients] == list(range(0x0A000000 + 1000, 0x0A000000 + 2000))
 
 
-def test_who_does_not_answer_is_named_and_what_it_told_before_is_kept() -> None:
+def test_an_unreachable_node_is_reported_and_its_earlier_leases_are_kept() -> None:
     few = nodes(3, 5)
     before = few.round()
     gone = next(iter(few.clients))
-    few.mute.add(gone)
+    few.unreachable.add(gone)
     few.now += 60
     found = few.round()
     assert found.missing == {gone: "silent"}
-    assert [told.client for told in found.clients] == [told.client for told in before.clients]
-    assert {told.at for told in found.clients if told.source == gone} == {
-        told.at for told in before.clients if told.source == gone
+    assert [reported.client for reported in found.clients] == [reported.client for reported in before.clients]
+    assert {reported.at for reported in found.clients if reported.source == gone} == {
+        reported.at for reported in before.clients if reported.source == gone
     }
-    few.mute.clear()
+    few.unreachable.clear()
     few.now += 60
     assert few.round().missing == {}
 
 
-def test_nobody_is_asked_again_at_once() -> None:
+def test_a_recent_result_is_reused() -> None:
     few = nodes(3, 5)
     few.round()
     count = len(few.asked)
@@ -105,42 +105,42 @@ def test_nobody_is_asked_again_at_once() -> None:
     assert len(few.asked) == 2 * count
 
 
-def test_an_address_that_two_nodes_tell_of_is_of_the_one_that_leases_it() -> None:
+def test_the_active_lease_wins_among_reports_of_one_address() -> None:
     few = Nodes({b"a" * 16: [client(7, "released")], b"b" * 16: [client(7)], b"c" * 16: [client(7, "expired")]})
-    (told,) = few.round().clients
-    assert told.source == b"b" * 16
+    (reported,) = few.round().clients
+    assert reported.source == b"b" * 16
 
 
-def test_a_node_that_tells_nonsense_neither_ends_up_in_the_list_nor_keeps_the_others_from_it() -> None:
-    liar = b"l" * 16
+def test_invalid_replies_are_dropped_without_affecting_other_nodes() -> None:
+    faulty = b"l" * 16
 
-    class Liars(Nodes):
-        def _ask(self, address: bytes, memo: ClientsRequest) -> None:
-            if address != liar:
-                super()._ask(address, memo)
+    class InvalidReplies(Nodes):
+        def _ask(self, address: bytes, request: ClientsRequest) -> None:
+            if address != faulty:
+                super()._ask(address, request)
                 return
-            rng = random.Random(memo.first)
-            backwards = ClientsReply(memo.number, (client(9), client(8)), 10)
-            again = ClientsReply(memo.number, (client(9),), 9)
-            other = ClientsReply(memo.number + 1, (client(10),))
+            rng = random.Random(request.first)
+            backwards = ClientsReply(request.number, (client(9), client(8)), 10)
+            again = ClientsReply(request.number, (client(9),), 9)
+            other = ClientsReply(request.number + 1, (client(10),))
             self._answers.append((self.now + DELAY_S, address, rng.choice((backwards, again, other))))
 
-    few = Liars({liar: [], b"b" * 16: [client(7)]})
+    few = InvalidReplies({faulty: [], b"b" * 16: [client(7)]})
     found = few.round()
-    assert [told.client.address for told in found.clients] == [7]
-    assert found.missing == {liar: "silent"}
+    assert [reported.client.address for reported in found.clients] == [7]
+    assert found.missing == {faulty: "silent"}
 
 
-def test_a_node_that_never_comes_to_an_end_is_left() -> None:
+def test_pages_per_node_are_limited() -> None:
     class Endless(Nodes):
-        def _ask(self, address: bytes, memo: ClientsRequest) -> None:
-            self._answers.append((self.now, address, ClientsReply(memo.number, (), memo.first + 1)))
+        def _ask(self, address: bytes, request: ClientsRequest) -> None:
+            self._answers.append((self.now, address, ClientsReply(request.number, (), request.first + 1)))
 
     found = Endless({b"e" * 16: []}).round()
     assert found.missing == {b"e" * 16: "endless"}
 
 
-def test_what_nobody_asks_for_any_more_is_forgotten() -> None:
+def test_an_unused_result_expires() -> None:
     few = nodes(3, 5)
     few.round()
     few.lease_query.run(few.lease_query.deadline())
@@ -148,7 +148,7 @@ def test_what_nobody_asks_for_any_more_is_forgotten() -> None:
     assert few.lease_query.deadline() == math.inf
 
 
-def test_there_are_never_more_clients_than_there_is_room_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_result_is_truncated_at_the_client_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lease_query, "MAX_CLIENTS", 50)
     found = nodes(2, 40).round()
     assert len(found.clients) == 50

@@ -1,4 +1,4 @@
-"""What becomes of datagrams whose link is not there."""
+"""Sending datagrams on links that are down."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from ddhcp.daemon.logs.event_log import EventLog
 
 @pytest.fixture
 def fed() -> list[e.Event]:
-    """What the node was told."""
+    """The events passed to the node."""
     return []
 
 
@@ -33,13 +33,13 @@ def links(fed: list[e.Event]) -> Iterator[Links]:
         links.close()
 
 
-def test_the_node_is_told_of_an_announcement_that_came_too_late_for_its_link(links: Links, fed: list[e.Event]) -> None:
-    """It waited for the disk; the node counts on it otherwise."""
+def test_a_multicast_on_a_missing_link_is_reported_to_the_node(links: Links, fed: list[e.Event]) -> None:
+    """Otherwise the node would rely on a claim that was never sent."""
     links.send(f.SendMulticast(b"claim", durable=True), 1.0)
     assert [type(event) for event in fed] == [e.SendFailed]
 
 
-def test_what_only_one_node_or_client_would_have_heard_is_lost_in_silence(links: Links, fed: list[e.Event]) -> None:
+def test_a_unicast_on_a_missing_link_is_dropped_silently(links: Links, fed: list[e.Event]) -> None:
     links.send(f.SendUnicast(b"answer", bytes(16)), 1.0)
     links.send(f.SendDhcp("nor-this", b"offer", 1, 2, 68, None), 1.0)
     assert not fed

@@ -1,4 +1,4 @@
-"""Log lines: whatever a packet carried, a line stays a line; a flood of one event stays short."""
+"""Log formatting, escaping of untrusted values, and rate limiting."""
 
 from __future__ import annotations
 
@@ -54,19 +54,19 @@ def test_json_lines_are_objects_with_every_field(fields: dict[str, object]) -> N
     assert fields.keys() <= line.keys()
 
 
-def test_a_field_cannot_take_the_place_of_a_json_lines_own_keys() -> None:
+def test_fields_cannot_overwrite_reserved_json_keys() -> None:
     fields = {"level": "debug", "event": "e", "time": 1, "traceback": "t"}
     line = json.loads(EventFormatter(as_json=True).format(record(fields, logging.WARNING)))
     assert (line["level"], line["event"]) == ("warning", "event-name")
     assert (line["level_"], line["event_"], line["time_"], line["traceback_"]) == ("debug", "e", 1, "t")
 
 
-def test_json_copes_with_what_json_cannot_express() -> None:
+def test_json_lines_accept_bytes_in_lists() -> None:
     line = json.loads(EventFormatter(as_json=True).format(record({"options": [b"\xff", 3]})))
     assert line["options"][1] == 3
 
 
-def test_the_time_of_a_json_line_is_the_same_instant_wherever_it_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_json_timestamps_include_the_utc_offset(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TZ", "Asia/Kathmandu")
     time.tzset()
     made = record({})
@@ -132,8 +132,8 @@ def test_a_flood_of_one_event_is_cut_and_counted(clock: Clock, written: tuple[Ev
     assert lines[-1] == "warning other", "a flood does not silence other events"
     clock.now += WINDOW_S
     log.write(logging.WARNING, "flood")
-    told = stream.getvalue().splitlines()[len(lines) :]
-    assert told == ["warning lines-suppressed of=flood lines=7", "warning flood"]
+    reported = stream.getvalue().splitlines()[len(lines) :]
+    assert reported == ["warning lines-suppressed of=flood lines=7", "warning flood"]
 
 
 def test_the_level_is_respected_and_can_change(written: tuple[EventLog, StringIO]) -> None:
@@ -157,9 +157,7 @@ def test_a_rotated_file_is_followed(tmp_path: Path) -> None:
     assert json.loads(path.read_text())["event"] == "after"
 
 
-def test_a_full_disk_or_a_closed_terminal_stops_nothing(
-    capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_log_write_errors_are_ignored(capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     handler = make_handler(file="/dev/full", syslog=False, as_json=False)
     EventLog(handler, logging.INFO).write(logging.INFO, "lost")
     left, right = socket.socketpair()

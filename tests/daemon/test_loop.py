@@ -1,4 +1,4 @@
-"""The loop with a node that misbehaves: an exception costs one event and one log line, and never a spinning loop."""
+"""The event loop with handler exceptions, a dead store writer and clock jumps."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class FailingNode:
 
     def __init__(self, failures: int) -> None:
         self.failures = failures
-        self.told: list[e.Event] = []
+        self.events: list[e.Event] = []
         self.woken = 0
 
     def deadline(self) -> float | None:
@@ -39,7 +39,7 @@ class FailingNode:
 
     def handle(self, event: e.Event, now: float) -> list[Effect]:
         if not isinstance(event, e.Wake):
-            self.told.append(event)
+            self.events.append(event)
             return []
         self.woken += 1
         if self.woken <= self.failures:
@@ -62,7 +62,7 @@ class RecordingStore(MemoryStore):
         self.is_closed = True
 
 
-def test_a_failing_deadline_is_told_once_and_tried_again(tmp_path: Path) -> None:
+def test_a_failing_timer_handler_is_logged_once_and_retried(tmp_path: Path) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     node, store = FailingNode(failures=2), RecordingStore()
     loop = Loop(
@@ -87,7 +87,7 @@ def test_a_failing_deadline_is_told_once_and_tried_again(tmp_path: Path) -> None
     assert store.is_closed
 
 
-def test_a_daemon_whose_writing_process_is_killed_ends_and_says_so(tmp_path: Path) -> None:
+def test_the_daemon_exits_when_the_store_writer_dies(tmp_path: Path) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     writer = Writer()
     loop = Loop(
@@ -108,9 +108,9 @@ def test_nothing_is_pending_in_a_new_committer() -> None:
     committer.close()
 
 
-@pytest.mark.parametrize(("booted_s", "is_told"), [(60.0, False), (6000.0, True)])
-def test_a_clock_that_is_set_after_the_boot_does_not_show_that_the_machine_stood_still(
-    booted_s: float, is_told: bool, tmp_path: Path
+@pytest.mark.parametrize(("booted_s", "is_reported"), [(60.0, False), (6000.0, True)])
+def test_a_clock_step_soon_after_boot_is_not_taken_for_a_suspend(
+    booted_s: float, is_reported: bool, tmp_path: Path
 ) -> None:
     log = EventLog(make_handler(file=str(tmp_path / "log"), syslog=False, as_json=False), logging.INFO)
     node = FailingNode(failures=0)
@@ -121,4 +121,4 @@ def test_a_clock_that_is_set_after_the_boot_does_not_show_that_the_machine_stood
     )  # fmt: skip
     loop._wall_minus_boot -= 3600
     loop._detect_clock_jump(booted_s)
-    assert [type(event) for event in node.told] == [e.ClockStoodStill] * is_told
+    assert [type(event) for event in node.events] == [e.ClockStoodStill] * is_reported

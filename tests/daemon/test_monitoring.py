@@ -1,4 +1,4 @@
-"""What Grafana and Prometheus are given: rules that promtool accepts, and no metric that the daemon does not have."""
+"""The Prometheus rules, Grafana dashboard and docs/metrics.md are valid and match the exported metrics."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def exposed() -> str:
 
 
 def names() -> set[str]:
-    """Every name that an expression may use."""
+    """Return the names of all exported time series."""
     found = set()
     for line in exposed().splitlines():
         if line.startswith("# TYPE "):
@@ -87,17 +87,17 @@ def test_promtool_accepts_every_expression(tmp_path: Path) -> None:
     assert checked.returncode == 0, checked.stdout + checked.stderr
 
 
-def test_grafanas_own_types_know_everything_in_the_dashboard() -> None:
-    """What is read into them and written again is the same: no key is unknown, no value of another type."""
+def test_the_dashboard_conforms_to_the_grafana_sdk_types() -> None:
+    """A round trip through the SDK would lose unknown keys and change mistyped values."""
     register_default_plugins()
     shipped = json.loads(DASHBOARD.read_text())
     for note in shipped["annotations"]["list"]:
-        note.pop("titleFormat")  # the data source's own, of which those types know nothing
+        note.pop("titleFormat")  # specific to the data source, and not in the SDK
     assert without_defaults(json.loads(json.dumps(Dashboard.from_json(shipped), cls=JSONEncoder)), shipped) == shipped
 
 
 def without_defaults(written: Any, shipped: Any) -> Any:
-    """``written`` with those keys only that ``shipped`` has."""
+    """Remove from ``written`` the keys that ``shipped`` lacks."""
     if isinstance(written, dict) and isinstance(shipped, dict):
         return {key: without_defaults(value, shipped[key]) for key, value in written.items() if key in shipped}
     if isinstance(written, list) and isinstance(shipped, list) and len(written) == len(shipped):
@@ -116,12 +116,12 @@ def test_the_panels_of_the_dashboard_do_not_overlap() -> None:
 
 
 @pytest.mark.parametrize("expression", expressions())
-def test_every_metric_that_is_asked_for_exists(expression: str) -> None:
+def test_every_queried_metric_exists(expression: str) -> None:
     assert set(NAME.findall(expression)) <= names()
 
 
 def test_an_event_that_an_alert_watches_is_counted_from_the_start() -> None:
-    """Else its first occurrence would be no increase of anything."""
+    """increase() would miss the first sample of a new counter."""
     asked = re.findall(r'ddhcp_swarm_events_total\{[^}]*event=~?"([^"]+)"', "\n".join(expressions()))
     events = {event for each in asked for event in each.split("|")}
     assert events == {"blocks_lost", "disputes_won", "claims_yielded"}
@@ -129,7 +129,7 @@ def test_an_event_that_an_alert_watches_is_counted_from_the_start() -> None:
         assert f'ddhcp_swarm_events_total{{event="{event}"}} 0.0' in exposed()
 
 
-def test_every_problem_that_is_asked_for_exists() -> None:
+def test_every_queried_problem_exists() -> None:
     asked = re.findall(r'ddhcp_problem\{[^}]*name="([^"]+)"', "\n".join(expressions()))
     assert asked
     assert set(asked) <= set(PROBLEM_NAMES)

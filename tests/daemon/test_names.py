@@ -33,7 +33,7 @@ from ddhcp.dhcp import constants as c
 from ddhcp.swarm import MAX_MEMO_BYTES
 from support.bridged import BridgedNode
 
-PATIENCE_S = 20
+TIMEOUT_S = 20
 
 
 @pytest.mark.parametrize(
@@ -55,12 +55,12 @@ PATIENCE_S = 20
         (b"...", None),
     ],
 )
-def test_what_a_client_calls_itself_becomes_a_name_or_nothing(hostname: bytes, name: str | None) -> None:
+def test_a_host_name_is_sanitised_or_rejected(hostname: bytes, name: str | None) -> None:
     assert host_label(hostname) == name
 
 
 @given(st.binary(max_size=80) | st.text(max_size=80).map(str.encode))
-def test_nothing_but_a_label_gets_into_the_file(hostname: bytes) -> None:
+def test_a_sanitised_host_name_is_a_valid_dns_label(hostname: bytes) -> None:
     name = host_label(hostname)
     assert name is None or (len(name) <= 63 and set(name) <= set("abcdefghijklmnopqrstuvwxyz0123456789-"))
 
@@ -85,7 +85,7 @@ def labels(table: NameTable) -> dict[int, str]:
     return {address: name.label for address, name in table.names.items()}
 
 
-def test_the_first_holder_has_its_name_whenever_it_has_a_lease() -> None:
+def test_the_first_client_to_use_a_name_keeps_priority() -> None:
     table = NameTable(FirstUseTimes())
     table.put(NamedLease(9, "printer", PRINTER), "", 1)
     table.put(NamedLease(2, "printer", STRANGER), "", 2)
@@ -97,7 +97,7 @@ def test_the_first_holder_has_its_name_whenever_it_has_a_lease() -> None:
 
 
 @pytest.mark.parametrize("version_0_2", [False, True])
-def test_the_first_holder_is_known_after_a_restart(version_0_2: bool) -> None:
+def test_first_use_times_survive_a_restart(version_0_2: bool) -> None:
     holders = FirstUseTimes()
     NameTable(holders).put(NamedLease(9, "printer", PRINTER), "", 1)
     NameTable(holders).put(NamedLease(2, "printer", STRANGER), "", 2)
@@ -121,7 +121,7 @@ def test_a_name_follows_its_client_while_the_old_lease_still_runs() -> None:
         assert labels(table) == {address: "laptop"}
 
 
-def test_configured_names_are_for_their_hosts_alone() -> None:
+def test_reserved_names_cannot_be_taken_by_other_clients() -> None:
     table = NameTable(FirstUseTimes())
     table.put(NamedLease(2, "printer", STRANGER), "", 1)
     assert labels(table) == {2: "printer"}
@@ -248,7 +248,7 @@ class Daemon(BridgedNode):
             self.node.handle(e.Wake(), self.now)
 
     def lease(self, number: int, hostname: bytes) -> None:
-        """Have a client lease an address; the file is told as the daemon tells it."""
+        """Lease an address to a client, and pass the hook call to the name service."""
         self.wait(2.0)  # until addresses are known to be free
         chaddr = bytes((2, 0, 0, 0, 0, number)).ljust(16, b"\0")
         options = {c.OPT_MESSAGE_TYPE: bytes((c.DISCOVER,)), c.OPT_HOSTNAME: hostname}
@@ -297,21 +297,20 @@ def test_the_file_follows_the_leases(
     monkeypatch.setattr("os.replace", noticed)
     names = make_file()
     names.start()
-    assert written.wait(PATIENCE_S)
+    assert written.wait(TIMEOUT_S)
     assert len(path.read_text().splitlines()) == 1
     assert path.stat().st_mode & 0o777 == 0o644
     written.clear()
     daemon.request_queue.call_soon(lambda: daemon.lease(7, b"Printer"))
-    assert written.wait(PATIENCE_S)
+    assert written.wait(TIMEOUT_S)
     assert path.read_text().splitlines()[1].endswith("\tprinter.mesh.example printer")
     names.close()
     assert {file.name for file in tmp_path.iterdir()} == {"hosts", "store.names"}
 
 
-def test_only_what_has_changed_is_asked_for(
+def test_only_changed_leases_are_read_between_scans(
     daemon: Daemon, tmp_path: Path, make_file: Callable[..., NameService], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """However many leases there are, one more costs one more line."""
     monkeypatch.setattr("ddhcp.daemon.names.collector.SCAN_INTERVAL_S", 60)
     for number in range(1, 20):
         daemon.lease(number, f"host{number}".encode())
@@ -330,15 +329,15 @@ def test_only_what_has_changed_is_asked_for(
     assert asked == []
 
 
-def test_a_file_that_cannot_be_written_is_told_once(
+def test_an_unwritable_hosts_file_is_logged_once(
     daemon: Daemon, tmp_path: Path, make_file: Callable[..., NameService]
 ) -> None:
     names = make_file(tmp_path / "missing" / "hosts")
     names.publish()
     names.publish()
     heard = threading.Event()
-    daemon.request_queue.call_soon(heard.set)  # behind what the file had to tell
-    assert heard.wait(PATIENCE_S)
+    daemon.request_queue.call_soon(heard.set)  # runs after the queued log calls
+    assert heard.wait(TIMEOUT_S)
     assert [event.name for event in daemon.log.recent.last(10)] == ["names-failed"]
     assert names.error == "No such file or directory"
     (tmp_path / "missing").mkdir()
@@ -368,7 +367,7 @@ def memo(data: bytes, *, is_trusted: bool = True) -> f.HeardMemo:
     return f.HeardMemo(source=bytes(16), data=data, is_trusted=is_trusted)
 
 
-def test_a_peer_fetches_all_pages_although_every_other_memo_is_lost(daemon: Daemon) -> None:
+def test_a_peer_fetches_all_pages_although_every_other_message_is_lost(daemon: Daemon) -> None:
     names = {f"{number}".ljust(63, "x") for number in range(15)}
     for number, name in enumerate(names, 1):
         daemon.lease(number, name.encode())

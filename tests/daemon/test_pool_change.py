@@ -1,4 +1,4 @@
-"""A pool that is changed while the daemon is stopped: clients keep the addresses that it still has."""
+"""Clients keep their addresses when the pool is reconfigured while the daemon is stopped."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ POOLS = [
 
 
 def stored(path: Path, pool: Pool, *effects: StoreEffect) -> StoreContents:
-    """What a daemon with this pool finds in the store, before it writes there."""
+    """Open the store with ``pool``, commit ``effects``, and return the contents from before the commit."""
     store = SqliteStore(path, pool)
     found = store.load()
     if effects:
@@ -64,7 +64,7 @@ def test_a_client_renews_in_the_new_pool(tmp_path: Path, prefix_len: int, block_
 @settings(max_examples=40)
 @given(st.data())
 def test_no_address_changes_its_owner(tmp_path_factory: pytest.TempPathFactory, data: st.DataObject) -> None:
-    """What was this node's is its own, or closed; what was another's is closed."""
+    """This node's addresses stay its own or are withheld; a peer's addresses are never taken."""
     path = tmp_path_factory.mktemp("store") / "leases.sqlite"
     before, pool = data.draw(st.sampled_from(POOLS)), data.draw(st.sampled_from(POOLS))
     own, others = data.draw(st.integers(0, 255)), data.draw(st.integers(0, 255))
@@ -93,7 +93,7 @@ def test_no_address_changes_its_owner(tmp_path_factory: pytest.TempPathFactory, 
     assert (again.blocks, again.claims) == (found.blocks, found.claims)
 
 
-def test_a_store_of_an_earlier_version_is_taken_as_it_is(tmp_path: Path) -> None:
+def test_a_store_without_a_pool_row_adopts_the_configured_pool(tmp_path: Path) -> None:
     path = tmp_path / "leases.sqlite"
     with closing(sqlite3.connect(path)) as db, db:
         db.executescript(f"{''.join(MIGRATIONS[:5])} pragma application_id = {APPLICATION_ID}; pragma user_version = 5")

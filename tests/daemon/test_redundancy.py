@@ -1,4 +1,4 @@
-"""What the operator sees of failover, and the peer-down command."""
+"""Failover state in status and metrics, and the peer-down command."""
 
 from __future__ import annotations
 

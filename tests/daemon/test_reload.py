@@ -1,4 +1,4 @@
-"""Reading the configuration anew: what is taken, what needs a restart, and that a broken file changes nothing."""
+"""Configuration reload: applied settings, settings that need a restart, and invalid files."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from ddhcp.errors import SettingsError
 from ddhcp.settings import Settings, dhcp, schema
 
 NETWORK = IPv4Network("10.0.0.0/16")
-PATIENCE_S = 30
+TIMEOUT_S = 30
 
 
 def hook(settings: Settings) -> list[str] | None:
@@ -38,7 +38,7 @@ def reloader(path: Path, *flags: str) -> Reloader:
     )  # fmt: skip
 
 
-def test_what_can_be_taken_is_and_the_rest_is_told(tmp_path: Path) -> None:
+def test_reloadable_settings_are_applied_and_the_rest_reported(tmp_path: Path) -> None:
     path = tmp_path / "f.toml"
     path.write_text('server-interface = "a"\nblock-bits = 4\n[dhcp]\nlease-time = 300\n')
     service = reloader(path)
@@ -62,10 +62,10 @@ def test_what_can_be_taken_is_and_the_rest_is_told(tmp_path: Path) -> None:
     service.accept(change)
     again = service.prepare()
     assert again.applied == ()
-    assert set(again.needs_restart) == {"server-interface", "block-bits"}, "told until it is done"
+    assert set(again.needs_restart) == {"server-interface", "block-bits"}, "reported until the restart"
 
 
-def test_settings_that_vanish_from_the_file_have_their_defaults_again(tmp_path: Path) -> None:
+def test_removed_settings_return_to_their_defaults(tmp_path: Path) -> None:
     path = tmp_path / "f.toml"
     path.write_text("[dhcp]\nlease-time = 600\n[[subnet]]\nnetwork = '10.0.5.0/24'\n")
     service = reloader(path)
@@ -76,7 +76,7 @@ def test_settings_that_vanish_from_the_file_have_their_defaults_again(tmp_path: 
     assert change.config.policy.subnets == ()
 
 
-def test_flags_go_before_the_file_in_a_reload_as_well(tmp_path: Path) -> None:
+def test_flags_override_the_file_after_a_reload(tmp_path: Path) -> None:
     path = tmp_path / "f.toml"
     path.write_text("[claiming]\nspare-leases = 1\n")
     service = reloader(path, "-s", "9")
@@ -115,7 +115,7 @@ def test_a_file_that_is_gone_changes_nothing(tmp_path: Path) -> None:
         service.prepare()
 
 
-def test_options_are_compared_by_what_they_mean(tmp_path: Path) -> None:
+def test_options_are_compared_by_encoded_value(tmp_path: Path) -> None:
     path = tmp_path / "f.toml"
     path.write_text('[options]\ndns-servers = ["10.0.0.1"]\n')
     service = reloader(path)
@@ -125,11 +125,11 @@ def test_options_are_compared_by_what_they_mean(tmp_path: Path) -> None:
     assert change.settings[dhcp.GLOBAL_OPTIONS] == {6: bytes([10, 0, 0, 1])}
 
 
-# -- beside the loop ------------------------------------------------------------------------------------------
+# --- background reload ---------------------------------------------------------------------------------------
 
 
 class Slow:
-    """Stands for a reloader with a large file: it reads for as long as the test wants."""
+    """A reloader that blocks until the test releases it."""
 
     def __init__(self, wanted: Reloader) -> None:
         self._wanted = wanted
@@ -137,11 +137,11 @@ class Slow:
         self.accept = wanted.accept
 
     def prepare(self) -> Change:
-        assert self.may_end.acquire(timeout=PATIENCE_S)
+        assert self.may_end.acquire(timeout=TIMEOUT_S)
         return self._wanted.prepare()
 
 
-def test_the_loop_goes_on_while_the_file_is_read(tmp_path: Path) -> None:
+def test_a_reload_does_not_block_the_event_loop(tmp_path: Path) -> None:
     path = tmp_path / "f.toml"
     path.write_text("[dhcp]\nlease-time = 300\n")
     slow = Slow(reloader(path))
@@ -149,7 +149,7 @@ def test_the_loop_goes_on_while_the_file_is_read(tmp_path: Path) -> None:
     with selectors.DefaultSelector() as selector:
 
         def turn() -> None:
-            ((key, _),) = selector.select(PATIENCE_S)
+            ((key, _),) = selector.select(TIMEOUT_S)
             key.data(0.0)
 
         reloads = ReloadRunner(
@@ -181,7 +181,7 @@ def test_the_loop_goes_on_while_the_file_is_read(tmp_path: Path) -> None:
 # -- the service manager --------------------------------------------------------------------------------------
 
 
-def test_a_service_manager_is_told_what_it_wants_to_know(tmp_path: Path) -> None:
+def test_the_service_manager_gets_state_and_watchdog_notifications(tmp_path: Path) -> None:
     path = tmp_path / "notify"
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(str(path))
@@ -196,10 +196,10 @@ def test_a_service_manager_is_told_what_it_wants_to_know(tmp_path: Path) -> None
         service.alive(110.0)
         service.reloading()
         service.stopping()
-        told = [manager.recv(200).decode() for _ in range(5)]
-    assert told[:3] == ["READY=1", "WATCHDOG=1", "WATCHDOG=1"]
-    assert told[3].startswith("RELOADING=1\nMONOTONIC_USEC=")
-    assert told[4] == "STOPPING=1"
+        reported = [manager.recv(200).decode() for _ in range(5)]
+    assert reported[:3] == ["READY=1", "WATCHDOG=1", "WATCHDOG=1"]
+    assert reported[3].startswith("RELOADING=1\nMONOTONIC_USEC=")
+    assert reported[4] == "STOPPING=1"
 
 
 @pytest.mark.parametrize(
@@ -221,6 +221,6 @@ def test_without_a_manager_nothing_happens(environment: dict[str, str]) -> None:
     assert service.deadline() is None
 
 
-def test_problems_are_lines() -> None:
+def test_a_settings_error_has_one_line_per_problem() -> None:
     error = SettingsError(["a", "b"])
     assert str(error) == "a\nb"

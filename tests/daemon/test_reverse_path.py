@@ -1,4 +1,4 @@
-"""Where relays can be, as the kernel's routes say."""
+"""The reverse path check of relay addresses against the kernel's routes."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def number(text: str) -> int:
 
 @pytest.fixture
 def links(isolated: None) -> Iterator[tuple[IPRoute, int, int]]:
-    """Two interfaces, each with a network of its own; behind a router on the second there is another one."""
+    """Two interfaces with one network each, and a third network routed through the second."""
     with IPRoute() as route:
         route.link("add", kind="veth", ifname="ways0", peer={"ifname": "ways1"})
         indices = [socket.if_nametoindex(name) for name in ("ways0", "ways1")]
@@ -30,26 +30,26 @@ def links(isolated: None) -> Iterator[tuple[IPRoute, int, int]]:
         route.link("del", index=indices[0])
 
 
-def test_a_relay_counts_on_the_interface_that_leads_to_it(links: tuple[IPRoute, int, int]) -> None:
+def test_a_relay_is_accepted_on_the_interface_that_routes_to_it(links: tuple[IPRoute, int, int]) -> None:
     route, first, second = links
     assert route_to(number("10.79.1.1")) == Route(second, number("10.78.0.9"), 16)
-    ways = ReversePathCheck()
+    check = ReversePathCheck()
     for relay, its_own in (("10.77.0.5", first), ("10.78.0.5", second), ("10.79.1.1", second)):
-        found = [index for index in (first, second) if not ways.leads_elsewhere(number(relay), index, 1.0)]
+        found = [index for index in (first, second) if not check.leads_elsewhere(number(relay), index, 1.0)]
         assert found == [its_own], relay
     unknown = number("10.80.0.1")
-    assert not ways.leads_elsewhere(unknown, first, 1.0), "no route"
+    assert not check.leads_elsewhere(unknown, first, 1.0), "no route"
     route.route("add", dst="default", gateway="10.78.0.254")
-    assert not ways.leads_elsewhere(unknown, first, 2.0 + CACHE_TTL_S), "it leads anywhere"
+    assert not check.leads_elsewhere(unknown, first, 2.0 + CACHE_TTL_S), "it leads anywhere"
     route.route("add", dst="10.80.0.0/24", gateway="10.78.0.9")
-    assert ways.leads_elsewhere(unknown, first, 3.0 + 2 * CACHE_TTL_S)
+    assert check.leads_elsewhere(unknown, first, 3.0 + 2 * CACHE_TTL_S)
 
 
-def test_what_is_remembered_is_bounded(links: tuple[IPRoute, int, int]) -> None:
-    ways = ReversePathCheck()
+def test_the_route_cache_is_bounded(links: tuple[IPRoute, int, int]) -> None:
+    check = ReversePathCheck()
     for relay in range(MAX_CACHED + 10):
-        ways.leads_elsewhere(number("10.77.0.0") + relay, links[1], 1.0)
-    assert len(ways._cache) == MAX_CACHED
+        check.leads_elsewhere(number("10.77.0.0") + relay, links[1], 1.0)
+    assert len(check._cache) == MAX_CACHED
 
 
 def test_multipath_and_backup_routes_count(links: tuple[IPRoute, int, int]) -> None:

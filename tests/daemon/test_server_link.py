@@ -1,4 +1,4 @@
-"""What the server link's sockets tell about a datagram."""
+"""Receive timestamps on the sockets for peer traffic."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ddhcp.daemon.links import server_link
 from ddhcp.daemon.links.server_link import PeerReceiver, open_socket
 
 
-def test_it_is_told_how_long_a_datagram_lay_in_the_socket(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_datagrams_queueing_delay_is_measured(monkeypatch: pytest.MonkeyPatch) -> None:
     incoming = PeerReceiver()
     with (
         contextlib.closing(open_socket("lo")) as receiver,

@@ -1,4 +1,4 @@
-"""The configuration file: what is read, and how everything that is wrong in it is told at once, by line and key."""
+"""Parsing of the configuration file, and error messages with line and key."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def written(tmp_path: Path, text: str) -> Path:
     return path
 
 
-# -- what is read ---------------------------------------------------------------------------------------------
+# --- valid files ---------------------------------------------------------------------------------------------
 
 
 def test_three_lines_are_enough() -> None:
@@ -137,7 +137,7 @@ def test_a_host_a_class_and_a_subnet() -> None:
 # -- flags and file -------------------------------------------------------------------------------------------
 
 
-def test_flags_go_before_the_file(tmp_path: Path) -> None:
+def test_flags_override_the_file(tmp_path: Path) -> None:
     path = written(
         tmp_path,
         'server-interface = "bat0"\n[claiming]\nblock-timeout = 90\ntentative-timeout = 9\n'
@@ -155,7 +155,7 @@ def test_flags_go_before_the_file(tmp_path: Path) -> None:
     assert settings.source(schema.SPARE_LEASES) == "default"
 
 
-def test_no_clients_goes_before_the_interfaces_of_the_file(tmp_path: Path) -> None:
+def test_no_clients_overrides_the_interfaces_of_the_file(tmp_path: Path) -> None:
     path = written(tmp_path, 'client-interfaces = ["a"]')
     assert command_line("-S", path)[schema.CLIENT_INTERFACES] == ()
 
@@ -172,7 +172,7 @@ def test_a_file_is_checked_together_with_the_flags(tmp_path: Path) -> None:
         command_line("-B 20", path)
 
 
-def test_what_is_in_force_reads_back_as_the_same(tmp_path: Path) -> None:
+def test_the_effective_configuration_round_trips(tmp_path: Path) -> None:
     text = """
         network = "10.0.0.0/16"
         [claiming]
@@ -196,10 +196,10 @@ def test_what_is_in_force_reads_back_as_the_same(tmp_path: Path) -> None:
     assert "spare-leases = 9  # -s" in effective(settings)
 
 
-# -- what is wrong --------------------------------------------------------------------------------------------
+# --- errors --------------------------------------------------------------------------------------------------
 
 
-def test_everything_wrong_is_told_at_once_by_line_and_key() -> None:
+def test_all_errors_are_reported_with_line_and_key() -> None:
     assert refused(
         """server-interface = "bat0"
 network = "10.0.0.1/16"
@@ -247,7 +247,7 @@ name = "hall"
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "expected"),
     [
         ("[claiming]\nx = ", "f.toml:2: "),
         ("a = 1\na = 2", "f.toml:2: "),
@@ -278,21 +278,21 @@ name = "hall"
         ('"\\u001b[31m" = 1', "unknown key"),
     ],
 )  # fmt: skip
-def test_a_bad_file_is_refused_in_a_line(text: str, says: str) -> None:
+def test_a_bad_file_is_refused_in_a_line(text: str, expected: str) -> None:
     lines = refused(text)
-    assert says in "\n".join(lines)
+    assert expected in "\n".join(lines)
     for line in lines:
         assert line.isprintable()
         assert len(line) < 400
 
 
-def test_what_is_no_text_is_refused() -> None:
+def test_invalid_utf8_is_rejected() -> None:
     with pytest.raises(SettingsError, match=r"f\.toml:2: this is not UTF-8 text"):
         parse(b"\n\xff", "f.toml")
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "expected"),
     [
         ("[[reservation]]\nname = 'x'", "f.toml:1: reservation[1]: host x: give a hardware address"),
         (
@@ -324,15 +324,15 @@ def test_what_is_no_text_is_refused() -> None:
         ("dhcp.lease-time = 100\ndhcp.min-lease-time = 200", "f.toml:1: dhcp: lease time 100 s is not between"),
     ],
 )  # fmt: skip
-def test_a_policy_that_cannot_be_is_refused_at_its_table(text: str, says: str, tmp_path: Path) -> None:
+def test_an_invalid_policy_is_reported_at_its_table(text: str, expected: str, tmp_path: Path) -> None:
     path = written(tmp_path, text)
     with pytest.raises(SettingsError) as refusal:
         node_config(command_line("", path), NETWORK)
-    assert str(refusal.value).replace(str(path), "f.toml").startswith(says)
+    assert str(refusal.value).replace(str(path), "f.toml").startswith(expected)
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "expected"),
     [
         ("network = '10.0.0.0/31'", "f.toml:1: network: prefix length /31 is not between /8 and /30"),
         ("network = '10.0.0.0/7'", "f.toml:1: network: prefix length /7 is not between /8 and /30"),
@@ -346,22 +346,22 @@ def test_a_policy_that_cannot_be_is_refused_at_its_table(text: str, says: str, t
         ("[http]\ntoken-file = '/token'", "f.toml:2: http.token-file: has no effect without HTTP; set"),
     ],
 )
-def test_settings_that_do_not_go_together_are_refused_at_the_one_to_blame(text: str, says: str, tmp_path: Path) -> None:
+def test_incompatible_settings_are_reported_at_the_offending_key(text: str, expected: str, tmp_path: Path) -> None:
     path = written(tmp_path, text)
     with pytest.raises(SettingsError) as refusal:
         command_line("", path)
     (line,) = refusal.value.lines
-    assert line.replace(str(path), "f.toml").startswith(says)
+    assert line.replace(str(path), "f.toml").startswith(expected)
 
 
-def test_a_pool_that_is_none_is_refused_by_its_flag_as_well(tmp_path: Path) -> None:
+def test_an_invalid_pool_is_reported_at_its_flag_or_key(tmp_path: Path) -> None:
     path = written(tmp_path, "block-bits = 5")
-    for line, says in (
+    for line, expected in (
         ("-N 127.0.0.0/8", r"^-N: 127\.0\.0\.0/8 has no addresses"),
         ("-N 10.0.0.0/28", rf"^{path}:1: block-bits: a block of 32"),
         ("-N 10.0.0.0/28 -b 6", "^-b: a block of 64"),
     ):
-        with pytest.raises(SettingsError, match=says):
+        with pytest.raises(SettingsError, match=expected):
             command_line(line, path)
 
 
@@ -374,7 +374,7 @@ def test_a_file_that_cannot_be_read_is_named(tmp_path: Path) -> None:
         load(Path("/dev/zero"))
 
 
-def test_a_file_with_very_many_errors_tells_some() -> None:
+def test_the_error_list_is_truncated() -> None:
     lines = refused("\n".join(f"wrong{n} = 1" for n in range(1000)))
     assert len(lines) == 51
     assert lines[-1] == "f.toml: 950 more"
@@ -441,7 +441,7 @@ y=1'''
 
 
 def refusal_of(read: Callable[[], object]) -> str:
-    """What the reader says against something, "" if nothing; any other exception fails the test."""
+    """Return the validation error of ``read``, or "". Any other exception fails the test."""
     try:
         read()
     except (SettingsError, BadValue) as error:
@@ -457,7 +457,7 @@ def test_no_text_breaks_the_reader(text: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["deny = " + "[" * 20_000, "x = " + "{ y = " * 20_000, "a." * 20_000 + "b = 1"])
-def test_i33_values_nested_beyond_reason(text: str) -> None:
+def test_i33_deeply_nested_values_are_rejected(text: str) -> None:
     """CVE-2021-25217, and CVE-2026-3608 for files."""
     refusal = refusal_of(lambda: parse(f"[dhcp]\n{text}\n".encode(), "f"))
     assert refusal.startswith("f:")
@@ -478,7 +478,7 @@ def test_no_value_breaks_a_setting(setting: Setting[object], value: object) -> N
 
 
 @pytest.mark.parametrize("setting", schema.SETTINGS, ids=lambda setting: str(setting.key))
-def test_every_setting_is_told_whole(setting: Setting[object]) -> None:
+def test_every_setting_is_fully_documented(setting: Setting[object]) -> None:
     assert setting.help
     assert not setting.help.endswith(".")
     assert setting.kind.describe()

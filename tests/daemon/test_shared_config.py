@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 from test_api import CONFIG, SERVER_ID, client, lease
-from test_client_list import NAMES, Together
+from test_client_list import NAMES, VirtualCluster
 from test_shared_reservations import PHONE, PRINTER, command, pass_time, reload, reserved, restart
 
 from ddhcp.core import NodeConfig
@@ -38,7 +38,7 @@ reservation = [
 """
 
 
-class Cluster(Together):
+class Cluster(VirtualCluster):
     def __init__(self, config: NodeConfig = KEYED) -> None:
         super().__init__(config)
         pass_time(self, 10)

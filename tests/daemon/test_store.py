@@ -1,4 +1,4 @@
-"""The store across restarts, over bad rows and over a file that is no database; group commit over a failing disk."""
+"""The lease store across restarts and with corrupt data, and group commit on a failing disk."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from ddhcp.store.contents import StoreContents
 from ddhcp.store.database import Handover, MemoryStore, SqliteStore
 from ddhcp.store.writer import WriterThread
 
-PATIENCE_S = 10
+TIMEOUT_S = 10
 
 
 def lease(address: int, state: str = "leased", seconds: float = 300.0) -> StoredLease:
@@ -44,7 +44,7 @@ def committed(path: Path, *effects: StoreEffect) -> None:
     store.close()
 
 
-def remembered(path: Path) -> StoreContents:
+def load_store(path: Path) -> StoreContents:
     store = SqliteStore(path)
     try:
         return store.load()
@@ -52,12 +52,12 @@ def remembered(path: Path) -> StoreContents:
         store.close()
 
 
-def test_what_was_committed_is_there_after_a_restart(tmp_path: Path) -> None:
+def test_committed_rows_survive_a_restart(tmp_path: Path) -> None:
     path = tmp_path / "state" / "leases.sqlite"
     block, kept = StoredBlock(7, boot_time() + 60), lease(0x0A000005)
     committed(path, SaveBlock(StoredBlock(8, 1.0)), SaveLease(lease(0x0A000006)), SaveBlock(block), SaveLease(kept))
     committed(path, ForgetBlock(8), ForgetLease(0x0A000006))
-    found = remembered(path)
+    found = load_store(path)
     assert [(b.index, round(b.promised_until)) for b in found.blocks] == [(7, round(block.promised_until))]
     (got,) = found.leases
     assert (got.address, got.identity, got.chaddr, got.state, got.hostname) == (
@@ -71,7 +71,7 @@ def test_what_was_committed_is_there_after_a_restart(tmp_path: Path) -> None:
     assert path.parent.stat().st_mode & 0o777 == 0o700
 
 
-def test_the_log_of_a_new_file_does_not_grow_with_each_commit(tmp_path: Path) -> None:
+def test_the_write_ahead_log_is_preallocated(tmp_path: Path) -> None:
     path, crashed = tmp_path / "leases.sqlite", tmp_path / "crashed.sqlite"
     log = Path(f"{path}-wal")
     store = SqliteStore(path)
@@ -83,11 +83,11 @@ def test_the_log_of_a_new_file_does_not_grow_with_each_commit(tmp_path: Path) ->
         shutil.copy(f"{path}{suffix}", f"{crashed}{suffix}")
     store.close()
     assert len(sizes) == 1
-    found = [each.address for each in remembered(crashed).leases]
+    found = [each.address for each in load_store(crashed).leases]
     assert sorted(found) == list(range(1, 20)), "the zeros are the log's end, not damage"
 
 
-def test_other_nodes_claims_are_there_after_a_restart(tmp_path: Path) -> None:
+def test_claims_of_peers_survive_a_restart(tmp_path: Path) -> None:
     path = tmp_path / "leases.sqlite"
     claim = StoredClaim(7, b"\x01" * 8, b"\xfe" * 16, boot_time() + 60)
     committed(path, SaveClaim(claim), SaveClaim(StoredClaim(8, bytes(8), bytes(16), boot_time() + 60)))
@@ -95,13 +95,13 @@ def test_other_nodes_claims_are_there_after_a_restart(tmp_path: Path) -> None:
     with sqlite3.connect(path) as db:
         db.execute("insert into claim values (9, 'somebody', 'else', 1.0)")
     db.close()
-    found = remembered(path)
+    found = load_store(path)
     assert [(known.index, known.owner_id, known.owner) for known in found.claims] == [(7, claim.owner_id, claim.owner)]
     assert found.claims[0].closed_until == pytest.approx(claim.closed_until, abs=1.0)
     assert found.skipped == 1
 
 
-def test_nodes_that_owned_nothing_are_there_after_a_restart(tmp_path: Path) -> None:
+def test_known_peers_survive_a_restart(tmp_path: Path) -> None:
     path = tmp_path / "leases.sqlite"
     peer = StoredPeer(b"\xfe" * 16, b"\x01" * 8, boot_time() + 60)
     committed(path, SavePeer(peer), SavePeer(StoredPeer(b"\xfd" * 16, bytes(8), boot_time() + 60)))
@@ -109,39 +109,39 @@ def test_nodes_that_owned_nothing_are_there_after_a_restart(tmp_path: Path) -> N
     with sqlite3.connect(path) as db:
         db.execute("insert into peer values ('somewhere', 'somebody', 1.0, x'', 0, 0)")
     db.close()
-    found = remembered(path)
+    found = load_store(path)
     assert [(known.address, known.node_id) for known in found.peers] == [(peer.address, peer.node_id)]
     assert found.peers[0].known_until == pytest.approx(peer.known_until, abs=1.0)
     assert found.skipped == 1
 
 
-def test_a_row_that_makes_no_sense_is_skipped_and_counted(tmp_path: Path) -> None:
+def test_an_invalid_row_is_skipped_and_counted(tmp_path: Path) -> None:
     path = tmp_path / "leases.sqlite"
     committed(path, SaveLease(lease(1)), SaveLease(lease(2)))
     with sqlite3.connect(path) as db:
         db.execute("update lease set state = 'borrowed' where address = 1")
         db.execute("insert into block values (3, 'soon')")
     db.close()
-    found = remembered(path)
+    found = load_store(path)
     assert [kept.address for kept in found.leases] == [2]
     assert found.skipped == 2
 
 
-def test_a_corrupt_file_is_set_aside_and_a_new_one_begun(tmp_path: Path) -> None:
+def test_a_corrupt_file_is_renamed_and_replaced(tmp_path: Path) -> None:
     path = tmp_path / "leases.sqlite"
     committed(path, SaveLease(lease(1)))
     path.write_bytes(b"this is not a database, but it is long enough to be read as one" * 99)
     before = path.read_bytes()
-    found = remembered(path)
+    found = load_store(path)
     assert found.leases == []
     assert found.set_aside is not None
     assert found.set_aside.name.startswith("leases.sqlite.corrupt-")
     assert found.set_aside.read_bytes() == before
     committed(path, SaveLease(lease(1)))
-    assert len(remembered(path).leases) == 1
+    assert len(load_store(path).leases) == 1
 
 
-def test_a_second_daemon_is_kept_off(tmp_path: Path) -> None:
+def test_the_store_is_locked_against_a_second_daemon(tmp_path: Path) -> None:
     first = SqliteStore(tmp_path / "leases.sqlite")
     with pytest.raises(StartError, match="in use"):
         SqliteStore(tmp_path / "leases.sqlite")
@@ -149,7 +149,7 @@ def test_a_second_daemon_is_kept_off(tmp_path: Path) -> None:
     SqliteStore(tmp_path / "leases.sqlite").close()
 
 
-def test_a_newer_schema_and_an_unusable_place_are_refused(tmp_path: Path) -> None:
+def test_a_newer_schema_and_an_unusable_path_are_refused(tmp_path: Path) -> None:
     path = tmp_path / "leases.sqlite"
     committed(path)
     with sqlite3.connect(path) as db:
@@ -170,7 +170,7 @@ def committing_to(disk: FakeDisk) -> Committer:
 
 
 class FakeDisk(MemoryStore):
-    """A store that blocks and fails when told to, and otherwise keeps what it is given."""
+    """A store that records commits, and blocks or fails on demand."""
 
     def __init__(self) -> None:
         self.is_full = False
@@ -189,7 +189,7 @@ class FakeDisk(MemoryStore):
 
     def commit(self, effects: Iterable[StoreEffect]) -> bool:
         self.entered.set()
-        assert self.may_write.wait(PATIENCE_S)
+        assert self.may_write.wait(TIMEOUT_S)
         if self.is_full:
             raise sqlite3.OperationalError("database or disk is full")
         self.commits.append(list(effects))
@@ -198,10 +198,10 @@ class FakeDisk(MemoryStore):
 
 
 def finished(committer: Committer, count: int = 1) -> list[Batch]:
-    """The next ``count`` batches that are through."""
+    """Wait for ``count`` completed batches."""
     batches: list[Batch] = []
     while len(batches) < count:
-        ready, _, _ = select.select([committer.fileno()], [], [], PATIENCE_S)
+        ready, _, _ = select.select([committer.fileno()], [], [], TIMEOUT_S)
         assert ready, "the commit never ended"
         batches += committer.take_done()
     return batches
@@ -211,12 +211,12 @@ def send(number: int) -> SendMulticast:
     return SendMulticast(number.to_bytes(4, "big"), durable=True)
 
 
-def test_what_comes_during_a_commit_shares_the_next_one() -> None:
+def test_rows_submitted_during_a_commit_are_grouped_into_the_next() -> None:
     disk = FakeDisk()
     committer = committing_to(disk)
     disk.may_write.clear()
     committer.put([ForgetBlock(0)], [send(0)])
-    assert disk.entered.wait(PATIENCE_S)
+    assert disk.entered.wait(TIMEOUT_S)
     later = [SaveLease(lease(1)), ForgetLease(1), ForgetLease(2)]
     for number, row in enumerate(later, 1):
         committer.put([row], [send(number)])
@@ -256,17 +256,17 @@ def test_rows_of_a_failed_commit_are_tried_again_without_new_ones() -> None:
     committer.put([ForgetLease(1)], [])
     assert finished(committer)[0].error is not None
     disk.is_full = False
-    assert disk.written.wait(PATIENCE_S)
+    assert disk.written.wait(TIMEOUT_S)
     assert disk.commits == [[ForgetLease(1)]]
     committer.close()
 
 
-def test_a_stalled_disk_does_not_make_the_tail_grow() -> None:
+def test_the_reply_queue_is_bounded_while_the_disk_stalls() -> None:
     disk = FakeDisk()
     committer = committing_to(disk)
     disk.may_write.clear()
     committer.put([ForgetBlock(0)], [])
-    assert disk.entered.wait(PATIENCE_S)
+    assert disk.entered.wait(TIMEOUT_S)
     for number in range(MAX_WAITING + 5):
         committer.put([ForgetLease(number % 10)], [send(number)])
     assert committer.dropped == 5
@@ -275,7 +275,7 @@ def test_a_stalled_disk_does_not_make_the_tail_grow() -> None:
     committer.close()
 
 
-def test_a_store_that_was_begun_anew_is_told() -> None:
+def test_a_recreated_store_is_reported() -> None:
     disk = FakeDisk()
     committer = committing_to(disk)
     for is_new in (False, True, False):
@@ -285,7 +285,7 @@ def test_a_store_that_was_begun_anew_is_told() -> None:
     committer.close()
 
 
-def test_closing_writes_what_is_left() -> None:
+def test_close_commits_the_remaining_rows() -> None:
     disk = FakeDisk()
     committer = committing_to(disk)
     committer.put([ForgetLease(1)], [])

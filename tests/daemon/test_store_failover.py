@@ -33,7 +33,7 @@ def path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def restart(path: Path, *effects: f.StoreEffect, pool: Pool = POOL) -> Start:
-    """Commit the effects as the writer process receives them, and return what the next start finds."""
+    """Commit the effects as the writer process receives them, and return the next start event."""
     with closing(database.SqliteStore(path, pool)) as store:
         store.commit(unpack(pack(effects)))
     with closing(database.SqliteStore(path, pool)) as store:

@@ -1,4 +1,4 @@
-"""The store: what was committed is found again, whatever happens to the process, the disk, the file and the clocks."""
+"""Durability of the lease store under crashes, disk faults, corruption and clock steps."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from ddhcp.store.database import MemoryStore, SqliteStore
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 NOW = 1000.0  # boot time when a test begins
 WALL = 1_800_000_000.0  # wall-clock time then
-KEPT = 0.001  # rounding when instants go through large floats, in seconds
+TOLERANCE_S = 0.001  # rounding error of large timestamps
 
 
 @dataclass
@@ -64,8 +64,8 @@ def lease(address: int, expires_at: float = NOW + 300, state: str = "leased", ho
     return StoredLease(address, b"\x01" + address.to_bytes(4, "big"), bytes(16), state, expires_at, hostname)
 
 
-def leave(path: Path, *effects: StoreEffect, clocks: Clocks | None = None) -> None:
-    """Commit in a store of its own. With ``clocks``, the file's time of change is theirs, as on a real machine."""
+def commit_and_close(path: Path, *effects: StoreEffect, clocks: Clocks | None = None) -> None:
+    """Open the store, commit and close it. With ``clocks``, set the file's mtime to the fake wall clock."""
     store = SqliteStore(path)
     store.commit(effects)
     store.close()
@@ -73,30 +73,32 @@ def leave(path: Path, *effects: StoreEffect, clocks: Clocks | None = None) -> No
         os.utime(path, (clocks.wall, clocks.wall))
 
 
-def remembered(path: Path) -> tuple[dict[int, StoredBlock], dict[int, StoredLease]]:
+def load_store(path: Path) -> tuple[dict[int, StoredBlock], dict[int, StoredLease]]:
     store = SqliteStore(path)
     found = store.load()
     store.close()
     return {block.index: block for block in found.blocks}, {lease.address: lease for lease in found.leases}
 
 
-# -- what is remembered ---------------------------------------------------------------------------------------
+# --- persistence ---------------------------------------------------------------------------------------------
 
 
-def test_what_was_committed_is_found_again(path: Path, clocks: Clocks) -> None:
+def test_committed_rows_are_loaded_unchanged(path: Path, clocks: Clocks) -> None:
     named = lease(0x0A000005, NOW + 60, "declined", b"caf\xc3\xa9 \x00")
-    leave(path, SaveBlock(StoredBlock(3, NOW + 700)), SaveLease(named), SaveLease(lease(0x0A000006)), clocks=clocks)
-    blocks, leases = remembered(path)
-    assert blocks[3].promised_until == pytest.approx(NOW + 700, abs=KEPT)
-    assert leases[0x0A000005].expires_at == pytest.approx(NOW + 60, abs=KEPT)
+    commit_and_close(
+        path, SaveBlock(StoredBlock(3, NOW + 700)), SaveLease(named), SaveLease(lease(0x0A000006)), clocks=clocks
+    )
+    blocks, leases = load_store(path)
+    assert blocks[3].promised_until == pytest.approx(NOW + 700, abs=TOLERANCE_S)
+    assert leases[0x0A000005].expires_at == pytest.approx(NOW + 60, abs=TOLERANCE_S)
     assert leases[0x0A000005] == StoredLease(
         named.address, named.identity, named.chaddr, "declined", leases[0x0A000005].expires_at, named.hostname
     )
     assert sorted(leases) == [0x0A000005, 0x0A000006]
 
 
-def test_a_new_store_remembers_nothing(path: Path) -> None:
-    assert remembered(path) == ({}, {})
+def test_a_new_store_is_empty(path: Path) -> None:
+    assert load_store(path) == ({}, {})
 
 
 def test_nothing_is_readable_by_others(path: Path) -> None:
@@ -122,23 +124,23 @@ def test_nothing_is_readable_by_others(path: Path) -> None:
         max_size=4,
     )
 )
-def test_the_last_word_on_each_row_counts(
+def test_the_last_change_of_each_row_wins(
     tmp_path_factory: pytest.TempPathFactory, batches: list[list[StoreEffect]]
 ) -> None:
     path = tmp_path_factory.mktemp("store") / "s.sqlite"
     expected: dict[tuple[str, int], float] = {}
     for batch in batches:
-        leave(path, *batch)
+        commit_and_close(path, *batch)
         for effect in batch:
             expected.pop(key_of(effect), None)
             if isinstance(effect, SaveLease):
                 expected[key_of(effect)] = effect.lease.expires_at
             elif isinstance(effect, SaveBlock):
                 expected[key_of(effect)] = effect.block.promised_until
-    blocks, leases = remembered(path)
+    blocks, leases = load_store(path)
     found = {("block", index): block.promised_until for index, block in blocks.items()}
     found |= {("lease", address): lease.expires_at for address, lease in leases.items()}
-    assert found == pytest.approx(expected, abs=KEPT)
+    assert found == pytest.approx(expected, abs=TOLERANCE_S)
 
 
 def test_a_commit_is_all_or_nothing(path: Path) -> None:
@@ -147,12 +149,12 @@ def test_a_commit_is_all_or_nothing(path: Path) -> None:
         store.commit([SaveLease(lease(1)), object()])  # type: ignore[list-item]
     store.commit([SaveLease(lease(2))])
     store.close()
-    assert list(remembered(path)[1]) == [2]
+    assert list(load_store(path)[1]) == [2]
 
 
-def test_rows_that_make_no_sense_are_skipped_and_counted(path: Path) -> None:
-    """I9, CVE-2019-6474: what cannot be read back costs that row alone."""
-    leave(path, SaveLease(lease(1)), SaveBlock(StoredBlock(1, NOW)))
+def test_invalid_rows_are_skipped_and_counted(path: Path) -> None:
+    """I9, CVE-2019-6474: an unreadable row does not affect the others."""
+    commit_and_close(path, SaveLease(lease(1)), SaveBlock(StoredBlock(1, NOW)))
     good = (2, b"i", bytes(16), "leased", WALL, b"", 300, WALL)
     bad = [
         (-1, *good[1:]),
@@ -183,7 +185,7 @@ def test_rows_that_make_no_sense_are_skipped_and_counted(path: Path) -> None:
     assert found.skipped == len(bad) + 2
 
 
-def test_without_a_store_nothing_is_remembered() -> None:
+def test_the_memory_store_persists_nothing() -> None:
     store = MemoryStore()
     store.commit([SaveLease(lease(1))])
     assert store.load().leases == []
@@ -196,59 +198,59 @@ def test_without_a_store_nothing_is_remembered() -> None:
 @pytest.mark.parametrize("step", [-1e9, -3600, 0, 3600, 1e9])
 def test_a_step_of_the_wall_clock_does_not_matter_within_one_boot(path: Path, clocks: Clocks, step: float) -> None:
     """H3."""
-    leave(path, SaveLease(lease(1, NOW + 300)), clocks=clocks)
+    commit_and_close(path, SaveLease(lease(1, NOW + 300)), clocks=clocks)
     clocks.pass_time(10)
     clocks.wall += step
-    assert remembered(path)[1][1].expires_at == pytest.approx(NOW + 300, abs=KEPT)
+    assert load_store(path)[1][1].expires_at == pytest.approx(NOW + 300, abs=TOLERANCE_S)
 
 
 def test_time_passes_while_the_machine_is_off(path: Path, clocks: Clocks) -> None:
-    leave(path, SaveLease(lease(1, NOW + 300)), SaveBlock(StoredBlock(0, NOW + 50)), clocks=clocks)
+    commit_and_close(path, SaveLease(lease(1, NOW + 300)), SaveBlock(StoredBlock(0, NOW + 50)), clocks=clocks)
     clocks.reboot(down_s=100)
-    blocks, leases = remembered(path)
-    assert leases[1].expires_at == pytest.approx(clocks.boot + 200, abs=KEPT)
-    assert blocks[0].promised_until == pytest.approx(clocks.boot - 50, abs=KEPT), "it ended meanwhile"
+    blocks, leases = load_store(path)
+    assert leases[1].expires_at == pytest.approx(clocks.boot + 200, abs=TOLERANCE_S)
+    assert blocks[0].promised_until == pytest.approx(clocks.boot - 50, abs=TOLERANCE_S), "it ended meanwhile"
 
 
 def test_a_clock_that_starts_in_1970_lets_no_time_pass(path: Path, clocks: Clocks) -> None:
     """M8."""
-    leave(path, SaveLease(lease(1, NOW + 300)), clocks=clocks)
+    commit_and_close(path, SaveLease(lease(1, NOW + 300)), clocks=clocks)
     clocks.reboot(down_s=0, wall=12.0)
-    assert remembered(path)[1][1].expires_at == pytest.approx(clocks.boot + 300, abs=KEPT)
+    assert load_store(path)[1][1].expires_at == pytest.approx(clocks.boot + 300, abs=TOLERANCE_S)
 
 
-def test_what_was_written_before_the_clock_was_set_is_not_taken_for_ancient(path: Path, clocks: Clocks) -> None:
+def test_leases_written_before_the_clock_was_set_do_not_expire_early(path: Path, clocks: Clocks) -> None:
     clocks.wall = 60.0
-    leave(path, SaveLease(lease(1, NOW + 300)), clocks=clocks)
+    commit_and_close(path, SaveLease(lease(1, NOW + 300)), clocks=clocks)
     clocks.reboot(down_s=0, wall=WALL)
-    assert remembered(path)[1][1].expires_at == pytest.approx(clocks.boot + 300, abs=KEPT)
+    assert load_store(path)[1][1].expires_at == pytest.approx(clocks.boot + 300, abs=TOLERANCE_S)
 
 
 @pytest.mark.parametrize("step", [-86400.0, 3600.0, 86400.0])
-def test_the_file_follows_a_wall_clock_that_is_set(path: Path, clocks: Clocks, step: float) -> None:
+def test_stored_timestamps_follow_a_wall_clock_step(path: Path, clocks: Clocks, step: float) -> None:
     store = SqliteStore(path)
-    prolonged = StoredLease(3, b"p", bytes(16), "leased", NOW + 300, b"", 300, NOW + 3900)
-    store.commit([SaveLease(lease(1, NOW + 300)), SaveLease(prolonged), SaveBlock(StoredBlock(0, NOW + 700))])
+    renewed = StoredLease(3, b"p", bytes(16), "leased", NOW + 300, b"", 300, NOW + 3900)
+    store.commit([SaveLease(lease(1, NOW + 300)), SaveLease(renewed), SaveBlock(StoredBlock(0, NOW + 700))])
     clocks.wall += step
     store.commit([SaveLease(lease(2, NOW + 400))])
     store.close()
     os.utime(path, (clocks.wall, clocks.wall))
     clocks.reboot(down_s=100)
-    blocks, leases = remembered(path)
-    assert leases[1].expires_at == pytest.approx(clocks.boot + 200, abs=KEPT)
-    assert leases[2].expires_at == pytest.approx(clocks.boot + 300, abs=KEPT)
-    assert blocks[0].promised_until == pytest.approx(clocks.boot + 600, abs=KEPT)
-    assert leases[3].held_until == pytest.approx(clocks.boot + 3800, abs=KEPT)
+    blocks, leases = load_store(path)
+    assert leases[1].expires_at == pytest.approx(clocks.boot + 200, abs=TOLERANCE_S)
+    assert leases[2].expires_at == pytest.approx(clocks.boot + 300, abs=TOLERANCE_S)
+    assert blocks[0].promised_until == pytest.approx(clocks.boot + 600, abs=TOLERANCE_S)
+    assert leases[3].held_until == pytest.approx(clocks.boot + 3800, abs=TOLERANCE_S)
 
 
-def test_a_clock_not_yet_set_after_a_reboot_does_not_drag_the_file_back(path: Path, clocks: Clocks) -> None:
-    leave(path, SaveLease(lease(1, NOW + 300)), clocks=clocks)
+def test_an_unset_clock_after_a_reboot_does_not_shift_stored_timestamps(path: Path, clocks: Clocks) -> None:
+    commit_and_close(path, SaveLease(lease(1, NOW + 300)), clocks=clocks)
     clocks.reboot(down_s=0, wall=12.0)
-    leave(path, SaveLease(lease(2, clocks.boot + 300)), clocks=clocks)
+    commit_and_close(path, SaveLease(lease(2, clocks.boot + 300)), clocks=clocks)
     with sqlite3.connect(path) as db:
         instants = [row[0] for row in db.execute("select expires_at from lease")]
     db.close()
-    assert instants == pytest.approx([WALL + 300, WALL + 300], abs=KEPT)
+    assert instants == pytest.approx([WALL + 300, WALL + 300], abs=TOLERANCE_S)
 
 
 def test_a_commit_that_fails_does_not_shift_time_twice(path: Path, clocks: Clocks) -> None:
@@ -260,13 +262,13 @@ def test_a_commit_that_fails_does_not_shift_time_twice(path: Path, clocks: Clock
     store.commit([])
     store.close()
     clocks.boot_id = "unknown"  # so that the wall clock must be used
-    assert remembered(path)[1][1].expires_at == pytest.approx(NOW + 300, abs=KEPT)
+    assert load_store(path)[1][1].expires_at == pytest.approx(NOW + 300, abs=TOLERANCE_S)
 
 
-# -- files that are not what they should be -------------------------------------------------------------------
+# --- corrupt and foreign files -------------------------------------------------------------------------------
 
 
-def scribble(path: Path, offset: int, data: bytes) -> None:
+def overwrite(path: Path, offset: int, data: bytes) -> None:
     with open(path, "r+b") as file:
         file.seek(offset)
         file.write(data)
@@ -277,9 +279,9 @@ def scribble(path: Path, offset: int, data: bytes) -> None:
     [(0, b"garbage " * 512), (0, bytes(4096)), (4096, b"\xff" * 8192)],
     ids=["garbage", "zeros", "a torn page"],
 )
-def test_a_corrupt_file_is_set_aside_and_a_fresh_one_begun(path: Path, offset: int, data: bytes) -> None:
-    leave(path, *(SaveLease(lease(n)) for n in range(500)))
-    scribble(path, offset, data)
+def test_a_corrupt_file_is_renamed_and_replaced(path: Path, offset: int, data: bytes) -> None:
+    commit_and_close(path, *(SaveLease(lease(n)) for n in range(500)))
+    overwrite(path, offset, data)
     damaged = path.read_bytes()
     store = SqliteStore(path)
     found = store.load()
@@ -289,13 +291,13 @@ def test_a_corrupt_file_is_set_aside_and_a_fresh_one_begun(path: Path, offset: i
     assert found.leases == []
     store.commit([SaveLease(lease(7))])
     store.close()
-    assert list(remembered(path)[1]) == [7]
+    assert list(load_store(path)[1]) == [7]
 
 
 def test_several_corrupt_files_are_all_kept(path: Path, clocks: Clocks) -> None:
     for _ in range(3):
-        leave(path, SaveLease(lease(1)))
-        scribble(path, 0, b"garbage " * 512)
+        commit_and_close(path, SaveLease(lease(1)))
+        overwrite(path, 0, b"garbage " * 512)
         SqliteStore(path).close()
     assert len(list(path.parent.glob("*.corrupt-*"))) == 3
 
@@ -322,7 +324,7 @@ def test_a_database_of_another_program_is_left_alone(tmp_path: Path) -> None:
 
 
 def test_a_file_of_a_newer_version_is_left_alone(path: Path) -> None:
-    leave(path, SaveLease(lease(1)))
+    commit_and_close(path, SaveLease(lease(1)))
     with sqlite3.connect(path) as db:
         db.execute(f"pragma user_version = {len(module.MIGRATIONS) + 1}")
     db.close()
@@ -330,12 +332,12 @@ def test_a_file_of_a_newer_version_is_left_alone(path: Path) -> None:
         SqliteStore(path)
 
 
-def test_an_older_file_is_brought_up_to_date_with_its_leases(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    leave(path, SaveLease(lease(1)))
+def test_an_older_file_is_migrated_with_its_leases(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    commit_and_close(path, SaveLease(lease(1)))
     more = (*module.MIGRATIONS, "create table tag (name text);", "insert into tag values ('migrated');")
     monkeypatch.setattr(module, "MIGRATIONS", more)
     for _ in range(2):  # the second time there is nothing left to do
-        assert list(remembered(path)[1]) == [1]
+        assert list(load_store(path)[1]) == [1]
     with sqlite3.connect(path) as db:
         assert db.execute("select name from tag").fetchall() == [("migrated",)]
     db.close()
@@ -352,12 +354,12 @@ def test_a_file_of_the_first_version_is_read_with_its_leases(path: Path) -> None
         db.execute("insert into lease values (1, ?, ?, 'leased', ?, ?)", (b"i", bytes(16), wall + NOW + 300, b"host"))
         db.execute("insert into block values (3, ?)", (wall + NOW + 700,))
     db.close()
-    blocks, leases = remembered(path)
-    assert blocks[3].promised_until == pytest.approx(NOW + 700, abs=KEPT)
+    blocks, leases = load_store(path)
+    assert blocks[3].promised_until == pytest.approx(NOW + 700, abs=TOLERANCE_S)
     assert leases[1] == StoredLease(1, b"i", bytes(16), "leased", leases[1].expires_at, b"host")
-    assert leases[1].latest_end(NOW) == pytest.approx(NOW + 300, abs=KEPT)
-    leave(path, SaveLease(StoredLease(2, b"j", bytes(16), "leased", NOW + 300, b"", 300, NOW + 3900)))
-    assert remembered(path)[1][2].latest_end(NOW + 900) == pytest.approx(NOW + 1200, abs=KEPT)
+    assert leases[1].latest_end(NOW) == pytest.approx(NOW + 300, abs=TOLERANCE_S)
+    commit_and_close(path, SaveLease(StoredLease(2, b"j", bytes(16), "leased", NOW + 300, b"", 300, NOW + 3900)))
+    assert load_store(path)[1][2].latest_end(NOW + 900) == pytest.approx(NOW + 1200, abs=TOLERANCE_S)
 
 
 def test_a_second_daemon_on_one_store_is_refused(path: Path) -> None:
@@ -368,7 +370,7 @@ def test_a_second_daemon_on_one_store_is_refused(path: Path) -> None:
     SqliteStore(path).close()
 
 
-def test_a_place_that_cannot_hold_a_file_is_refused_in_one_line(tmp_path: Path) -> None:
+def test_an_unusable_path_is_refused_in_one_line(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     for path in (tmp_path / "file" / "s.sqlite", tmp_path):
         with pytest.raises(StartError, match="--store") as refusal:
@@ -390,7 +392,7 @@ def test_a_full_disk_fails_the_commit_and_nothing_else(small_disk: Path) -> None
     filler.unlink()
     assert store.commit([SaveLease(lease(3000))]) is False, "what was there is still there"
     store.close()
-    assert sorted(remembered(small_disk / "s.sqlite")[1]) == [1, 3000]
+    assert sorted(load_store(small_disk / "s.sqlite")[1]) == [1, 3000]
 
 
 @pytest.mark.slow  # remounting needs real root
@@ -400,7 +402,7 @@ def test_a_read_only_disk_is_refused_at_start_in_one_line(small_disk: Path) -> N
         SqliteStore(small_disk / "s.sqlite")
 
 
-def test_a_locked_database_fails_the_commit_until_it_is_let_go(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_commits_fail_while_the_database_is_locked(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "_BUSY_TIMEOUT_S", 0.05)
     store = SqliteStore(path)
     other = sqlite3.connect(path, isolation_level=None)
@@ -411,10 +413,10 @@ def test_a_locked_database_fails_the_commit_until_it_is_let_go(path: Path, monke
     other.close()
     store.commit([SaveLease(lease(2))])
     store.close()
-    assert list(remembered(path)[1]) == [2]
+    assert list(load_store(path)[1]) == [2]
 
 
-def test_a_file_that_was_deleted_is_begun_anew_and_says_so(path: Path) -> None:
+def test_a_deleted_file_is_recreated_and_reported(path: Path) -> None:
     store = SqliteStore(path)
     assert store.commit([SaveLease(lease(1))]) is False, "the file was made at start"
     for file in path.parent.glob("leases.sqlite*"):
@@ -423,10 +425,10 @@ def test_a_file_that_was_deleted_is_begun_anew_and_says_so(path: Path) -> None:
     assert store.commit([SaveLease(lease(2))]) is True
     assert store.commit([SaveLease(lease(3))]) is False
     store.close()
-    assert list(remembered(path)[1]) == [2, 3]
+    assert list(load_store(path)[1]) == [2, 3]
 
 
-def test_a_file_that_breaks_while_in_use_is_set_aside(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_corrupted_at_run_time_is_renamed(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "_BUSY_TIMEOUT_S", 0.05)
     store = SqliteStore(path)
     store.commit([SaveLease(lease(1))])
@@ -437,12 +439,12 @@ def test_a_file_that_breaks_while_in_use_is_set_aside(path: Path, monkeypatch: p
     other.close()
     for suffix in ("-wal", "-shm"):
         Path(f"{path}{suffix}").unlink(missing_ok=True)
-    scribble(path, 0, b"garbage " * 512)
+    overwrite(path, 0, b"garbage " * 512)
     with pytest.raises(OSError, match="corrupt-"):
         store.commit([SaveLease(lease(2))])
     assert store.commit([SaveLease(lease(2))]) is True
     store.close()
-    assert list(remembered(path)[1]) == [2]
+    assert list(load_store(path)[1]) == [2]
     assert len(list(path.parent.glob("*.corrupt-*"))) == 1
 
 
@@ -469,7 +471,7 @@ for address in range(1, 1 << 20):
 """
 
 
-def test_what_was_committed_survives_a_killed_process(path: Path) -> None:
+def test_committed_leases_survive_sigkill(path: Path) -> None:
     for kills in range(5):
         writer = subprocess.Popen(
             [sys.executable, "-c", WRITER, path],
@@ -483,6 +485,6 @@ def test_what_was_committed_survives_a_killed_process(path: Path) -> None:
         writer.send_signal(signal.SIGKILL)
         acknowledged = [int(line) for line in writer.stdout.read().split()]
         writer.wait()
-        leases = remembered(path)[1]
+        leases = load_store(path)[1]
         last = acknowledged[-1] if acknowledged else 10 + 7 * kills
         assert set(range(1, last + 1)) <= set(leases), "every commit that returned"

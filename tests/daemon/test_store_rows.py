@@ -1,4 +1,4 @@
-"""Every record survives the file, whatever it holds, and so does the file itself, whatever was written into it."""
+"""Round trips of arbitrary records through the lease store, and handling of damaged rows."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ _EFFECTS = (
 
 
 @given(st.lists(_EFFECTS, max_size=8, unique_by=key_of))
-def test_a_batch_gets_to_the_process_that_writes_as_it_is(effects: list[StoreEffect]) -> None:
+def test_a_batch_round_trips_to_the_writer(effects: list[StoreEffect]) -> None:
     assert sorted(unpack(pack(effects)), key=key_of) == sorted(effects, key=key_of)
 
 
@@ -85,7 +85,7 @@ def test_a_batch_gets_to_the_process_that_writes_as_it_is(effects: list[StoreEff
     st.lists(_LEASES, max_size=5, unique_by=lambda lease: lease.address),
     st.lists(_BLOCKS, max_size=5, unique_by=lambda block: block.index),
 )
-def test_every_record_comes_back(leases: list[StoredLease], blocks: list[StoredBlock]) -> None:
+def test_every_record_round_trips(leases: list[StoredLease], blocks: list[StoredBlock]) -> None:
     with tempfile.TemporaryDirectory() as directory, pytest.MonkeyPatch.context() as clock:
         clock.setattr(store_module, "wall_minus_boot", lambda: 0.0)
         path = Path(directory) / "leases.sqlite"
@@ -100,7 +100,7 @@ def test_every_record_comes_back(leases: list[StoredLease], blocks: list[StoredB
     assert sorted(found.blocks, key=lambda block: block.index) == sorted(blocks, key=lambda block: block.index)
 
 
-def test_instants_are_wall_clock_in_the_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_stored_timestamps_are_wall_clock_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = tmp_path / "leases.sqlite"
     monkeypatch.setattr(store_module, "wall_minus_boot", lambda: 1_700_000_000.0)  # a machine up for 500 s
     store = SqliteStore(path)
@@ -167,8 +167,8 @@ def test_a_damaged_row_is_skipped_and_the_others_are_kept(tmp_path: Path, damage
 
 
 @pytest.mark.parametrize("value", ["'x'", "x'00ff'", "9e999", "1e300", "-1e300"])
-def test_a_damaged_clock_row_costs_no_lease(tmp_path: Path, value: str) -> None:
-    """It is as after a restart of the machine, when the row is of another boot."""
+def test_a_damaged_clock_row_loses_no_lease(tmp_path: Path, value: str) -> None:
+    """The row is ignored, like one from an earlier boot."""
     path = tmp_path / "leases.sqlite"
     until = store_module.boot_time() + 300
     store = SqliteStore(path)
@@ -181,7 +181,7 @@ def test_a_damaged_clock_row_costs_no_lease(tmp_path: Path, value: str) -> None:
     assert (found.skipped, [round(lease.expires_at - until) for lease in found.leases]) == (1, [0])
     store.commit([SaveBlock(StoredBlock(1, until))])
     store.close()
-    assert SqliteStore(path).load().skipped == 0, "it is written anew"
+    assert SqliteStore(path).load().skipped == 0, "the row was rewritten"
 
 
 def test_a_file_with_a_torn_page_is_set_aside_whole(tmp_path: Path) -> None:

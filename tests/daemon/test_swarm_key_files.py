@@ -1,4 +1,4 @@
-"""Key files: what is read, which key signs, and the one line that says what is wrong."""
+"""Swarm key files: parsing, choice of the signing key, and error messages."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def key_file(path: Path, text: str = "0123456789abcdef\n", mode: int = 0o600) ->
     return path
 
 
-def test_a_file_holds_a_key_whatever_white_space_is_around_it(tmp_path: Path) -> None:
+def test_white_space_around_a_key_is_ignored(tmp_path: Path) -> None:
     plain = load_keys(key_file(tmp_path / "a", "0123456789abcdef"), is_mixed=False)
     assert plain == load_keys(key_file(tmp_path / "b", "\n 0123456789abcdef \r\n"), is_mixed=False)
     assert plain == KeyRing(Key.derive(b"0123456789abcdef"), (Key.derive(b"0123456789abcdef"),))
@@ -55,13 +55,13 @@ def test_a_key_for_its_owner_and_group_is_read(tmp_path: Path, mode: int) -> Non
     ("content", "reason"),
     [("", "holds 0 bytes"), ("short\n", "holds 5 bytes"), ("x" * 5000, "more than 4096 bytes")],
 )
-def test_what_is_no_key_is_refused(tmp_path: Path, content: str, reason: str) -> None:
+def test_a_key_of_invalid_length_is_refused(tmp_path: Path, content: str, reason: str) -> None:
     with pytest.raises(StartError, match=reason) as caught:
         load_keys(key_file(tmp_path / "key", content), is_mixed=False)
     assert "\n" not in str(caught.value)
 
 
-def test_missing_empty_and_overfull_places_are_told_apart(tmp_path: Path) -> None:
+def test_missing_empty_and_overfull_key_paths_have_distinct_errors(tmp_path: Path) -> None:
     with pytest.raises(StartError, match="does not exist; make one with"):
         load_keys(tmp_path / "key", is_mixed=False)
     directory = tmp_path / "keys"
@@ -74,20 +74,20 @@ def test_missing_empty_and_overfull_places_are_told_apart(tmp_path: Path) -> Non
         load_keys(directory, is_mixed=False)
 
 
-def test_the_same_key_twice_is_a_mistake(tmp_path: Path) -> None:
+def test_duplicate_keys_are_refused(tmp_path: Path) -> None:
     key_file(tmp_path / "1")
     key_file(tmp_path / "2")
     with pytest.raises(StartError, match="two of the keys are the same"):
         load_keys(tmp_path, is_mixed=False)
 
 
-def test_what_is_no_file_does_not_block_the_start(tmp_path: Path) -> None:
+def test_a_fifo_is_refused_without_blocking(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "fifo", 0o600)
     with pytest.raises(StartError, match="not a regular file"):
         load_keys(tmp_path / "fifo", is_mixed=False)
 
 
-def test_a_reload_reads_the_keys_again_and_bad_ones_leave_everything_as_it_is(tmp_path: Path) -> None:
+def test_a_reload_rereads_and_validates_the_keys(tmp_path: Path) -> None:
     path = key_file(tmp_path / "key")
     invocation = parse(["--key-file", str(path)])
     settings = invocation.settings()

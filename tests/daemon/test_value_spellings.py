@@ -1,5 +1,4 @@
-"""Values and files in the spellings that people, other programs and editors have for them: each gives what is meant, or
-a line that says what to write."""
+"""Common spellings of values and file encodings are accepted, or rejected with the correct form."""
 
 from __future__ import annotations
 
@@ -44,13 +43,13 @@ def test_hardware_addresses(text):
 @pytest.mark.parametrize(
     "text", ["0011.22aa.bb", "00:11:22:aa:bb", "00:11:22:aa:bb:cg", "printer", "", "001122aabbccdd"]
 )
-def test_what_is_no_hardware_address(text):
+def test_invalid_hardware_addresses_are_rejected(text):
     assert "write it as 02:00:5e:10:00:01" in refusal(f'[dhcp]\ndeny = ["{text}"]')
     assert parse_mac(text) is None
 
 
 @pytest.mark.parametrize("text", ["00:15:65", "0015.65", "001565", "00:15:65:*:*:*", "00-15-65", "0x001565", "0:15:65"])
-def test_beginnings_of_hardware_addresses(text):
+def test_mac_prefixes(text):
     policy = make_policy(read(f'[[class]]\nname = "a"\nmac-prefix = "{text}"'))
     assert policy.classes[0].mac_prefixes == (bytes.fromhex("001565"),)
 
@@ -63,16 +62,16 @@ def test_beginnings_of_hardware_addresses(text):
         ("2 weeks", 1209600),
     ],
 )  # fmt: skip
-def test_times(text, seconds):
+def test_durations(text, seconds):
     assert read(f'[dhcp]\nlease-time = "{text}"')[dhcp.GLOBAL_LEASE_TIME] == seconds
 
 
 @pytest.mark.parametrize("text", ["5M", "1:30", "h", "5 parsecs", "1.0001s", "5m x", "-5m", "5 5m", ""])
-def test_what_is_no_time(text):
+def test_invalid_durations_are_rejected(text):
     assert 'give a whole number of seconds, or text such as "5m"' in refusal(f'[dhcp]\nlease-time = "{text}"')
 
 
-def test_only_leases_may_last_for_ever():
+def test_only_lease_times_may_be_infinite():
     assert parse(b'[dhcp]\nlease-time = "Infinite"', "f.toml").given["dhcp.lease-time"] == 0xFFFFFFFF
     assert "the longest time is 86400 seconds" in refusal('[conflicts]\nprobation = "infinite"')
 
@@ -85,7 +84,7 @@ def test_networks(text):
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "expected"),
     [
         ("10.30.0.1/16", "write 10.30.0.0/16"),
         ("10.30.7.9/255.255.255.0", "write 10.30.7.0/24"),
@@ -95,9 +94,9 @@ def test_networks(text):
         ("10.30.0.0/255.0.255.0", "as in 10.30.0.0/16"),
     ],
 )
-def test_a_network_that_is_none_is_told_in_its_own_numbers(text, says):
-    assert says in refusal(f'network = "{text}"')
-    assert says in refusal(f'[[subnet]]\nnetwork = "{text}"')
+def test_an_invalid_network_is_reported_with_a_correction(text, expected):
+    assert expected in refusal(f'network = "{text}"')
+    assert expected in refusal(f'[[subnet]]\nnetwork = "{text}"')
 
 
 @pytest.mark.parametrize(
@@ -122,7 +121,7 @@ def test_a_list_may_be_one_value_or_one_text():
     assert [str(each) for each in ranges[0].get(dhcp.SUBNET_RANGES)] == ["10.0.0.1-10.0.0.9", "10.0.0.20-10.0.0.29"]
 
 
-def test_numbers_switches_and_words():
+def test_numbers_booleans_and_keywords():
     settings = read(
         'block-bits = "03"\n[claiming]\nspare-leases = 4.0\nlearning-phase = "off"\nprefer-availability = 1\n'
         '[limits]\nnak-per-second = "2.5"\n[log]\nformat = "JSON"\n[http]\nlisten = 8067\n'
@@ -157,13 +156,13 @@ FILE = 'server-interface = "bat0"\nblock-bits = 3\n'
     ],
     ids=["bom", "utf-16", "utf-16-be", "no-mark", "utf-32", "dos", "mac", "hard-spaces", "no-width"],
 )  # fmt: skip
-def test_files_as_editors_save_them(data):
+def test_common_encodings_and_line_endings_are_accepted(data):
     settings = parse(data, "f.toml")
     assert (settings[schema.SERVER_INTERFACE], settings[schema.BLOCK_BITS]) == ("bat0", 3)
     assert settings.source(schema.BLOCK_BITS) == "f.toml:2"
 
 
-def test_odd_spaces_within_text_stay():
+def test_non_breaking_spaces_in_strings_are_preserved():
     assert (
         read('[[class]]\nname = "a\u00a0b"\u00a0# c\u00a0d\nvendor-class = "x"')
         .all_of(dhcp.CLASS)[0]
@@ -173,7 +172,7 @@ def test_odd_spaces_within_text_stay():
 
 
 @pytest.mark.parametrize(
-    ("line", "says"),
+    ("line", "expected"),
     [
         ("server-interface = bat0", 'put text in quotes: server-interface = "bat0"'),
         ("network = 10.0.0.0/16", 'put text in quotes: network = "10.0.0.0/16"'),
@@ -190,14 +189,14 @@ def test_odd_spaces_within_text_stay():
         ("[log]\n[dhcp]\n[log]", "this is already defined"),
     ],
 )
-def test_what_is_not_toml_is_told_with_the_cure(line, says):
-    told = refusal(f"\n{line}\n")
-    assert told.startswith(f"f.toml:{1 + len(line.splitlines())}: this is not TOML: ")
-    assert says in told
+def test_toml_syntax_errors_include_a_remedy(line, expected):
+    reported = refusal(f"\n{line}\n")
+    assert reported.startswith(f"f.toml:{1 + len(line.splitlines())}: this is not TOML: ")
+    assert expected in reported
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "expected"),
     [
         ("lease-time = 5", "f.toml:1: lease-time: lease-time belongs in [dhcp]"),
         ("[claiming]\nclient-interfaces = 'a'", "belongs at the top of the file, before the first [table]"),
@@ -224,5 +223,5 @@ def test_what_is_not_toml_is_told_with_the_cure(line, says):
         ("[claiming]\nspare_leases = 3", "did you mean spare-leases?"),
     ],
 )
-def test_a_key_in_the_wrong_table_is_told_where_it_belongs(text, says):
-    assert says in refusal(text)
+def test_a_misplaced_key_is_reported_with_its_correct_table(text, expected):
+    assert expected in refusal(text)

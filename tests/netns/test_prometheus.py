@@ -1,4 +1,4 @@
-"""Prometheus itself scrapes real nodes: the shipped dashboard's questions are answered, the shipped alerts go off."""
+"""A real Prometheus scrapes real nodes: the Grafana queries return data, and an alert fires."""
 
 from __future__ import annotations
 
@@ -25,18 +25,18 @@ from support.forwarder import Forwarder
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 
 PACKAGING = Path(__file__).resolve().parents[2] / "packaging"
-PATIENCE_S = 30
-LEASE_PATIENCE_S = 10
-OFTEN = "500ms"  # scraped, and the rules looked at
+TIMEOUT_S = 30
+LEASE_TIMEOUT_S = 10
+INTERVAL = "500ms"  # for scrapes and rule evaluation
 
 
 class Prometheus:
-    """The program, with a job "ddhcp" of these targets, and these rule files."""
+    """A Prometheus server that scrapes ``targets`` as job "ddhcp" and evaluates ``rules``."""
 
     def __init__(self, directory: Path, targets: list[str], rules: list[Path]) -> None:
         directory.mkdir()
         settings = {
-            "global": {"scrape_interval": OFTEN, "scrape_timeout": OFTEN, "evaluation_interval": OFTEN},
+            "global": {"scrape_interval": INTERVAL, "scrape_timeout": INTERVAL, "evaluation_interval": INTERVAL},
             "rule_files": [str(path) for path in rules],
             "scrape_configs": [{"job_name": "ddhcp", "static_configs": [{"targets": targets}]}],
         }
@@ -51,10 +51,10 @@ class Prometheus:
             )  # fmt: skip
 
     def ask(self, path: str, **parameters: str) -> Any:
-        """The data of one answer of its HTTP API; None as long as it does not answer. An error is the test's."""
+        """Query the Prometheus HTTP API. Returns None while the server is starting; an error fails the test."""
         url = f"http://127.0.0.1:{self._port}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"
         try:
-            with urllib.request.urlopen(url, timeout=PATIENCE_S) as answer:
+            with urllib.request.urlopen(url, timeout=TIMEOUT_S) as answer:
                 return json.load(answer)["data"]
         except urllib.error.HTTPError as error:
             if error.code == 503:  # it is starting
@@ -64,7 +64,7 @@ class Prometheus:
             return None
 
     def values(self, expression: str) -> list[float]:
-        """What an expression gives now, without gaps."""
+        """Return the current finite values of a PromQL expression."""
         found = self.ask("query", query=expression)
         numbers = [float(series["value"][1]) for series in found["result"]] if found else []
         return [number for number in numbers if math.isfinite(number)]
@@ -84,7 +84,7 @@ class Prometheus:
 
 @pytest.fixture
 def watched(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> Iterator[tuple[Mesh, Prometheus]]:
-    """Two nodes, and Prometheus with the shipped rules and with the same in a hurry."""
+    """Two nodes, and Prometheus with the shipped rules and a copy of them with shorter delays."""
     mesh = make_mesh(2)
     with ExitStack() as stack:
         targets = []
@@ -105,8 +105,7 @@ def watched(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> Iterator[tuple[
 
 
 def panels() -> list[tuple[str, str]]:
-    """Title and expression, its variables filled in, of all that the dashboard asks for; without the comparison that
-    hides what is 0."""
+    """Return the title and expression of each Grafana query, with variables expanded and without a final "> 0"."""
     dashboard = json.loads((PACKAGING / "grafana" / "ddhcp.json").read_text())
     found = []
     for panel in dashboard["panels"]:
@@ -117,29 +116,29 @@ def panels() -> list[tuple[str, str]]:
     return found
 
 
-def send_nonsense(realm: int) -> None:
-    """Send the node of a realm what is no DHCP message."""
+def send_malformed_packet(realm: int) -> None:
+    """Send a malformed DHCP packet to the node of a realm."""
     frame = udp_frame(b"\x02\0\0\0\0\1", b"\xff" * 6, 0, 0xFFFFFFFF, 68, 67, b"no DHCP message")
     with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0) as link:
         link.bind((layout.realm_bridge(realm), 0))
         link.send(frame)
 
 
-def test_the_dashboard_has_data_and_an_alert_goes_off(watched: tuple[Mesh, Prometheus]) -> None:
+def test_the_dashboard_has_data_and_an_alert_fires(watched: tuple[Mesh, Prometheus]) -> None:
     mesh, prometheus = watched
-    wait_until(lambda: prometheus.values('up{job="ddhcp"}') == [1, 1], PATIENCE_S, "both nodes to be scraped")
-    mesh.wait_for_lease(mesh.join(0, UDHCPC), LEASE_PATIENCE_S)
+    wait_until(lambda: prometheus.values('up{job="ddhcp"}') == [1, 1], TIMEOUT_S, "both nodes to be scraped")
+    mesh.wait_for_lease(mesh.join(0, UDHCPC), LEASE_TIMEOUT_S)
 
     def empty() -> set[str]:
         without = {expression for _, expression in panels() if not prometheus.values(expression)}
-        # In a mesh that is in order the nodes drop nothing of one another; that question is only to be understood.
+        # A healthy mesh drops no peer packets, so that query only has to be valid.
         return {expression for expression in without if "ddhcp_swarm_drops_total" not in expression}
 
-    send_nonsense(0)
-    wait_until(lambda: empty() == set(), PATIENCE_S, "an answer to every question")
-    wait_until(lambda: prometheus.values('sum(ddhcp_leases{state="leased"})') == [1], PATIENCE_S, "the lease")
+    send_malformed_packet(0)
+    wait_until(lambda: empty() == set(), TIMEOUT_S, "an answer to every question")
+    wait_until(lambda: prometheus.values('sum(ddhcp_leases{state="leased"})') == [1], TIMEOUT_S, "the lease")
     assert set(prometheus.alerts("ddhcp").values()) == {"inactive"}
 
     mesh.nodes[1].process.kill()
-    wait_until(lambda: prometheus.alerts("ddhcp")["DdhcpDown"] == "pending", PATIENCE_S, "the alert to be pending")
-    wait_until(lambda: prometheus.alerts("hasty")["DdhcpDown"] == "firing", PATIENCE_S, "the alert to fire")
+    wait_until(lambda: prometheus.alerts("ddhcp")["DdhcpDown"] == "pending", TIMEOUT_S, "the alert to be pending")
+    wait_until(lambda: prometheus.alerts("hasty")["DdhcpDown"] == "firing", TIMEOUT_S, "the alert to fire")
