@@ -1,5 +1,4 @@
-# Alert rules for Prometheus. Put the file where rule_files of prometheus.yml finds it; check it with
-# promtool check rules. What each metric means: docs/metrics.md.
+# Alert rules for Prometheus: list this file under rule_files in prometheus.yml. docs/metrics.md describes the metrics.
 groups:
   - name: ddhcp
     rules:
@@ -11,12 +10,12 @@ groups:
           summary: "ddhcp on {{ $labels.instance }} is down"
           description: "Prometheus cannot reach it. Its clients keep their addresses only as long as their leases run, unless other nodes hold replicas."
       - alert: DdhcpPoolNearlyFull
-        expr: 1 - ddhcp_pool_blocks{state="free"} / on (instance, job) group_left () sum by (instance, job) (ddhcp_pool_blocks) > 0.9
+        expr: 1 - ddhcp_subnet_free_addresses / ddhcp_subnet_addresses > 0.9
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The pool seen by {{ $labels.instance }} is {{ $value | humanizePercentage }} taken"
-          description: "When no block is free, nodes whose own addresses are used up turn new clients away. Use a larger pool, shorter leases or smaller blocks."
+          summary: "Subnet {{ $labels.subnet }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
+          description: "New clients get no lease once all dynamic addresses are in use. Enlarge the range or shorten the leases."
       - alert: DdhcpClientsWaiting
         expr: ddhcp_clients_waiting > 0
         for: 2m
@@ -71,7 +70,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Claims of {{ $labels.instance }} end in {{ $value | humanizeDuration }}"
+          summary: "Address block claims of {{ $labels.instance }} expire in {{ $value | humanizeDuration }}"
           description: "The node cannot send claim refreshes, and may lose its blocks. Check the server link."
       - alert: DdhcpServerLinkDown
         expr: ddhcp_server_link_up == 0
@@ -93,20 +92,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} sees duplicate node IDs"
-          description: "Some classic builds never set their node id. Two of them may both believe that a block is theirs, and then two clients get one address. ddhcpctl peers names them; upgrade them."
+          description: "Some ddhcpd builds never set their node ID, so two of them may own the same block and assign an address twice. ddhcpctl peers names them; upgrade them."
       - alert: DdhcpPlansDiffer
         expr: ddhcp_problem{name="plans-differ"} == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} and other nodes reserve different addresses"
+          summary: "{{ $labels.instance }} and a peer have different subnets or reservations"
           description: "Reservations or subnets differ between nodes, so a reserved address may be leased to another client. The log names the peers (peer-plan-differs)."
       - alert: DdhcpAnswersWithheld
         expr: increase(ddhcp_daemon_events_total{event=~"answers_withheld|answers_dropped"}[10m]) > 0
         for: 0m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} withheld {{ $value | humanize }} answers"
+          summary: "{{ $labels.instance }} withheld {{ $value | humanize }} DHCP replies"
           description: "The disk failed, or cannot keep up with the request rate."
       - alert: DdhcpExceptions
         expr: increase(ddhcp_daemon_events_total{event="exceptions"}[1h]) > 0

@@ -22,9 +22,11 @@ from ddhcp.core.peer import HELLO_ATTEMPTS
 from ddhcp.core.policy import Policy, Reservation
 from ddhcp.daemon.api.commands import API_VERSION, MAX_PAGE, Answer, Api, RequestError
 from ddhcp.daemon.api.health import DaemonState
+from ddhcp.daemon.http.metrics import exposition
 from ddhcp.daemon.logs.recent import MAX_EVENTS, RecentEvents
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
+from ddhcp.histogram import COMMIT_BOUNDS_S, Histogram
 from ddhcp.swarm import SwarmCodec
 from support.shared_config import config_manager
 from support.virtual_swarm import VirtualSwarm
@@ -70,6 +72,11 @@ class Host:
         answer = self.api.answer({"command": command, **arguments})
         assert answer["api"] == API_VERSION
         return dict(json.loads(json.dumps(answer)))
+
+    def metrics(self) -> str:
+        """Return the node's metrics in the Prometheus text format."""
+        histograms = dict.fromkeys(("handling", "commit"), Histogram(COMMIT_BOUNDS_S))
+        return exposition(self.ask("status") | self.ask("subnets"), histograms, {}).decode()
 
     def all(self, command: str, key: str, **arguments: object) -> list[dict[str, object]]:
         """Every row of a list, page by page."""

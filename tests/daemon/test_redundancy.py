@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import re
+from argparse import Namespace
 from dataclasses import replace
 
 import pytest
-from test_api import CONFIG, SERVER_ID, Host, problem_names
+from test_api import CLASSIC, CONFIG, SERVER_ID, Host, problem_names
 
 from ddhcp.core import events as e
 from ddhcp.core.config import NEVER
+from ddhcp.ctl import commands
 from ddhcp.daemon.api.arguments import RequestError
-from ddhcp.daemon.http.metrics import exposition
-from ddhcp.histogram import COMMIT_BOUNDS_S, Histogram
 from ddhcp.settings import failover
 from ddhcp.settings.value_types import BadValue
+from ddhcp.swarm import SwarmCodec
 from support.segment import discover, request
 from support.virtual_lan import VirtualLan, mac
 from support.virtual_swarm import VirtualSwarm
@@ -58,8 +60,7 @@ def test_status_and_metrics_name_the_missing_peer(host: Host) -> None:
     assert host.ask("status")["redundancy"]["unreplicated"] == 0
     lose_peer(host)
     assert problem_names(host) == {"peer-missing", "leases-unreplicated"}
-    histograms = dict.fromkeys(("handling", "commit"), Histogram(COMMIT_BOUNDS_S))
-    metrics = exposition(host.ask("status"), histograms, {}).decode()
+    metrics = host.metrics()
     assert "ddhcp_leases_unreplicated 3.0" in metrics
     assert f'ddhcp_peer_state{{address="{PEER}",peer="Gateway-0101",state="unreachable"}} 1.0' in metrics
 
@@ -130,3 +131,29 @@ def test_a_restarted_survivor_serves_its_partners_blocks_at_once(survivor: int, 
         renewal = request(mac(client), ciaddr=address)
         assert [reply.yiaddr for reply in lan.client_sends(survivor, renewal, source=address)] == [address]
     assert [peer["node_id"] for peer in Host(lan, survivor).ask("peers")["peers"]] == [f"02000000010{1 - survivor}0000"]
+
+
+def test_status_shows_the_lease_time_cap_while_a_classic_node_is_present(capsys: pytest.CaptureFixture[str]) -> None:
+    day_s = 86400
+    lan = VirtualLan(lease_time_s=day_s)
+    host, clients = Host(lan, 0), lan.arrive(1)
+
+    def displayed() -> tuple[object, list[str], list[str]]:
+        """Return the cap in the JSON status, in the metrics and in the output of ``ddhcpctl status``."""
+        status = commands.status(host, Namespace(json=False))
+        metric = re.findall(r"^ddhcp_lease_cap_seconds (.+)", host.metrics(), re.MULTILINE)
+        return status["redundancy"]["lease_cap_s"], metric, re.findall("lease cap +(.+) while", capsys.readouterr().out)
+
+    assert (lan.renew(clients, at=0), displayed()) == ({day_s}, (None, ["0.0"], []))
+
+    pool = host.node.config.pool
+    free = next(index for index in range(pool.block_count) if host.node.inspect.block(index, lan.now) is None)
+    claim = SwarmCodec(b"\x09" * 8, pool.prefix, pool.prefix_len, pool.block_size).update_claim([(free, 60)])
+    for _ in range(10):
+        for node in (0, 1):
+            lan.feed(node, e.SwarmReceived(claim, CLASSIC, True))
+        lan.run_for(30)
+    assert (lan.renew(clients, at=0), displayed()) == ({65530}, (65530, ["65530.0"], ["18h 12m"]))
+
+    lan.keep_renewing(clients, 2 * day_s)
+    assert (lan.renew(clients, at=0), displayed()) == ({day_s}, (None, ["0.0"], []))

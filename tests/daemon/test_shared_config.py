@@ -53,7 +53,10 @@ class Cluster(VirtualCluster):
         return [host.node.lease_time_s for host in self.hosts]
 
     def problems(self, node: int) -> dict[str, str]:
-        return {problem["name"]: problem["text"] for problem in self.run(node, "status")["problems"]}
+        """Return a node's health problems, after checking that its metrics report the same."""
+        found = {problem["name"]: problem["text"] for problem in self.run(node, "status")["problems"]}
+        assert set(re.findall(r'ddhcp_problem{name="(.+)"} 1', self.hosts[node].metrics())) == found.keys()
+        return found
 
 
 @pytest.fixture

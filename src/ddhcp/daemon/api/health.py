@@ -22,7 +22,7 @@ PROBLEM_NAMES = (
     "registry-away", "registry-degraded", "peers-unreachable",
     "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",
     "hook-failing", "names-failing", "ddns-failing", "reservations-overruled",
-    "interface-unserved", "relay-dropped",
+    "interface-unserved", "relay-dropped", "config-not-saved", "config-rejected", "config-conflict",
 )  # fmt: skip
 
 WARNING, FAILING = "warning", "failing"
