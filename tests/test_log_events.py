@@ -86,6 +86,7 @@ def test_names_are_words_with_hyphens_and_meanings_are_sentences() -> None:
         assert event.meaning.endswith(".")
         assert not event.action or event.action[-1] in ".?"
         assert all(re.fullmatch(r"[a-z_]+", name) for name in event.fields)
+        assert all(event.fields.values()), f"{event.name}: describe every field"
 
 
 def test_every_registered_event_is_used() -> None:

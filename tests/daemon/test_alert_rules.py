@@ -111,5 +111,7 @@ def test_a_broken_server_link_raises_alerts_on_both_nodes(tmp_path: Path) -> Non
 def test_a_nearly_full_range_in_a_larger_network_raises_an_alert(tmp_path: Path) -> None:
     policy = Policy(ranges=(AddressRange(FIRST_SERVER + 100, FIRST_SERVER + 119),))
     pair = MonitoredPair(tmp_path, 19, pool=Pool(0x0A000000, 24, 32), policy=policy)
-    pair.scrape_for(10)
+    for _ in range(10):
+        pair.lan.renew(pair.lan.held)  # the last addresses of a range get short leases
+        pair.scrape_for(1)
     pair.assert_firing("DdhcpPoolNearlyFull")

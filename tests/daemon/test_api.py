@@ -288,7 +288,7 @@ def test_a_lease_shows_the_node_to_which_its_client_roamed(host: Host) -> None:
     assert host.ask("leases")["leases"][0]["at"] is None  # type: ignore[index]
     renew(1, 70)
     assert host.ask("leases")["leases"][0]["at"] == "fe80::2"  # type: ignore[index]
-    assert "realm of the node at fe80::2" in " ".join(host.ask("explain", subject=address)["because"])  # type: ignore[arg-type]
+    assert "client network of the node at fe80::2" in " ".join(host.ask("explain", subject=address)["because"])  # type: ignore[arg-type]
     renew(0, 71)
     assert host.ask("leases")["leases"][0]["at"] is None  # type: ignore[index]
 
@@ -336,12 +336,12 @@ def test_reserve_withholds_an_address_until_unreserve(host: Host) -> None:
     assert isinstance(held, list)
     free = host.ask("status")["leases"]["free"]  # type: ignore[index]
     for address in held:
-        assert "holds it back" in " ".join(host.ask("explain", subject=address)["because"])  # type: ignore[arg-type]
+        assert "excluded the address" in " ".join(host.ask("explain", subject=address)["because"])  # type: ignore[arg-type]
     host.ask("unreserve", address=held[0])
     assert host.ask("status")["leases"]["free"] == free + 1  # type: ignore[index]
     with pytest.raises(RequestError, match="not held"):
         host.ask("unreserve", address=held[0])
-    with pytest.raises(RequestError, match="never handed out"):
+    with pytest.raises(RequestError, match="never leased"):
         host.ask("reserve", address="10.0.0.1")
     with pytest.raises(RequestError, match="not in the pool"):
         host.ask("reserve", address="192.0.2.1")

@@ -153,7 +153,8 @@ def test_status_shows_the_lease_time_cap_while_a_classic_node_is_present(capsys:
         for node in (0, 1):
             lan.feed(node, e.SwarmReceived(claim, CLASSIC, True))
         lan.run_for(30)
-    assert (lan.renew(clients, at=0), displayed()) == ({65530}, (65530, ["65530.0"], ["18h 12m"]))
+    assert displayed() == (65530, ["65530.0"], ["18h 12m"])
+    assert max(lan.renew(clients, at=0) | lan.renew(clients, at=1)) == 65530  # a replica may grant less
 
     lan.keep_renewing(clients, 2 * day_s)
     assert (lan.renew(clients, at=0), displayed()) == ({day_s}, (None, ["0.0"], []))

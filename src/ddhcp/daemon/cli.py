@@ -188,7 +188,7 @@ def build_parser() -> argparse.ArgumentParser:
         "--print-config", action="store_true", help="print the effective settings with their sources and exit"
     )
     config.add_argument("-V", "--version", action="version", version=f"ddhcp {__version__} ({build()})")
-    config.add_argument("-h", "--help", action="help", help="show this")
+    config.add_argument("-h", "--help", action="help", help="show this help and exit")
     return parser
 
 

@@ -115,7 +115,7 @@ class SqliteStore:
         except (sqlite3.Error, OSError, _CorruptError) as error:
             self.close()
             why = getattr(error, "strerror", None) or error
-            raise StartError(f"store {path}: {why}; name another place with --store PATH") from None
+            raise StartError(f"store {path}: {why}; use another path with --store PATH") from None
         except StartError:
             self.close()
             raise
@@ -188,7 +188,7 @@ class SqliteStore:
             lock = os.open(path, os.O_RDONLY | os.O_CREAT | os.O_CLOEXEC, _FILE_MODE)
         except OSError as error:
             raise StartError(
-                f"store {self.path}: {error.strerror}; name another place with --store PATH, or --store memory for none"
+                f"store {self.path}: {error.strerror}; use another path with --store PATH, or --store memory for none"
             ) from None
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

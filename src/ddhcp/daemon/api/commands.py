@@ -462,7 +462,7 @@ class Api:
         self._host.feed_event(e.HoldAddress(address))
         if address not in self._node.held():
             raise RequestError(
-                f"{dotted(address)} cannot be held: it is never handed out anyway, or too many are held", "conflict"
+                f"{dotted(address)} cannot be withheld: it is never leased anyway, or too many are", "conflict"
             )
         return {"held": [dotted(held) for held in self._node.held()]}
 

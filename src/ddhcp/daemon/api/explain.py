@@ -77,7 +77,7 @@ def explain_address(node: Node, pool: Pool, address: int, now: float, row: Lease
         return answer | {
             "block": None, "lease": None, "reserved": False,
             "decisions": [_decision_row(*each, now) for each in _decisions_for_address(node, address, None)],
-            "because": [f"{dotted(address)} is not in the pool {pool}: this swarm never hands it out, and a client on "
+            "because": [f"{dotted(address)} is not in the pool {pool}: no node leases it, and a client on "
                         "this network that asks for it is refused."],
         }  # fmt: skip
     index = pool.index_of(address)
@@ -88,9 +88,9 @@ def explain_address(node: Node, pool: Pool, address: int, now: float, row: Lease
     host = next((host for host in node.reservations() if host.address == address), None)
     if host is not None:
         who = "This swarm" if host.is_shared else "The configuration"
-        because.append(f"{who} reserves it for host {host.name}: nobody else gets it.")
+        because.append(f"{who} reserves it for host {host.name}: no other client gets it.")
     if address in node.held():
-        because.append("An operator holds it back (ddhcpctl reserve): it is leased to nobody until that ends.")
+        because.append("An operator has excluded the address from leasing (ddhcpctl reserve).")
     elif reserved:
         because.append("The address is reserved (network, broadcast, server or router): it is never leased.")
     elif lease is not None:
@@ -195,7 +195,7 @@ def _describe_block(pool: Pool, index: int, block: BlockView | None, totals: Tot
             ]
         case BlockState.CLAIMING:
             return [
-                f"{name} is being claimed by this node: inquiry {block.claim_count} of 3 is out. Nothing is leased yet."
+                f"{name} is being claimed by this node: inquiry {block.claim_count} of 3 was sent. Nothing is leased yet."
             ]
         case BlockState.TENTATIVE:
             return [f"{name} is being claimed by another node. Nothing is leased yet."]
@@ -208,7 +208,7 @@ def _describe_lease_and_location(lease: StoredLease, inspect: Inspection, now: f
     if not place or lease.state != "leased":
         return [_describe_lease(lease, now)]
     where = node_text(inspect.name_of(place), place)
-    return [_describe_lease(lease, now), f"The client was last heard in the realm of {where}."]
+    return [_describe_lease(lease, now), f"The client was last seen on the client network of {where}."]
 
 
 def _describe_lease(lease: StoredLease, now: float) -> str:
@@ -217,9 +217,9 @@ def _describe_lease(lease: StoredLease, now: float) -> str:
     address = dotted(lease.address)
     match lease.state:
         case "leased":
-            return f"{address} is leased to {who} for another {left}; anybody else who asks for it is refused."
+            return f"{address} is leased to {who} for another {left}; other clients get a NAK for it."
         case "offered":
-            return f"{address} is offered to {who}, who has not taken it yet ({left} left)."
+            return f"{address} is offered to {who}, which has not requested it yet ({left} left)."
         case "kept":
             return (
                 f"The lease of {address} to {who} has ended here. A peer may have renewed it, so the address is kept "
@@ -234,7 +234,7 @@ def _describe_lease(lease: StoredLease, now: float) -> str:
             )
         case "declined":
             if is_used_by(lease, lease.chaddr):
-                return f"{who} uses {address} without a lease; nobody else gets it for another {left}."
+                return f"{who} uses {address} without a lease; it is withheld for another {left}."
             return f"{who} declined {address} as in use; it is not offered for another {left}."
         case other:
             return f"{address} is {other} ({who})."

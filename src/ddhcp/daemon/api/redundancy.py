@@ -67,7 +67,7 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
         yield Problem(
             "takeover-pending", WARNING,
             f"The free addresses of a peer that is down become usable in {duration(math.ceil(view.takeover_s))}, when "
-            "any lease that it granted unnoticed has ended. No action is needed.",
+            "any lease that it did not replicate has expired. No action is needed.",
         )  # fmt: skip
     if view.recovering_s > 0:
         yield Problem(
@@ -83,7 +83,7 @@ def unanswered_problems(node: Node, now: float) -> Iterator[Problem]:
         chaddr, decision = clients[0]
         yield Problem(
             "clients-unanswered", WARNING,
-            f"{len(clients)} client(s) keep asking without an answer ({decision.reason}). See "
+            f"{len(clients)} client(s) keep retransmitting without a reply ({decision.reason}). See "
             f"`ddhcpctl explain {chaddr[:6].hex(':')}`.",
         )  # fmt: skip
 

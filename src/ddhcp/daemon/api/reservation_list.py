@@ -67,7 +67,7 @@ class ReservationList:
         if lease is not None and lease.state == "leased" and lease.chaddr == chaddr:
             return ""
         if address in self._node.held():
-            return "an operator holds the address back (ddhcpctl reserve)"
+            return "an operator has excluded the address from leasing (ddhcpctl reserve)"
         if lease is not None and lease.state in ("leased", "kept", "declined"):
             what = "is in use without a lease" if lease.state == "declined" else f"is {mac_text(lease.chaddr)}'s"
             return f"the address {what}, for another {duration(max(0.0, lease.expires_at - now))} at most"
@@ -77,4 +77,4 @@ class ReservationList:
         if present is not None and present.state == "leased":
             return f"it has {dotted(present.address)}, and moves to the reserved address soon after its next renewal"
         index = self._node.subnets.pool.index_of(address)
-        return "it has not asked again since" if inspect.block(index, now) is None else ""
+        return "it has sent no request since" if inspect.block(index, now) is None else ""

@@ -111,12 +111,12 @@ class _Snapshot(Collector):
             "ddhcp_dhcp_handling_seconds", "Processing time of a DHCP message, excluding disk writes",
             self._histograms["handling"],
         )  # fmt: skip
-        yield _histogram("ddhcp_store_commit_seconds", "Duration of store commits", self._histograms["commit"])
+        yield _histogram("ddhcp_store_commit_seconds", "Duration of lease store commits", self._histograms["commit"])
         yield _counter("ddhcp_http_requests", "HTTP requests by status", ("status",), self._requests)
 
 
 def _node(status: Mapping[str, Any]) -> Iterable[Metric]:
-    info = InfoMetricFamily("ddhcp", "The node")
+    info = InfoMetricFamily("ddhcp", "Software version, ID, pool and name of the node")
     info.add_metric(
         (),
         {
@@ -143,17 +143,19 @@ def _node(status: Mapping[str, Any]) -> Iterable[Metric]:
     yield _gauges("ddhcp_peers", "Known peers", "kind", peers)
     if registry := status.get("registry"):
         yield _gauge("ddhcp_registry_up", "Whether etcd is reachable", not registry["is_away"])
-        yield _gauge("ddhcp_registry_left_seconds", "Time until own claims expire in etcd", registry["left_s"])
-    yield _gauge("ddhcp_server_link_up", "Whether the server link is up", status["server_link"] == "up")
+        yield _gauge(
+            "ddhcp_registry_left_seconds", "Time until this node's block claims expire in etcd", registry["left_s"]
+        )
+    yield _gauge("ddhcp_server_link_up", "Whether the interface to the peers is up", status["server_link"] == "up")
     yield _gauge("ddhcp_client_links_missing", "Unavailable client interfaces", len(status["clients_missing"]))
-    yield _gauge("ddhcp_learning", "Whether the node is in its learning phase", status["learning"])
+    yield _gauge("ddhcp_learning", "Whether the node is still learning its peers' address blocks", status["learning"])
     yield _gauge(
         "ddhcp_store_failing", "1 while commits to the lease store fail or hang", status["store_error"] is not None
     )
     margin_s = status["promise_margin_s"]
     if margin_s is not None:
         yield _gauge(
-            "ddhcp_promise_margin_seconds", "Time until the first own claim expires unless refreshed", margin_s
+            "ddhcp_promise_margin_seconds", "Time until this node's first address block claim expires", margin_s
         )
     found = {problem["name"] for problem in status["problems"]}
     yield _gauges(
@@ -165,7 +167,11 @@ def _redundancy(status: Mapping[str, Any]) -> Iterable[Metric]:
     yield _gauge("ddhcp_leases_stored", "Active leases on this node, replicas included", status["leases"])
     yield _gauge("ddhcp_leases_unreplicated", "Stored leases that lack a reachable replica", status["unreplicated"])
     yield _gauge("ddhcp_recovering_seconds", "Time until allocation resumes after data loss", status["recovering_s"])
-    yield _gauge("ddhcp_lease_cap_seconds", "Lease limit due to older nodes; 0 if none", status["lease_cap_s"] or 0)
+    yield _gauge(
+        "ddhcp_lease_cap_seconds",
+        "Lease time limit due to ddhcpd or older peers; 0 if none",
+        status["lease_cap_s"] or 0,
+    )
     states = GaugeMetricFamily(
         "ddhcp_peer_state", "State of each peer that shares leases", labels=("peer", "address", "state")
     )
@@ -181,13 +187,20 @@ def _counters(found: Counters) -> Iterable[Metric]:
     yield _counter("ddhcp_dhcp_bytes", "Bytes of DHCP packets", ("direction",), found.dhcp_bytes)
     yield _counter("ddhcp_dhcp_messages", "DHCP messages by type", ("direction", "type"), found.dhcp_messages)
     yield _counter("ddhcp_dhcp_drops", "DHCP packets dropped", ("reason",), found.dhcp_drops)
-    yield _counter("ddhcp_dhcp_outcomes", "Other outcomes of DHCP requests", ("outcome",), found.dhcp_outcomes)
+    yield _counter(
+        "ddhcp_dhcp_outcomes",
+        "DHCP requests with a special outcome, such as no free address",
+        ("outcome",),
+        found.dhcp_outcomes,
+    )
     labels = ("direction", "channel")
     yield _counter("ddhcp_swarm_packets", "Packets between nodes", labels, found.swarm_packets)
     yield _counter("ddhcp_swarm_bytes", "Bytes of packets between nodes", labels, found.swarm_bytes)
     yield _counter("ddhcp_swarm_messages", "Messages between nodes", ("direction", "message"), found.swarm_messages)
     yield _counter("ddhcp_swarm_drops", "Peer packets dropped", ("reason",), found.swarm_drops)
-    yield _counter("ddhcp_swarm_events", "Other swarm protocol events", ("event",), found.swarm_events)
+    yield _counter(
+        "ddhcp_swarm_events", "Peer protocol events, such as lost address blocks", ("event",), found.swarm_events
+    )
     yield _counter("ddhcp_daemon_events", "Internal errors and dropped work by event", ("event",), found.daemon_events)
 
 

@@ -12,21 +12,22 @@ from dataclasses import dataclass, field
 
 _D, _I, _W, _E = logging.DEBUG, logging.INFO, logging.WARNING, logging.ERROR
 
-ADDRESS = "the IPv4 address"
-MAC = "the client's MAC address (chaddr)"
-LINK = "the client interface"
-NETWORK = "the client network"
+ADDRESS = "client's IPv4 address"
+MAC = "client's MAC address"
+LINK = "client interface"
+INTERFACE = "interface name"
+NETWORK = "client subnet"
+POOL = "prefix of the address pool"
 PROBATION = "how long the address is withheld"
-BLOCK = "index of the address block in the pool"
+BLOCK = "index of the address block"
 LEASES = "number of leases"
-PEER = "the peer's IP address"
-NAME = "the peer's name, if known"
+PEER = "peer's IP address"
+NODE_ID = "peer's node ID"
+NAME = "peer's name, if known"
 WHERE = "location in the source code"
-_RELAYED = {
-    "link": LINK,
-    "relay": "the relay agent (giaddr), if any",
-    "relay_info": "sub-options of option 82, in hexadecimal",
-}
+ERROR = "error message"
+ADVICE = "suggested remedy"
+_RELAYED = {"link": LINK, "relay": "relay agent (giaddr), if any", "relay_info": "option 82, in hexadecimal"}
 _CLIENT = {"address": ADDRESS, "mac": MAC, **_RELAYED}
 
 
@@ -34,8 +35,7 @@ _CLIENT = {"address": ADDRESS, "mac": MAC, **_RELAYED}
 class LogEvent:
     """The definition of a log event.
 
-    ``fields`` maps each possible field to its description, "" if self-explanatory. ``action``: advice for the operator,
-    if any.
+    ``fields`` maps each possible field to its description. ``action``: advice for the operator, if any.
     """
 
     name: str
@@ -59,7 +59,7 @@ EVENTS: tuple[LogEvent, ...] = (
         reason="such as `in-use` or `reserved-for-another`",
     ),
     _event(
-        "client-moved", _I, "A client with a lease in this node's address blocks roamed to another node, or returned.",
+        "client-moved", _I, "A client with a lease from this node roamed to another node's network, or returned.",
         address=ADDRESS, mac=MAC, to="the new node's address, or `here` for this node", name=NAME,
     ),
     _event(
@@ -75,7 +75,7 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "client-waiting", _I, "A client was queued until an address is free.",
-        **_RELAYED, mac=MAC, network="the client network",
+        **_RELAYED, mac=MAC, network=NETWORK,
     ),
     _event(
         "datagram-dropped", _D, "A packet on the DHCP port is not a valid client message.",
@@ -111,7 +111,7 @@ EVENTS: tuple[LogEvent, ...] = (
     _event(
         "reservation-unavailable", _W,
         "A reserved address is unavailable, so its client gets another address or none.",
-        mac=MAC, address=ADDRESS, reason="",
+        mac=MAC, address=ADDRESS, reason="such as `in-use`, or `owner-silent` (the node responsible is unreachable)",
     ),
     _event(
         "lease-time-limited", _W,
@@ -127,13 +127,13 @@ EVENTS: tuple[LogEvent, ...] = (
     _event(
         "addresses-contested", _W,
         "Merging leases with a peer revealed two clients with one address. One gets a NAK at its next renewal.",
-        block=BLOCK, addresses="count",
+        block=BLOCK, addresses="number of addresses",
     ),
     _event(
         "other-swarm", _W, "Nodes with an incompatible address block size or prefix were seen, and are ignored.",
         "To join them, use the same block-bits (-b) and, with the C daemon ddhcpd or an older ddhcp, the same network "
         "(-N; ddhcpd's default: 10.0.0.0/24).",
-        theirs="their pool and block size", ours="this node's",
+        theirs="their pool and block size", ours="this node's pool and block size",
     ),
     # --- blocks
     _event(
@@ -147,10 +147,10 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "blocks-claimed", _I, "This node claimed address blocks from the shared pool, to lease from them.",
-        blocks="their indices",
+        blocks="block indices",
     ),
     _event(
-        "blocks-given-up", _I, "This node returned unused address blocks to the shared pool.", blocks="their indices",
+        "blocks-given-up", _I, "This node returned unused address blocks to the shared pool.", blocks="block indices",
     ),
     _event(
         "block-lost", (_I, _W), "This node lost an address block to a peer that also claimed it.",
@@ -160,16 +160,16 @@ EVENTS: tuple[LogEvent, ...] = (
     _event(
         "registry-away", _W,
         "etcd is unavailable. The node can use its address blocks until its claims on them expire in etcd.",
-        "Check that etcd is reachable and has a quorum.", because="", seconds="remaining claim lifetime",
+        "Check that etcd is reachable and has a quorum.", because="cause", seconds="remaining claim lifetime",
     ),
     _event(
         "registry-degraded", _W,
         "etcd keeps this node's claims on address blocks alive, but a write failed or an endpoint is unusable.",
-        "Check `etcdctl alarm list` and `etcdctl member list`.", because="",
+        "Check `etcdctl alarm list` and `etcdctl member list`.", because="cause",
     ),
     _event(
         "dhcp-port-shared", _W, "Another DHCP server has UDP port 67 open on all interfaces.",
-        "Make sure that it does not serve this client interface (dnsmasq: `no-dhcp-interface`).", interface="",
+        "Make sure that it does not serve this client interface (dnsmasq: `no-dhcp-interface`).", interface=INTERFACE,
     ),
     _event("registry-back", _W, "etcd is available again.", seconds="duration of the outage"),
     _event(
@@ -178,19 +178,19 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "promise-lapsed", _W,
-        "This node's claim on an address block expired before it could be refreshed. The block is suspended until it "
-        "is claimed again.",
-        "Check the server interface.", block=BLOCK,
+        "This node's ownership of an address block expired because it could not be announced to the peers in time. "
+        "The block is suspended until the node has claimed it again.",
+        "Check the interface for traffic between servers.", block=BLOCK,
     ),
     _event(
         "clock-stood-still", _W,
-        "The host was suspended or its clock was stepped, so its claims on address blocks are treated as expiring "
-        "earlier.",
+        "The host was suspended or its clock was stepped, so the node assumes that its ownership of address blocks "
+        "expires that much earlier.",
         seconds="size of the time jump",
     ),
     _event(
         "block-orphaned", _I,
-        "A peer's claim on an address block expired. The block is not reused while leases in it may be valid.",
+        "A peer stopped announcing one of its address blocks. The block is not reused while its leases may be valid.",
         block=BLOCK, seconds="how long the block is not reused",
     ),
     _event(
@@ -201,7 +201,7 @@ EVENTS: tuple[LogEvent, ...] = (
         "block-taken-over", _I,
         "This node became the owner of an address block whose leases it replicates, because the previous owner "
         "stopped or has lower precedence.",
-        block=BLOCK, leases=LEASES, promised_seconds="lifetime of the claim on the block",
+        block=BLOCK, leases=LEASES, promised_seconds="how long the ownership lasts unless announced again",
     ),
     _event(
         "block-handed-over", _I,
@@ -210,25 +210,26 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "pool-full", _W, "Clients are waiting for an address, and no address block of the pool is free.",
-        "Use a larger pool, shorter leases or smaller blocks.", pool="", waiting="number of clients", advice="",
+        "Use a larger pool, shorter leases or smaller blocks.", pool=POOL, waiting="number of clients", advice=ADVICE,
     ),
     _event(
         "peer-unreachable", _W, "A failover partner or replica no longer acknowledges messages.",
         "Check the node and the network between servers. If it is off for good, run ddhcpctl peer-down.",
-        address=PEER, node_id="", name=NAME,
+        address=PEER, node_id=NODE_ID, name=NAME,
     ),
     _event(
-        "peer-reachable", _I, "An unreachable peer acknowledges replication messages again.", address=PEER, node_id="",
+        "peer-reachable", _I, "An unreachable peer acknowledges replication messages again.", address=PEER,
+        node_id=NODE_ID,
         name=NAME,
     ),
     _event(
         "peer-declared-down", _W,
         "A peer counts as down; its free addresses are taken over after `failover.lead-time` (MCLT).", address=PEER,
-        node_id="", name=NAME, by="operator, timer or registry (etcd)",
+        node_id=NODE_ID, name=NAME, by="who declared it down: operator, timer or registry (etcd)",
     ),
     _event(
         "addresses-taken-over", _I, "This node now allocates the free addresses of a peer that is down.",
-        block=BLOCK, addresses="count",
+        block=BLOCK, addresses="number of addresses",
     ),
     _event(
         "store-outdated", _W, "The lease store was lost or rolled back. The node recovers its leases from its peers.",
@@ -236,14 +237,14 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "peer-up", _I, "A peer was discovered, or returned after a timeout.",
-        address=PEER, node_id="", name=NAME,
+        address=PEER, node_id=NODE_ID, name=NAME,
     ),
     _event(
         "peer-down", _I,
         "A peer sent nothing for three times `block-timeout` or its announcement interval. Its claims on address "
         "blocks stay valid until they expire.",
         "Check the peer and the network between servers. Unlike `peer-declared-down`, this starts no takeover.",
-        address=PEER, node_id="", name=NAME,
+        address=PEER, node_id=NODE_ID, name=NAME,
     ),
     _event(
         "peer-incompatible", _W,
@@ -253,25 +254,26 @@ EVENTS: tuple[LogEvent, ...] = (
     _event(
         "peer-plan-differs", _W,
         "A peer's reservations or subnets conflict with this node's.",
-        "Use the same ones on all nodes, for example with ddhcpctl config apply.", address=PEER, node_id="", name=NAME,
+        "Use the same ones on all nodes, for example with ddhcpctl config apply.", address=PEER, node_id=NODE_ID,
+        name=NAME,
     ),
     _event(
-        "peer-options-differ", _W, "A peer on the same client link sends different options or a different lease time.",
-        "Compare ddhcpctl options on both.", address="its IPv4 address", link=LINK,
+        "peer-options-differ", _W, "A peer on the same client network sends different DHCP options or lease times.",
+        "Compare ddhcpctl options on both.", address="peer's IPv4 address", link=LINK,
     ),
     # --- links
-    _event("server-link-up", _I, "The interface for traffic between servers is up.", interface=""),
+    _event("server-link-up", _I, "The interface for traffic between servers is up.", interface=INTERFACE),
     _event(
-        "server-link-down", _W, "The interface for traffic between servers is down or unusable.", interface="",
-        because="",
+        "server-link-down", _W, "The interface for traffic between servers is down or unusable.", interface=INTERFACE,
+        because="cause",
     ),
     _event(
         "server-interface-missing", _W,
-        "The interface for traffic between servers does not exist yet. The daemon waits for it.", interface="",
-        advice="",
+        "The interface for traffic between servers does not exist yet. The daemon waits for it.", interface=INTERFACE,
+        advice=ADVICE,
     ),
-    _event("client-link-up", _I, "A client interface is up and being served.", interface=""),
-    _event("client-link-down", _W, "A client interface is down or unusable.", interface="", because=""),
+    _event("client-link-up", _I, "A client interface is up and being served.", interface=INTERFACE),
+    _event("client-link-down", _W, "A client interface is down or unusable.", interface=INTERFACE, because="cause"),
     _event(
         "config-warning", _W, "A setting is valid but probably not intended, such as a router outside its subnet.",
         "Correct it, unless it is intended.", warning="file, line and reason",
@@ -279,30 +281,32 @@ EVENTS: tuple[LogEvent, ...] = (
     _event(
         "pool-elsewhere", _W,
         "A client interface's network does not overlap the address pool.",
-        "Add a [[subnet]] for it, or check network (-N) and the interface's address.", interface="", network=NETWORK,
-        pool="",
+        "Add a [[subnet]] for it, or check network (-N) and the interface's address.", interface=INTERFACE,
+        network=NETWORK,
+        pool=POOL,
     ),
     _event(
         "network-too-small", _W,
         "A client interface's network is smaller than one address block, so its clients get addresses from the whole "
         "pool.",
-        "Add a [[subnet]] for it.", interface="", network=NETWORK, block_size="addresses per block",
+        "Add a [[subnet]] for it.", interface=INTERFACE, network=NETWORK, block_size="addresses per block",
     ),
-    _event("send-failed", _W, "A datagram could not be sent.", error=""),
+    _event("send-failed", _W, "A datagram could not be sent.", error=ERROR),
     # --- the store
     _event(
-        "resumed", _I, "Address blocks and leases were restored from the lease store at startup.", blocks="count",
+        "resumed", _I, "Address blocks and leases were restored from the lease store at startup.",
+        blocks="number of blocks",
         leases=LEASES,
     ),
     _event(
         "store-failed", _E,
         "A write to the lease store failed and will be retried. ACKs that depend on it are withheld.",
-        "Check the disk.", error="", answers_withheld="number of replies not sent", advice="",
+        "Check the disk.", error=ERROR, answers_withheld="number of replies not sent", advice=ADVICE,
     ),
     _event(
         "store-process-ended", _E,
         "The process that writes the lease store died, so the daemon exits with status 1.",
-        "Check for an out-of-memory kill. Let a service manager restart the daemon.", because="",
+        "Check for an out-of-memory kill. Let a service manager restart the daemon.", because="cause",
     ),
     _event("store-recovered", _W, "The lease store is writable again.", seconds="duration of the outage"),
     _event(
@@ -310,14 +314,14 @@ EVENTS: tuple[LogEvent, ...] = (
         "Check the disk.",
         set_aside="new name of the file",
     ),
-    _event("store-rows-skipped", _W, "Invalid rows in the lease store were skipped.", rows="count"),
+    _event("store-rows-skipped", _W, "Invalid rows in the lease store were skipped.", rows="number of rows"),
     _event(
         "store-begun-anew", _E,
         "The lease store was deleted or corrupted at run time, and was rebuilt from memory.",
         "Check what modifies the state directory.", leases=LEASES,
     ),
     # --- running
-    _event("started", _I, "The daemon started.", version="", pool="", block_size="addresses per block"),
+    _event("started", _I, "The daemon started.", version="ddhcp version", pool=POOL, block_size="addresses per block"),
     _event(
         "stopping", _I, "The daemon is sending pending lease updates to its peers and shutting down.",
         signal="cause of the shutdown",
@@ -349,14 +353,14 @@ EVENTS: tuple[LogEvent, ...] = (
     _event("log-reopened", _I, "The log file was reopened."),
     _event(
         "lines-suppressed", (_D, _I, _W, _E), "An event exceeded the log rate limit.",
-        of="the event", lines="number of suppressed lines",
+        of="name of that event", lines="number of suppressed lines",
     ),
-    _event("hook-failed", _E, "The hook command could not be run.", command="", error=""),
-    _event("hook-killed", _W, "A hook command timed out and was killed.", pid="", seconds="the time limit"),
+    _event("hook-failed", _E, "The hook command could not be run.", command="path of the hook", error=ERROR),
+    _event("hook-killed", _W, "A hook command timed out and was killed.", pid="process ID", seconds="the time limit"),
     _event(
         "hook-dropped", _W,
         "A hook call was dropped because the queue is full. Logged again each time the total doubles.",
-        dropped="total since startup",
+        dropped="number of calls dropped since startup",
     ),
     _event(
         "hooks-unfinished", _W, "The daemon stopped with hook calls outstanding.",
@@ -364,18 +368,18 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "names-failed", _E, "The hosts file of client names (`names.file`) cannot be written. Writing is retried.",
-        "Create its directory, and give the daemon's user write access.", path="", error="",
+        "Create its directory, and give the daemon's user write access.", path="path of the file", error=ERROR,
     ),
     _event(
         "ddns-failed", _W, "A dynamic DNS update failed. It is retried until it succeeds.",
-        "Follow the advice in the error field.", error="", backlog="number of names that wait for an update",
+        "Follow the advice in the error field.", error=ERROR, backlog="number of names that wait for an update",
     ),
     _event(
         "ddns-recovered", _I, "Dynamic DNS updates succeed again.", backlog="number of names that wait for an update",
     ),
     _event(
         "ddns-conflict", _W, "A DNS name belongs to a static record or to another client, and was left unchanged.",
-        "Rename the client, or delete the record if it is obsolete.", name="", address="", mac="",
+        "Rename the client, or delete the record if it is obsolete.", name="DNS name", address=ADDRESS, mac=MAC,
     ),
     _event(
         "http-serving", _I, "The HTTP server is listening.",
@@ -384,12 +388,12 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "http-closed", _W,
-        "HTTP listens on a non-loopback address without an access token, so all requests are denied.", advice="",
+        "HTTP listens on a non-loopback address without an access token, so all requests are denied.", advice=ADVICE,
     ),
-    _event("http-error", _E, "An error occurred in the HTTP server.", error="", where=WHERE),
+    _event("http-error", _E, "An error occurred in the HTTP server.", error=ERROR, where=WHERE),
     _event(
         "internal-error", _E, "An event handler raised an exception. The event is dropped and the daemon continues.",
-        "Please report this bug with the traceback.", where=WHERE, error="",
+        "Please report this bug with the traceback.", where=WHERE, error=ERROR,
     ),
 )  # fmt: skip
 BY_NAME: Mapping[str, LogEvent] = {event.name: event for event in EVENTS}
