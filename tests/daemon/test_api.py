@@ -288,7 +288,7 @@ def test_a_lease_shows_the_node_to_which_its_client_roamed(host: Host) -> None:
     assert host.ask("leases")["leases"][0]["at"] is None  # type: ignore[index]
     renew(1, 70)
     assert host.ask("leases")["leases"][0]["at"] == "fe80::2"  # type: ignore[index]
-    assert "client network of the node at fe80::2" in " ".join(host.ask("explain", subject=address)["because"])  # type: ignore[arg-type]
+    assert "network of the node at fe80::2" in " ".join(host.ask("explain", subject=address)["because"])  # type: ignore[arg-type]
     renew(0, 71)
     assert host.ask("leases")["leases"][0]["at"] is None  # type: ignore[index]
 

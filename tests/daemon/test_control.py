@@ -91,7 +91,7 @@ def test_an_answer_longer_than_the_socket_buffers_arrives_whole(server: ControlS
 def test_a_deferred_response_does_not_block_other_clients(
     server: ControlServer, found: str | ValueError, text: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(globals(), "LATER", Deferred())
+    monkeypatch.setitem(globals(), "DEFERRED", Deferred())
     with server.connect() as patient, server.connect() as gone, server.connect() as other:
         for connection in (patient, gone):
             connection.send(Request(Command.JSON, arguments={"command": "reload"}).encode())

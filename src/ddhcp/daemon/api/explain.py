@@ -195,7 +195,7 @@ def _describe_block(pool: Pool, index: int, block: BlockView | None, totals: Tot
             ]
         case BlockState.CLAIMING:
             return [
-                f"{name} is being claimed by this node: inquiry {block.claim_count} of 3 was sent. Nothing is leased yet."
+                f"{name} is being claimed by this node: inquiry {block.claim_count} of 3 sent. Nothing is leased yet."
             ]
         case BlockState.TENTATIVE:
             return [f"{name} is being claimed by another node. Nothing is leased yet."]
@@ -208,7 +208,7 @@ def _describe_lease_and_location(lease: StoredLease, inspect: Inspection, now: f
     if not place or lease.state != "leased":
         return [_describe_lease(lease, now)]
     where = node_text(inspect.name_of(place), place)
-    return [_describe_lease(lease, now), f"The client was last seen on the client network of {where}."]
+    return [_describe_lease(lease, now), f"The client was last seen on the network of {where}."]
 
 
 def _describe_lease(lease: StoredLease, now: float) -> str:
@@ -217,7 +217,7 @@ def _describe_lease(lease: StoredLease, now: float) -> str:
     address = dotted(lease.address)
     match lease.state:
         case "leased":
-            return f"{address} is leased to {who} for another {left}; other clients get a NAK for it."
+            return f"{address} is leased to {who} for another {left}; other clients get a NAK."
         case "offered":
             return f"{address} is offered to {who}, which has not requested it yet ({left} left)."
         case "kept":
