@@ -30,6 +30,7 @@ sys.path.insert(0, str(ROOT / "tests"))
 from ddhcp.control_protocol.protocol import RUNTIME_DIR_VARIABLE  # noqa: E402
 from ddhcp.core import dotted  # noqa: E402
 from ddhcp.ctl.daemon_client import Daemon  # noqa: E402
+from ddhcp.dhcp_client import ClientState  # noqa: E402
 from ddhcp.testbed import kernel, layout  # noqa: E402
 from ddhcp.testbed.dhcpclient import ClientGroup, DhcpClient  # noqa: E402
 from ddhcp.testbed.links import Netlink  # noqa: E402
@@ -86,12 +87,12 @@ def clients(realm: int) -> list[DhcpClient]:
     ]
 
 
-def run_clients(crowds: list[ClientGroup], seconds: float) -> None:
+def run_clients(groups: list[ClientGroup], seconds: float) -> None:
     """Run all clients for ``seconds``."""
     until = time.monotonic() + seconds
     while time.monotonic() < until:
-        for crowd in crowds:
-            crowd.run(lambda: False, 0.05)
+        for group in groups:
+            group.run(lambda: False, 0.05)
 
 
 def connect_client_links() -> None:
@@ -123,18 +124,18 @@ def running_mesh(directory: Path) -> Iterator[tuple[Mesh, str]]:
         daemon = Daemon(mesh.nodes[0].socket)
         daemon.ask("config-apply", toml=SETTINGS)
         daemon.ask("reserve-host", mac=clients(2)[1].mac.hex(":"), address="10.0.0.17", name="attic-printer")
-        crowds = [stack.enter_context(contextlib.closing(ClientGroup(LINKS[r], clients(r)))) for r in range(REALMS)]
+        groups = [stack.enter_context(contextlib.closing(ClientGroup(LINKS[r], clients(r)))) for r in range(REALMS)]
         denied = stack.enter_context(contextlib.closing(ClientGroup("clt0", [DhcpClient(DENIED, random.Random(0))])))
-        for crowd in (*crowds, denied):
-            for client in crowd.clients.values():
+        for group in (*groups, denied):
+            for client in group.clients.values():
                 client.start(time.monotonic())
-                run_clients([*crowds, denied], 0.4)
-        run_clients([*crowds, denied], 6)
-        mover = next(iter(crowds[0].clients.values()))
+                run_clients([*groups, denied], 0.4)
+        run_clients([*groups, denied], 6)
+        mover = next(iter(groups[0].clients.values()))
         elsewhere = stack.enter_context(contextlib.closing(ClientGroup("clt2", [mover])))
-        mover.renew(time.monotonic())
+        mover.begin(ClientState.REBINDING, time.monotonic())  # broadcast: the new node has another MAC address
         run_clients([elsewhere], 1)
-        run_clients([*crowds[1:], denied], WARM_UP_S)
+        run_clients(groups[1:], WARM_UP_S)
         yield mesh, dotted(mover.address)
 
 
@@ -202,7 +203,7 @@ def main() -> None:
             dashboard(f"http://127.0.0.1:{forwarder.port}/")
             forwarder.close()
             terminal(mesh, "ctl-status", "status")
-            terminal(mesh, "ctl-blocks", "blocks")
+            terminal(mesh, "ctl-blocks", "blocks", "--limit", "12")
             terminal(mesh, "ctl-top", "top", "--once")
             terminal(mesh, "ctl-explain", "explain", DENIED.hex(":"))
             terminal(mesh, "ctl-explain-address", "explain", moved)
