@@ -68,7 +68,7 @@ class ClaimSync(Component):
         """Send the next request for the peers' address block claims if it is due. The server link must be up."""
         if now >= self._ask_at:
             # Version 0.1 joins only the classic group, and at startup the peers' versions are unknown.
-            for_ddhcp = not self._is_first and not self._peers.older.of_version_0_1(now)
+            for_ddhcp = not self._is_first and not self._peers.older.need_classic_group(now)
             self._context.multicast(self._context.codec.inquire(()), "sync", for_ddhcp=for_ddhcp)
             self._is_first = False
             self._asked(now)
@@ -78,7 +78,8 @@ class ClaimSync(Component):
         self._asked_at = now
         if self._requests_left:
             self._requests_left -= 1
-            jitter = 0.5 + self._context.rng.random()
+            # A request within ASK_WITHIN_S of the last suppresses none, so in a large swarm hundreds would follow.
+            jitter = self._context.rng.uniform(0.75, 1.25)
             self._ask_at = now + self._wait_s * jitter if self._requests_left else math.inf
             self._wait_s *= 2
 
