@@ -11,6 +11,7 @@ import os
 import random
 import sqlite3
 import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -195,6 +196,8 @@ def test_a_database_found_damaged_at_the_start_is_set_aside(disk: Path, tmp_path
         with daemon(disk, "-L", "-s", "40"):
             wait_until(lambda: is_up(disk / "ctl"), PATIENCE_S, "the daemon")
             assert "store-corrupt" in (disk / "log").read_text()
+            status = [Path(sys.executable).with_name("ddhcpctl"), "-C", disk / "ctl", "status", "--json"]
+            assert b'"store-replaced"' in subprocess.run(status, capture_output=True, check=False).stdout
             (aside,) = disk.glob("leases.sqlite.corrupt-*")
             assert aside.read_bytes() == damaged, "preserved unchanged"
             served_before = load.answered_at

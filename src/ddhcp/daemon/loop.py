@@ -284,6 +284,7 @@ class Loop:
     def _start(self, now: float) -> None:
         stored, self._stored = self._stored, StoreContents()  # free the memory afterwards
         if stored.set_aside is not None:
+            self._control_handler.was_store_corrupt = True
             self._log.write(logging.ERROR, "store-corrupt", {"set_aside": stored.set_aside})
         if stored.skipped:
             self._log.write(logging.WARNING, "store-rows-skipped", {"rows": stored.skipped})

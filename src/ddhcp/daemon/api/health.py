@@ -14,6 +14,7 @@ from ..logs.recent import RecentEvents
 from .rows import UNKNOWN, address_text
 
 DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
+REPLACED_WITHIN_S = 86400.0  # how long a corrupt store is reported, unless a peer refills it
 SILENT_AFTER = 3  # block timeouts of silence until a peer counts as absent
 
 PROBLEM_NAMES = (
@@ -22,7 +23,7 @@ PROBLEM_NAMES = (
     "registry-away", "registry-degraded", "peers-unreachable",
     "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",
     "hook-failing", "names-failing", "ddns-failing", "reservations-overruled",
-    "interface-unserved", "relay-dropped", "config-not-saved", "config-rejected", "config-conflict",
+    "store-replaced", "interface-unserved", "relay-dropped", "config-not-saved", "config-rejected", "config-conflict",
 )  # fmt: skip
 
 WARNING, FAILING = "warning", "failing"
@@ -63,6 +64,7 @@ class DaemonState:
     names_error: str | None = None
     ddns_error: str | None = None
     ddns_backlog: int = 0
+    was_store_corrupt: bool = False
 
 
 def worst_level(problems: Iterable[Problem]) -> str:
@@ -88,6 +90,7 @@ def problems(
     found = [
         *_links(daemon),
         *_store(daemon),
+        *_replaced_store(daemon, peers),
         *_registry(registry),
         *_waiting(totals),
         *_peers(node, address, peers, others, daemon),
@@ -121,6 +124,15 @@ def _store(daemon: DaemonState) -> Iterable[Problem]:
             "store-failing", FAILING,
             f"Leases cannot be written to the disk ({daemon.store_error}), so clients get no answers from this node. "
             "Check for a full or failing disk; writes are retried automatically.",
+        )  # fmt: skip
+
+
+def _replaced_store(daemon: DaemonState, peers: list[PeerView]) -> Iterable[Problem]:
+    if daemon.was_store_corrupt and daemon.uptime_s < REPLACED_WITHIN_S and not any(peer.is_ours for peer in peers):
+        yield Problem(
+            "store-replaced", WARNING,
+            "The lease store was corrupt at startup, and no peer has restored its leases. Only conflict detection "
+            "keeps leased addresses from being assigned again. Start this node's partner, if it has one.",
         )  # fmt: skip
 
 

@@ -62,6 +62,7 @@ class ControlHandler:
         self._stop = stop
         self._reload = reload
         self.history = history
+        self.was_store_corrupt = False
         self.names: NameService | None = None
         self._began_at = boot_time()
         self.api = Api(node, self, log.recent)
@@ -117,6 +118,7 @@ class ControlHandler:
             clients_missing=tuple(name for name in self._links.client_names if name not in up),
             store="sqlite" if self._is_durable else "memory",
             store_error=self._effect_runner.store_error,
+            was_store_corrupt=self.was_store_corrupt,
             uptime_s=boot_time() - self._began_at,
             hooks_dropped=self._hooks.dropped_recently() if self._hooks is not None else 0,
             hook_error=self._hooks.error if self._hooks is not None else None,
