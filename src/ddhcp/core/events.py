@@ -130,7 +130,7 @@ class DhcpReceived:
     """A UDP payload has arrived on port 67 of client interface ``link``.
 
     ``source``, ``destination``: the datagram's IPv4 addresses. ``waited_s``: how long it was queued. ``is_astray``: the
-    route to its giaddr does not use this interface.
+    route to its giaddr does not use this interface. ``is_overloaded``: many messages of unknown clients are queued.
     """
 
     link: str
@@ -139,6 +139,7 @@ class DhcpReceived:
     destination: int
     waited_s: float
     is_astray: bool
+    is_overloaded: bool
 
     def __init__(self, link: str, data: bytes, source: int, destination: int, waited_s: float = 0.0) -> None:
         self.link = link
@@ -146,7 +147,7 @@ class DhcpReceived:
         self.source = source
         self.destination = destination
         self.waited_s = waited_s
-        self.is_astray = False
+        self.is_astray = self.is_overloaded = False
 
 
 @dataclass(slots=True, frozen=True)

@@ -21,7 +21,7 @@ from ..core.effects import Effect
 from ..core.events import Event
 
 _PUBLIC_MODULES = ("config", "effects", "events", "node", "policy", "pool", "records")
-_NO_ARGUMENTS = frozenset(("is_astray",))  # fields that a hand-written constructor does not take
+_NO_ARGUMENTS = frozenset(("is_astray", "is_overloaded"))  # fields that a hand-written constructor does not take
 
 
 class _Api:

@@ -12,7 +12,7 @@ from ..membership.address_usage import AddressUsage
 from ..ownership.grant_authority import Authority
 from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
-from ..state.lease import ASSIGNED, HELD, LEASED, OFFERED, SELF, Lease, has_duplicate_id
+from ..state.lease import ASSIGNED, HELD, LEASED, OFFERED, SELF, Lease, belongs, has_duplicate_id
 from ..state.leases import SHORTEST_GRANT_S
 from .lead_time import AckGate, Reply
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
@@ -44,7 +44,7 @@ class Granting(Component):
         lease = self._leases.at(address)
         if lease is None or lease.state not in ASSIGNED:
             longest_s = self.longest_s(address, key, chaddr, now)
-            offered = self._leases.bind(address, key, chaddr, OFFERED, now + OFFER_LIFETIME_S, name)
+            offered = self._leases.offer(address, key, chaddr, now + OFFER_LIFETIME_S, name)
             offered.granted_s = int(longest_s) if longest_s < math.inf else 0
             return
         if lease.state is OFFERED:
@@ -54,11 +54,11 @@ class Granting(Component):
 
     def lend(self, address: int, key: bytes, chaddr: bytes, now: float) -> None:
         """Set aside a free address that another node will offer to a client."""
-        self._leases.bind(address, key, chaddr, OFFERED, now + OFFER_LIFETIME_S)
+        self._leases.offer(address, key, chaddr, now + OFFER_LIFETIME_S)
 
     def withdraw_offer(self, lease: Lease) -> None:
         """Free an offered address."""
-        self._leases.forget(lease)
+        self._leases.withdraw_offer(lease)
 
     def bind(
         self, address: int, key: bytes, chaddr: bytes, term_s: int, now: float, request: Message | None = None,
@@ -159,7 +159,7 @@ class Granting(Component):
         Hardware addresses are as easy to forge as client identifiers.
         """
         lease = self._leases.at(address)
-        if lease is not None and self._leases.belongs(lease, key, chaddr):
+        if lease is not None and belongs(lease, key, chaddr):
             is_repeated = lease.granted_s == FIRST_LEASE_S and now - (lease.since or -math.inf) < REPEATED_S
             return lease.granted_s or math.inf if lease.state is OFFERED or is_repeated else math.inf
         if self._leases.plan.reservation(address) is not None:
@@ -174,9 +174,11 @@ class Granting(Component):
     def _leave(self, other: Lease, now: float) -> None:
         """End a client's binding because it chose another address in the same subnet (RFC 2131 2.1)."""
         if other.state is OFFERED:
-            self._leases.forget(other)
+            self._leases.withdraw_offer(other)
         elif other.state is LEASED:
-            self._termination.release(other.address, now, is_relayed=True)
+            host = self._leases.plan.reservation(other.address)
+            may_return = host is None or host.recognises(other.identity, other.chaddr)
+            self._termination.release(other.address, now, is_relayed=may_return)
 
 
 def _describe(lease: Lease, request: Message | None, term_s: int) -> None:

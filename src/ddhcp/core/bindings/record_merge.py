@@ -140,7 +140,7 @@ class RecordMerger(Component):
             expires_at = max(expires_at, replaced.expires_at)
         offer = self._leases.other_binding(record.address, record.identity)
         if offer is not None and offer.state is OFFERED and record.flags & wire.IS_OWN_GRANT and same is None:
-            self._leases.forget(offer)  # the client has chosen the sender's
+            self._leases.withdraw_offer(offer)  # the client has chosen the sender's
         lease = self._leases.bind(record.address, record.identity, record.chaddr, state, expires_at)
         # The proposer may not know this member, so it must not renew what it first learns from one that has agreed.
         lease.has_agreed = bool(record.flags & wire.HAS_AGREED) and not was_running

@@ -180,7 +180,7 @@ class Termination(Component):
             if lease.state is LEASED:
                 self._agreement.suspend(lease, "expired")
             elif lease.state is OFFERED:
-                self._leases.forget(lease)
+                self._leases.withdraw_offer(lease)
                 self._context.internal_events.append(AddressesFree())
             else:
                 self._agreement.advance(lease, now)

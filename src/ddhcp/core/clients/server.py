@@ -118,8 +118,9 @@ class Server(Component):
             self._requests.handle(exchange, now)
             if exchange.renewal is not None and exchange.renewal.answer is not None:
                 self._renewals.remember(event.data, exchange.renewal)
-        elif event.waited_s > STALE_AFTER_S and kind in (c.RELEASE, c.DECLINE):
-            # A peer may have renewed the lease while this message was queued.
+        elif (event.waited_s > STALE_AFTER_S or event.is_overloaded) and kind in (c.RELEASE, c.DECLINE):
+            # A peer may have renewed the lease while this message was queued. In a flood it is likely forged, and
+            # the probe that would protect its victim may be lost.
             self._replies.ignore(exchange.request, exchange.link, "stale", now)
         elif kind == c.RELEASE:
             context.counters["dhcp.recv_release"] += 1

@@ -25,7 +25,6 @@ from .lease import (
     TAKEN,
     Lease,
     LeaseState,
-    belongs,
     is_taken,
 )
 from .limits import remember
@@ -49,6 +48,7 @@ class LeaseTable(FreeAddresses):
         self.usage_version = 0  # changes whenever own_in_scope() may have
         # MACs of established clients whose address was reassigned
         self._former: OrderedDict[bytes, None] = OrderedDict()
+        self._displaced: dict[int, Lease] = {}  # by offered address: its last client
         self._expiries = ExpiryQueue(self.at)
         self._is_restoring = False
         self.own_indices: set[int] = set()
@@ -249,11 +249,6 @@ class LeaseTable(FreeAddresses):
         """Return a client's other binding in the scope of ``address``, preferring leases to offers."""
         return self._subnet_at(address).clients.other_binding(address, identity)
 
-    @staticmethod
-    def belongs(lease: Lease | StoredLease, identity: bytes, chaddr: bytes) -> bool:
-        """Return whether ``lease`` is this client's (see :func:`~ddhcp.core.state.lease.belongs`)."""
-        return belongs(lease, identity, chaddr)
-
     def is_reservation_holder(self, lease: Lease, chaddr: bytes) -> bool:
         """Return whether a reserved address is bound to its host, possibly under another identity.
 
@@ -374,6 +369,30 @@ class LeaseTable(FreeAddresses):
         self._expiries.add(lease)
         return lease
 
+    def offer(self, address: int, identity: bytes, chaddr: bytes, expires_at: float, hostname: bytes = b"") -> Lease:
+        """Set a free address aside for a client. Its last client is remembered until the offer is accepted."""
+        former = self.at(address)
+        if former is not None and not is_taken(former.state):
+            self.forget(former)
+            self._displaced[address] = former
+            if former.was_renewed():
+                remember(self._former, former.chaddr, None, MAX_FORMER)
+            if former.identity == identity:
+                hostname = hostname or former.hostname
+        return self.bind(address, identity, chaddr, OFFERED, expires_at, hostname)
+
+    def withdraw_offer(self, offer: Lease) -> None:
+        """Free an offered address, and restore the record of its last client."""
+        former = self._displaced.get(offer.address)
+        self.forget(offer)
+        if former is not None:
+            former.scheduled_at = 0.0
+            self.remember(former)
+
+    def last_client(self, address: int) -> Lease | None:
+        """Return the ended binding that an address had before it was offered, if any."""
+        return self._displaced.get(address)
+
     def set_version(self, address: int, generation: int, allocator: bytes) -> None:
         """Set the version of an address's lease record, and the node that may assign the address."""
         block = self._block_at(address)
@@ -472,6 +491,7 @@ class LeaseTable(FreeAddresses):
         self._tally(block, subnet, address, new, 1)
         if old is OFFERED:
             del subnet.offers[address]
+            self._displaced.pop(address, None)
         elif new is OFFERED:
             subnet.offers[address] = None
         if old is DECLINED:

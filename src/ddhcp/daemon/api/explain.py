@@ -63,7 +63,7 @@ _REASONS = {
     "request-without-address": "it names no address, and has no lease here",
     "inform-from-elsewhere": "its source address is outside the client's subnet",
     "release-of-no-lease": "the client does not hold that address here",
-    "stale": "the message was queued for too long; the client may have renewed elsewhere since",
+    "stale": "the server was too busy to handle the message in time; the client may have renewed elsewhere since",
     "decline-of-no-lease": "the client does not hold that address here",
 }
 # Reasons that apply regardless of how many addresses are free.

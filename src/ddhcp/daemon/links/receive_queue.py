@@ -19,9 +19,6 @@ FLOOD_BATCH: Final = 8  # batch size for non-renewals during a flood, so that th
 SHARE: Final = 4  # prioritised messages per client and type; allows for retransmissions
 
 _NO_ADDRESS = bytes(4)
-# Option 53 of RELEASE and DECLINE. In a flood they are likely forged, and without them a lease merely expires.
-_RELEASE = bytes((53, 1, 7))
-_DECLINE = bytes((53, 1, 4))
 
 _Queue = deque[tuple[DhcpReceived, float]]  # with the time of receipt
 
@@ -36,13 +33,13 @@ class ReceiveQueue:
         self._is_known = is_known
         self._renewing: _Queue = deque()  # ciaddr is set
         self._known: _Queue = deque()
-        self._strangers: _Queue = deque()
+        self._unknown: _Queue = deque()
         self._others: _Queue = deque()  # beyond their client's quota
         self._shares: dict[bytes, int] = {}
         self.dropped = 0
 
     def __len__(self) -> int:
-        return len(self._renewing) + len(self._known) + len(self._strangers) + len(self._others)
+        return len(self._renewing) + len(self._known) + len(self._unknown) + len(self._others)
 
     def put(self, events: Iterable[DhcpReceived], now: float) -> None:
         """Queue client messages by priority."""
@@ -55,7 +52,7 @@ class ReceiveQueue:
             taken = shares[key] = shares.get(key, 0) + 1
             queue = self._others
             if taken <= SHARE:
-                queue = self._strangers
+                queue = self._unknown
                 if self._is_known(event):
                     queue = self._known if ciaddr == _NO_ADDRESS else self._renewing
             if len(queue) < MAX_WAITING:
@@ -68,20 +65,17 @@ class ReceiveQueue:
         events: list[DhcpReceived] = []
         others = FLOOD_BATCH if is_flooded else AT_ONCE
         known = FLOOD_BATCH if is_flooded else KNOWN_AT_ONCE
-        is_crowded = len(self._strangers) > AT_ONCE
+        is_overloaded = len(self._unknown) > AT_ONCE
         for queue, most in (
             (self._renewing, KNOWN_AT_ONCE),
             (self._known, known),
-            (self._strangers, others),
+            (self._unknown, others),
             (self._others, others),
         ):
             room = most if is_flooded else most - len(events)
             for _ in range(min(len(queue), room)):
                 event, since = queue.popleft()
-                kind = event.data[240:243]
-                if is_crowded and kind in (_RELEASE, _DECLINE):
-                    self.dropped += 1
-                    continue
+                event.is_overloaded = is_overloaded
                 event.waited_s += now - since
                 events.append(event)
         self._shares.clear()

@@ -9,7 +9,7 @@ from ...bindings.granting import Granting
 from ...ownership.grant_authority import Authority
 from ...state.blocks import BlockState
 from ...state.component import Component, State
-from ...state.lease import OFFERED
+from ...state.lease import OFFERED, Lease
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
 from ..replies import ReplySender
@@ -46,6 +46,11 @@ class LeaseCommitter(Component):
         lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
         if lease is not None and lease.state is OFFERED:
             self._granting.withdraw_offer(lease)
+
+    def cancel_offer(self, offer: Lease) -> Lease | None:
+        """Free an offered address, and return the ended binding of its last client, if any."""
+        self._granting.withdraw_offer(offer)
+        return self._leases.at(offer.address)
 
     def send_offer(self, exchange: Exchange, address: int, now: float) -> None:
         """Send the OFFER for an address set aside, or lease it at once with Rapid Commit (RFC 4039)."""

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from ...bindings.termination import Termination
 from ...policy import Probe
 from ...state.component import Component, State
-from ...state.lease import Lease
+from ...state.lease import Lease, belongs
 from ..exchange import Exchange
 from .arp_probe import NOBODY, ArpProbes, Callback
 from .duplicate_client_id import DuplicateClientIds
@@ -58,7 +58,7 @@ class ConflictDetector(Component):
         if not self._probes.can_probe_offer(exchange, address):
             return False
         if before is not None and (
-            self._leases.belongs(before, exchange.key, exchange.chaddr)
+            belongs(before, exchange.key, exchange.chaddr)
             or self._leases.is_reservation_holder(before, exchange.chaddr)
         ):
             return self._leases.is_tainted(address)

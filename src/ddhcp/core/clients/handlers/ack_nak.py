@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ...state.component import Component, State
-from ...state.lease import ACTIVE, DECLINED, TAKEN, Lease, is_used_by
+from ...state.lease import ACTIVE, DECLINED, OFFERED, TAKEN, Lease, is_used_by
 from ..admission.gate import Admission
 from ..allocation.allocator import Allocator
 from ..allocation.commit import LeaseCommitter
@@ -86,6 +86,12 @@ class AckNakDecider(Component):
 
     def decide(self, exchange: Exchange, address: int, holder: Lease | None, now: float, *, is_selecting: bool) -> None:
         """Grant or refuse an address that this node decides about. ``holder`` is its latest binding."""
+        if holder is not None and holder.state is OFFERED:
+            if exchange.request.ciaddr and exchange.owns(self._leases.last_client(address)):
+                holder = self._committer.cancel_offer(holder)  # the last client still uses it: a forged RELEASE
+            elif exchange.owns(holder) and self._conflicts.is_awaited(address):
+                self._decisions.note(exchange.chaddr, now, "REQUEST", "checking", "who-uses-it", address)
+                return  # the OFFER has not been sent
         if holder is not None and holder.state in TAKEN:
             if not self._may_keep(exchange, holder, now, is_selecting=is_selecting):
                 self._replies.nak(exchange, "in-use", address, now)
