@@ -81,6 +81,21 @@ def test_missing_replicas_are_reported() -> None:
     assert "I15" in run(pair(without=frozenset({"replication"}))).invariants()
 
 
+def test_a_failure_that_status_does_not_show_is_reported() -> None:
+    simulation = pair(DEATH)
+    simulation.hosts[1].config = replace(simulation.hosts[1].config, heartbeat_s=10 * END)
+    for client in simulation.clients.values():
+        simulation.engine.at(DEATH.at - 100, client.release, DEATH.at - 100)
+    simulation.engine.at(DEATH.at + 400, simulation.connectivity_changed)
+    assert "I18" in run(simulation).invariants()
+
+
+def test_slow_disks_neither_shorten_renewals_nor_cause_a_retransmission_storm() -> None:
+    quick, slow = run(pair(commit_s=0.005)), run(pair(commit_s=0.5))
+    assert slow.violations == []
+    assert slow.unicasts < 2 * quick.unicasts
+
+
 def test_a_message_storm_ends_the_run() -> None:
     simulation = pair()
     for _ in range(2000):

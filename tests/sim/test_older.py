@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ import ddhcp
 from ddhcp.sim.campaign import Campaign
 from ddhcp.sim.client_behaviour import FORGETFUL, ORDERLY, Behaviour
 from ddhcp.sim.families import draw
+from ddhcp.sim.fault import STOP_S
 from ddhcp.sim.main import main
 from ddhcp.sim.scenario_runner import ScenarioRunner
 from ddhcp.sim.scenarios import ROOMY
@@ -61,6 +63,46 @@ def test_clients_roam_between_releases(release: str, behaviour: Behaviour) -> No
         runner.move(client, node)
     runner.run(600)
     assert [client.address for client in clients if client.is_served] == addresses
+
+
+def test_a_client_waits_for_its_address_while_the_owner_is_upgraded(release: str) -> None:
+    runner = ScenarioRunner(ROOMY.replaced(older=release), 1, frozenset())
+    (older,) = runner.simulation.older
+    runner.start(0, 1)
+    runner.run(300)
+    (client,) = runner.join(older, behaviour=Behaviour(restart_share=1.0))
+    runner.run(30)
+    address = client.address
+    runner.simulation.hosts[older].installed = None
+    runner.simulation.stop(older)
+    runner.run(STOP_S)
+    runner.move(client, 1 - older)
+    runner.run(10)
+    runner.start(older)
+    runner.run(30)
+    assert client.is_served
+    assert client.address == address
+
+
+def roam_during_restarts(behaviour: Behaviour, **fixed: object):
+    """Restart six nodes cleanly, 7 s apart, and move all clients as soon as each is back."""
+    setup = draw("update", 1, fixed)
+    script = tuple(
+        replace(fault, kind="stop", until=fault.at + 4 - STOP_S, value=0) if fault.kind in ("stop", "crash") else fault
+        for fault in setup.script
+    )
+    return run(Simulation(setup.replaced(behaviour=behaviour, loss=0.0, script=script), 1)).figures
+
+
+@pytest.mark.parametrize("behaviour", [ORDERLY, FORGETFUL], ids=["init-reboot", "discover"])
+def test_roaming_clients_keep_their_addresses_in_a_rolling_upgrade(release: str, behaviour: Behaviour) -> None:
+    figures = roam_during_restarts(behaviour, older=release, older_share=1.0)
+    assert figures.kept == figures.moved > 100
+
+
+def test_roaming_clients_keep_their_addresses_in_a_rolling_restart() -> None:
+    figures = roam_during_restarts(FORGETFUL)
+    assert figures.kept == figures.moved > 100
 
 
 def test_a_directory_without_ddhcp_is_refused(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

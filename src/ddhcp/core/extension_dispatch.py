@@ -97,7 +97,7 @@ class ExtensionDispatcher:
         components.detector.on_hello(peer, message.served, now)
         components.channels.on_hello(peer, now)
         if is_new and not peer.has_left:
-            components.directory.on_peer_restarted()
+            components.directory.on_peer_started(peer, now)
             components.usage.repeat()
         if is_new or described != _description(peer):
             components.supervisor.on_candidate(peer, now)

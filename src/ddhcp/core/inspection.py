@@ -284,7 +284,10 @@ class Inspection(Component):
             has_had_peers = bool(self._peers.partners) or any(x not in (SELF, NOBODY) for x in replicas.members)
             wanted = min(config.replicas, max(len(replicas.peers), has_had_peers))
             lacking = [x for x in replicas.uncompared if not replicas.has_active(x)]
-            if sum(not x.is_unreachable and x.address not in lacking for x in replicas.peers) < wanted:
+            if (
+                sum(not (x.is_unreachable or x.has_failed) and x.address not in lacking for x in replicas.peers)
+                < wanted
+            ):
                 unreplicated += leases.usage(replicas.index)[1]
             if (lost_at := replicas.members[SELF].lost_at) is not None:
                 recovering_s = max(recovering_s, lost_at + self._times.lead_s(replicas.index) - now)

@@ -11,6 +11,7 @@ from ..dhcp.constants import OPT_LEASE_TIME
 from ..swarm import CAN_TELL, Memo
 from . import events as e
 from .bindings.address_space import MAX_ON_HOLD
+from .compat.older_versions import is_upgrade
 from .config import NodeConfig
 from .effects import (
     Effect,
@@ -32,7 +33,6 @@ from .records import StoredBlock, StoredClaim, StoredLease, StoredPeer
 from .state.blocks import UNKNOWN_ADDRESS, BlockState
 from .state.decision_log import Decisions
 from .state.internal_events import AddressesFree, PeerChanged
-from .state.lease import LeaseState
 from .subnet_inspection import SubnetInspection
 from .views import BlockView, NetworkView, NodeView
 from .wiring import Components
@@ -147,6 +147,7 @@ class Node:
         at = min(at, components.discovery.deadline())
         at = min(at, components.subnet_exchange.deadline())
         at = min(at, components.usage.deadline())
+        at = min(at, components.directory.deadline())
         at = min(at, components.lookup.pending.deadline())
         at = min(at, components.borrowing.pending.deadline())
         at = min(at, components.persisted_peers.deadline())
@@ -167,6 +168,7 @@ class Node:
             context.has_partner = event.node.has_partner
             if not context.link_up:
                 context.identify(event.node.node_id[:6], event.node.address)
+        self._peers.older.is_upgraded = is_upgrade(event)
         components.restorer.restore(event, now)
         for claim in event.claims:
             components.peer_claims.restore(claim, now)
@@ -210,6 +212,7 @@ class Node:
         components.discovery.run(now)
         components.subnet_exchange.run(now)
         components.usage.run(now)
+        components.directory.run(now)
         components.lookup.pending.run(now)
         components.borrowing.pending.run(now)
         components.release_forwarding.pending.run(now)
@@ -311,9 +314,7 @@ class Node:
         self._advertise_links(now)
 
     def _on_end_lease(self, event: e.EndLease, now: float) -> None:
-        lease = self._leases.at(event.address)
-        if lease is not None and lease.state is LeaseState.LEASED:
-            self._components.termination.release(event.address, now)
+        self._components.termination.release(event.address, now)
 
     def _on_reconfigure(self, event: e.Reconfigure, now: float) -> None:
         before, config = self._context.config, event.config

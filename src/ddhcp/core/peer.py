@@ -16,6 +16,7 @@ MAX_PEERS = 4096  # bounds memory under a flood of senders; long-silent peers ar
 HELLO_ATTEMPTS = 4  # unanswered HELLOs after which a peer is assumed to be classic
 SAME_REFRESH_S = 1.0  # announcements closer together than this count as one refresh
 REFRESH_WEIGHT = 0.25  # weight of the latest interval in the moving average
+MISSED_BEACONS = 3  # heartbeat intervals for which a beacon shows that a partner is alive
 PERIOD_SLACK = 0.25  # fraction of an interval by which a refresh may be late without implying a loss
 
 
@@ -36,7 +37,7 @@ class Peer:
     ``capabilities``, ``incarnation``, ``software``, ``name``: from its HELLO.
     ``restarted_at``: when its incarnation last changed.
     ``joined_at``: when it joined or restarted; minus infinity if that was before this node started.
-    ``has_left``: it has announced its shutdown.
+    ``has_left``: its last message announced its shutdown. ``stopped_at``: when it last announced one.
 
     ``claims_at``, ``claimed_until``: the time of its last announcement, and its latest claim expiry.
     ``refresh_s``, ``expected_s``: its mean and maximum refresh intervals, 0 if unknown.
@@ -46,6 +47,7 @@ class Peer:
     ``queued_at``: its last message when it entered the eviction queue.
 
     ``is_pinned``: replication refers to it, so it is not evicted. ``is_unreachable``: it does not acknowledge.
+    ``has_failed``: it has not acknowledged since it was last unreachable, although it may be tried again.
     ``partner_address``: its IPv4 address if it is a failover partner, else 0.
     ``beacon_at``: the time of its last beacon on a client link.
     ``gone_at``: when its last unknown lease ends after it was declared down, else infinity.
@@ -67,6 +69,7 @@ class Peer:
     claimed_until: float = -math.inf
     awaited_until: float = -math.inf
     has_left: bool = False
+    stopped_at: float = -math.inf
     expected_s: float = 0.0
     claims_at: float = 0.0
     refresh_s: float = 0.0
@@ -83,6 +86,7 @@ class Peer:
     is_up: bool = False
     is_pinned: bool = False
     is_unreachable: bool = False
+    has_failed: bool = False
     partner_address: int = 0
     beacon_at: float = -math.inf
     gone_at: float = math.inf
@@ -139,6 +143,10 @@ class Peer:
     def is_down(self) -> bool:
         """Whether the peer was declared down and has sent nothing since."""
         return self.gone_at < math.inf
+
+    def has_beacon(self, heartbeat_s: float, now: float) -> bool:
+        """Return whether a failover partner has recently shown on a client link that it is alive."""
+        return now - self.beacon_at < MISSED_BEACONS * heartbeat_s
 
     def can(self, capability: int) -> bool:
         """Return whether the peer has advertised any of these ``CAN_…`` capability bits."""

@@ -114,7 +114,9 @@ def release(daemon: Daemon, options: argparse.Namespace) -> Object:
     if len(leases) > 1:
         raise CtlError(f"{options.subject!r} has several leases; give one of {', '.join(sorted(dict(leases)))}")
     reply = daemon.ask("release", address=leases[0][0], mac=leases[0][1] or None)
-    return _report(options, reply, f"{reply['released']} of {reply['mac']} is free again")
+    return _report(
+        options, reply, f"{reply['released']} of {reply['mac']} is released, and free once all replicas agree"
+    )
 
 
 def history(daemon: Daemon, options: argparse.Namespace) -> Object:

@@ -25,7 +25,7 @@ from .trace import describe
 
 CLIENT_LINK = "client0"
 ARP_DELAY_S = 0.002
-STOOD_STILL_S = 2.0  # a larger forward step of the wall clock may mean that the machine was frozen
+MIN_CLOCK_JUMP_S = 2.0  # a larger forward step of the wall clock may mean that the machine was frozen
 
 
 class Core(Protocol):
@@ -186,7 +186,7 @@ class DdhcpHost(Host):
     def feed(self, event: e.Event) -> None:
         """Pass an event to the node, preceded by any clock jump, then run its I/O actions and set the timer."""
         ahead_s, self._step_s = self.clock.step_s - self._step_s, self.clock.step_s
-        if ahead_s > STOOD_STILL_S:
+        if ahead_s > MIN_CLOCK_JUMP_S:
             self._feed(e.ClockStoodStill(ahead_s))
         self._feed(event)
 

@@ -14,7 +14,7 @@ from ddhcp.core.membership.failure_detection import FORGOTTEN_AFTER_S
 from ddhcp.core.policy import INFINITE_LEASE_S, Policy, Reservation
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
-from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
+from support.virtual_lan import FIRST_SERVER, LEASE_S, RANGE_SIZE, VirtualLan, mac
 
 DOWN_S = 2 * LEASE_S + 100
 ALL = 1000  # more clients than addresses
@@ -352,3 +352,127 @@ def test_a_partner_behind_a_one_way_link_is_not_taken_for_a_classic_node():
     for _ in range(10):
         lan.run_for(600)
         assert lan.renew(clients, at=0) == {week_s}
+
+
+def release(lan, client, at):
+    lan.exchange(c.RELEASE, client, at, ciaddr=lan.held[client], options=[(54, FIRST_SERVER + at)])
+    lan.release(lan.held[client])
+
+
+@either
+def test_a_reserved_host_is_served_after_its_server_died_while_releasing_it(a, b):
+    address = 0x0A0000F0
+    lan = VirtualLan(policy=reserving((900, address)))
+    assert lan.boot(900, a)
+    lan.run_for(30)
+    lan.cut = lambda sender, receiver: sender == b  # its agreement to end the lease is lost
+    release(lan, 900, a)
+    assert lan.disks[b].leases[address].has_agreed
+    lan.kill(a)
+    assert (lan.boot(900), lan.held[900]) == (LEASE_S, address)
+
+
+def test_a_client_that_reboots_behind_a_broken_sync_cable_gets_its_servers_offer_first():
+    lan = VirtualLan(heartbeat_s=5)
+    lan.partition(splits_lan=False)
+    lan.run_for(30)
+    clients = lan.arrive(12)
+    before = dict(lan.held)
+    assert {tuple(lan.storing(address)) for address in before.values()} == {(0,), (1,)}
+    assert all(lan.boot(client) for client in clients)
+    assert lan.held == before
+
+
+@either
+def test_a_server_that_cannot_commit_takes_no_claim_over(a, b):
+    lan, clients = pair(60)
+    claimed = lan.nodes[a].own_blocks(lan.now)
+    lan.feed(b, e.StoreHealth(False))
+    lan.kill(a)
+    assert claimed.isdisjoint(lan.nodes[b].own_blocks(lan.now))
+    lan.feed(b, e.StoreHealth(True))
+    assert lan.renew(clients) == {LEASE_S}
+    assert claimed <= lan.nodes[b].own_blocks(lan.now)
+
+
+@either
+def test_a_server_that_was_paused_beyond_its_claims_allocates_nothing_that_was_taken_over(a, b):
+    lan, clients = pair(4)
+    lan.kill(a)
+    lan.keep_renewing(clients, DOWN_S + 2 * LEAD_S)
+    clients += lan.arrive(100)
+    lan.stopped.remove(a)
+    lan.arrive(5, at=a)
+    assert not lan.duplicates
+    assert 0 not in lan.renew(clients, at=a)
+
+
+@either
+def test_a_client_that_released_during_an_outage_can_return_afterwards(a, b):
+    lan, clients = pair(6)
+    lan.kill(a)
+    lan.keep_renewing(clients, 1.3 * LEASE_S)
+    for client in clients:
+        release(lan, client, b)
+    lan.restart(a)
+    lan.run_for(60)
+    assert lan.renew(clients) == {LEASE_S}
+
+
+def test_a_dead_partner_is_not_shown_as_up_when_the_carrier_returns():
+    lan, _ = pair(10)
+    lan.feed(1, e.ServerLinkDown())
+    lan.kill(0)
+    lan.feed(1, e.ServerLinkUp(lan.nodes[1].view().node_id[:6], lan.addresses[1]))
+    assert health(lan, 1) == (10, ["unreachable"])
+
+
+@either
+def test_a_server_keeps_its_share_while_its_client_link_is_down(a, b):
+    lan, _ = pair(80)
+    lan.feed(b, e.ClientLinkDown("client0"))
+    lan.run_for(30)
+    lan.kill(a)
+    lan.feed(b, e.ClientLinkUp(lan.client_link(b)))
+    assert len(lan.arrive(ALL)) >= (RANGE_SIZE - 80) // 3
+
+
+@either
+def test_the_partner_of_a_server_without_client_link_can_lease_the_whole_range(a, b):
+    lan, _ = pair(80)
+    lan.feed(b, e.ClientLinkDown("client0"))
+    assert len(lan.arrive(ALL, at=a)) >= RANGE_SIZE - 80
+
+
+def reserving(*hosts):
+    return Policy(reservations=tuple(Reservation(address=x, hardware_addresses=(mac(client),)) for client, x in hosts))
+
+
+@either
+def test_a_reservation_is_served_in_a_block_that_the_dead_partner_never_replicated(a, b):
+    hosts = {900 + block: 0x0A000090 + 32 * block for block in range(16)}
+    lan = VirtualLan(pool=Pool(0x0A000000, 22, 32), policy=reserving(*hosts.items()), heartbeat_s=5)
+    lan.cut = lambda sender, receiver: sender == b  # it still hears the claims
+    lan.run_for(20)
+    assert all(lan.boot(client, a) for client in hosts)
+    lan.run_for(30)
+    lan.kill(a)
+    assert lan.renew(hosts) == {LEASE_S}
+    lan.partition(False)
+    lan.restart(a)
+    lan.run_for(30)
+    assert lan.renew(hosts, a) == {LEASE_S}
+    assert lan.held == hosts
+
+
+def test_a_reservation_passes_to_another_host_once_the_first_has_moved():
+    address = 0x0A0000F0
+    lan = VirtualLan(policy=reserving((900, address)))
+    lan.boot(900)
+    for number, node in enumerate(lan.nodes):
+        lan.feed(number, e.Reconfigure(replace(node.config, policy=reserving((901, address)))))
+    lan.run_for(2)
+    lan.boot(900)
+    lan.run_for(2)
+    lan.boot(901)
+    assert lan.held[901] == address != lan.held[900]

@@ -11,6 +11,7 @@ from ddhcp.core import Node, NodeConfig
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.membership.discovery import CAPABILITIES
+from ddhcp.core.roaming.lease_lookup import MULTICAST_BURST
 from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import constants as c
 from ddhcp.swarm import CAN_KEEP, LOCATE, Found, Hello, SwarmCodec
@@ -203,4 +204,4 @@ def test_with_older_versions_lookups_are_multicast_and_rate_limited():
     assert swarm.answers[-1].message.yiaddr == address
     for client in range(2, 102):
         swarm.client_sends(0, message(c.DISCOVER, client))
-    assert node.statistics()["mcast.send_locate"] <= 5
+    assert node.statistics()["mcast.send_locate"] <= MULTICAST_BURST < 100

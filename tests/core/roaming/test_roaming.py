@@ -246,7 +246,7 @@ def test_release_and_decline_reach_the_owner_despite_packet_loss(kind: int, stat
     for seed in range(10):
         swarm = claimed(2, seed=seed)
         address = lease(swarm, 0)
-        swarm.run_for(1)
+        swarm.run_for(10)  # a grant within the message delay of a RELEASE may be the later one
         swarm.loss = 0.4
         if kind == c.RELEASE:
             swarm.client_sends(1, message(kind, ciaddr=address, o54=SERVER_ID))

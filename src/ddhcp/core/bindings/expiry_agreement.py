@@ -87,6 +87,8 @@ class ExpiryAgreement(Component):
         """Accept a replica's proposal to end a binding, unless it runs here and its client has not released it."""
         if lease.has_agreed or (lease.state is LEASED and not record.flags & wire.IS_RELEASED):
             return
+        if lease.agreed_by is not None and lease.released_at is not None and not record.flags & wire.IS_RELEASED:
+            return  # the proposals crossed; if both nodes agreed, neither could serve a client that returns
         self.suspend(lease, "released")
         lease.has_agreed = True
         self._publisher.save(lease.address)

@@ -24,6 +24,7 @@ from ...swarm import (
 )
 from ...swarm.constants import CAN_HANDOVER, CAN_SUBNETS
 from ..address_set import AddressSet
+from ..events import Start
 from ..peer import Peer
 from ..policy import Policy, network_of
 from ..pool import Pool
@@ -31,16 +32,22 @@ from ..pool import Pool
 RETIRED_MESSAGES: Final[tuple[type, ...]] = (HandoverMessage, HandoverAck, Replicate, ReplicateAck)  # dropped
 STORES_REPLICAS: Final = CAN_SYNC | CAN_REPLICATE  # either capability: the peer stores other nodes' leases
 RESCAN_S: Final = 5.0  # between scans of the peer table
+UPGRADE_S: Final = 60.0  # for a node to stop, return upgraded and register its leases in the client directory
 HANDOVER_PROBE_S: Final = 1.0  # delay of the reply to a handover probe
 
 
 class OlderPeers:
-    """Tracks which peers run ddhcp 0.1 or 0.2. ``running`` returns the ddhcp peers that may be running at a time."""
+    """Tracks which peers run ddhcp 0.1 or 0.2.
+
+    ``running`` returns the ddhcp peers that may be running at a time. ``is_upgraded``: this node last ran an older
+    release.
+    """
 
     def __init__(self, running: Callable[[float], list[Peer]]) -> None:
         self._running = running
         self._scanned_at = -math.inf
-        self._are_present = False
+        self._expected_until = self._present_at = -math.inf
+        self._are_present = self.is_upgraded = False
         self._of_version_0_1: list[Peer] = []
 
     def note_identified(self, peer: Peer) -> None:
@@ -58,18 +65,41 @@ class OlderPeers:
         self._scan(now)
         return self._of_version_0_1
 
+    def expect_replies(self, until: float) -> None:
+        """After an upgrade, allow for peers of any version until they have had time to identify themselves."""
+        self._expected_until = until if self.is_upgraded else -math.inf
+
+    def need_classic_group(self, now: float) -> bool:
+        """Return whether multicasts must go to the group of ddhcpd, the only one that ddhcp 0.1 joins."""
+        return now < self._expected_until or bool(self.of_version_0_1(now))
+
+    def need_multicast_lookups(self, now: float) -> bool:
+        """Return whether the client directory may lack leases, because older peers do not keep it complete."""
+        return self.are_present(now) or now < self._present_at + UPGRADE_S
+
     def _scan(self, now: float) -> None:
         if not 0.0 <= now - self._scanned_at <= RESCAN_S:
+            self._present_at = now if self._are_present else self._present_at
             self._scanned_at, running = now, self._running(now)
             self._of_version_0_1 = [peer for peer in running if not peer.can(CAN_KEEP)]
-            self._are_present = not all(peer.can(CAN_SYNC) for peer in running)
+            self._are_present = bool(self._of_version_0_1) or not all(peer.can(CAN_SYNC) for peer in running)
+
+
+def is_upgrade(event: Start) -> bool:
+    """Return whether a node starts from the lease store of an older release that had peers."""
+    return event.node is None and bool(event.peers)
+
+
+def may_be_upgrading(peer: Peer, now: float) -> bool:
+    """Return whether a peer of an older release has just stopped, and is likely to return with its leases."""
+    return not peer.can(CAN_SYNC) and now < peer.stopped_at + UPGRADE_S
 
 
 def is_handover_probe(message: Hello, peer: Peer) -> bool:
     """Return whether a unicast HELLO may come from a stopping ddhcp 0.1 node that seeks a peer to take its leases.
 
     It hands them to any peer that answers within 0.4 s, going by the capabilities that the peer had before its upgrade,
-    and then deletes them. This version takes no HANDOVER, so it answers later.
+    and then deletes them. This version takes no HANDOVER, so it answers later, in case its first HELLO was lost.
     """
     return not message.blocks and peer.can(CAN_HANDOVER) and not peer.can(CAN_KEEP)
 

@@ -60,8 +60,10 @@ class AddressBalancer(Component):
                 continue
             # In a mesh the announcing node holds all free addresses, so that it can give the block up.
             collects = block is not None and block.is_claimed_by(peer.address) and not peer.partner_address
+            # A partner keeps its share while its client link is down, since it may be the survivor when that returns.
+            served = self._context.ever_served if peer.partner_address else self._context.served_addresses
             for address in leases.unbound_at(index, SELF):
-                here, there = self._context.serves(address), peer.serves(address)
+                here, there = address in served, peer.serves(address)
                 if there > here or (collects and there == here):
                     self._publisher.transfer(address, peer.address, now)
 

@@ -37,7 +37,7 @@ class ClaimTakeover(Component):
         self._channels = channels
         self._taken: list[Block] = []
 
-    def abandoned_at(self, replicas: ReplicaSet) -> float:
+    def abandoned_at(self, replicas: ReplicaSet, now: float) -> float:
         """Return from when this node need not store a block: no replica announces it, and no lease in it runs."""
         leases, index = self._leases, replicas.index
         block = self._table.get(index)
@@ -50,7 +50,9 @@ class ClaimTakeover(Component):
             joined_at = block.announced_at + QUIET_S if replicas.peers else -math.inf
             return max((x.expires_at for x in leases.in_block(index) if is_taken(x.state)), default=joined_at)
         is_allocator = bool(replicas.peers) and bool(leases.unbound_at(index, SELF))
-        return -math.inf if leases.is_vacant(index) and not is_allocator else math.inf
+        if is_allocator or not leases.is_vacant(index):
+            return math.inf
+        return now + RESCAN_S if self._channels.has_undelivered(replicas) else -math.inf
 
     def drop(self, replicas: ReplicaSet) -> None:
         """Stop storing an abandoned address block and its leases."""

@@ -149,7 +149,7 @@ class Supervisor(Component):
         due = [self._selector.remove_down(replicas, now), self._replica_sets.finish_sync(replicas, now)]
         if self._replica_sets.settle_dispute(replicas):
             self._holds.lift(replicas.index, now)
-        abandoned_at = self._claim_takeover.abandoned_at(replicas)
+        abandoned_at = self._claim_takeover.abandoned_at(replicas, now)
         if abandoned_at <= now:
             self._claim_takeover.drop(replicas)
             return math.inf

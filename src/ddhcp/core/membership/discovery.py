@@ -34,7 +34,7 @@ from .reply_jitter import MAX_SPREAD_S, spread_s
 
 HELLO_INTERVAL_S = 30.0  # initial interval between HELLOs to an unidentified peer
 MAX_DOUBLINGS = 7  # back off to an hour but never stop, since a partition may have dropped all attempts
-FEW_PEERS = 16  # up to this many, a new peer is answered without the following pause
+FEW_PEERS = 16  # up to this many, a new or restarted peer is answered without the following pause
 ANSWER_PAUSE_S = 5.0  # minimum interval between replies to multicast HELLOs
 ANSWERED_WITHIN_S = ANSWER_PAUSE_S + MAX_SPREAD_S  # the longest wait for replies to a multicast HELLO
 TOGETHER_S = 1.0  # queries for peers seen within this time are batched
@@ -66,11 +66,12 @@ class PeerDiscovery(Component):
         )  # fmt: skip
 
     def _multicast(self, hello: Hello, now: float) -> None:
-        self._context.multicast_extension(hello, for_ddhcp=not self._peers.older.of_version_0_1(now))
+        self._context.multicast_extension(hello, for_ddhcp=not self._peers.older.need_classic_group(now))
 
     def discover_peers(self, now: float) -> None:
         """Multicast a peer discovery message (HELLO) that asks all ddhcp peers to reply."""
         self._asked_at = now
+        self._peers.older.expect_replies(now + ANSWERED_WITHIN_S)
         self._multicast(self._hello(wants_answer=True), now)
 
     def send_keepalive(self, now: float) -> None:
@@ -86,7 +87,7 @@ class PeerDiscovery(Component):
         """Ask an unidentified peer to identify itself (HELLO), with exponential backoff."""
         if not self._is_due(peer, now):
             return
-        if peer.hello_count == HELLO_ATTEMPTS:  # multicasts may not reach it
+        if peer.hello_count == HELLO_ATTEMPTS or peer.awaited_until > now:  # multicasts may not reach it
             self.probe(peer.address)
         else:
             self._wanted[peer.address] = None
@@ -178,6 +179,8 @@ class PeerDiscovery(Component):
                 self._context.log(logging.WARNING, "peer-incompatible", software=message.software)
             return False
         peer.has_left = message.is_leaving
+        if peer.has_left:
+            peer.stopped_at = now
         was_identified = peer.is_ddhcp
         is_new = not was_identified or peer.incarnation != message.incarnation
         if is_new:
@@ -190,11 +193,12 @@ class PeerDiscovery(Component):
         if message.wants_answer and is_multicast:
             if not message.wanted or self._context.address in message.wanted:
                 self._answer_later(peer, now)
-                if not was_identified and len(self._peers) <= FEW_PEERS:
+                if is_new and len(self._peers) <= FEW_PEERS:
                     # Until it has the reply, the peer claims blocks of this node's share without asking.
                     self._answer_at = min(self._answer_at, now + spread_s(self._peers))
         elif message.wants_answer and is_handover_probe(message, peer):
-            self._answer_later(peer, now + HANDOVER_PROBE_S)
+            self._answer_later(peer, now)
+            self._answer_at = max(self._answer_at, now + HANDOVER_PROBE_S)
         elif message.wants_answer:
             answer = replace(self._hello(wants_answer=False), blocks=consents, are_doubted=message.are_doubted)
             self._context.send_extension(peer.address, answer, durable=bool(consents))  # consent must survive a crash

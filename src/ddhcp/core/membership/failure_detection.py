@@ -22,7 +22,6 @@ from ..views import ReplicaPeerView
 
 MAX_PARTNERS: Final = 7  # further servers of a link are treated as mesh nodes
 BEACON: Final = b"ddhcp-alive:"  # followed by the sender's server link address; no BOOTP message begins so
-MISSED_BEACONS: Final = 3
 FORGOTTEN_AFTER_S: Final = 7 * 86400.0  # a partner that has been down this long is no longer reported
 
 
@@ -97,6 +96,7 @@ class FailureDetector(Component):
 
     def on_unacknowledged(self, peer: Peer) -> None:
         """Mark a peer as unreachable, because it has stopped or does not acknowledge replication messages."""
+        peer.has_failed = True
         if not peer.is_unreachable:
             peer.is_unreachable = True
             if not peer.has_left:
@@ -106,6 +106,7 @@ class FailureDetector(Component):
 
     def on_acknowledged(self, peer: Peer) -> None:
         """Mark a peer as reachable, because it has acknowledged a replication message."""
+        peer.has_failed = False
         if peer.is_unreachable:
             peer.is_unreachable = False
             self._context.log(logging.INFO, "peer-reachable", **peer.log_fields())
@@ -182,9 +183,9 @@ class FailureDetector(Component):
 
     def view(self, peer: Peer, name: str, now: float) -> ReplicaPeerView:
         """Describe a peer for the operator."""
-        state = "down" if peer.is_down else "unreachable" if peer.is_unreachable else "up"
+        state = "down" if peer.is_down else "unreachable" if peer.is_unreachable or peer.has_failed else "up"
         silent_s = max(0.0, now - max(peer.heard_at, self._context.started_at))
-        has_beacon = now - peer.beacon_at < MISSED_BEACONS * self._context.config.heartbeat_s
+        has_beacon = peer.has_beacon(self._context.config.heartbeat_s, now)
         return ReplicaPeerView(
             peer.address, name, state, silent_s, bool(peer.partner_address), has_beacon and state != "up"
         )

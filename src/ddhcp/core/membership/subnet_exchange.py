@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ...swarm import CAN_SUBNETS, SUBNETS_PER_MESSAGE, Hello, SubnetEntry, Subnets
+from ..address_set import AddressSet
 from ..compat.older_versions import implied_subnets
 from ..peer import Peer
 from ..state.address_plan import AddressPlan
@@ -60,6 +61,7 @@ class SubnetExchange(Component):
         if own.digest == context.subnets_digest:
             return False
         context.subnets_digest, context.served_addresses = own.digest, own.served
+        context.ever_served = AddressSet([*context.ever_served.spans, *own.served.spans])
         has_grown = any(before.pool.gaps(first, last) for first, last in own.pool.spans)
         for peer in self._peers:
             if peer.can(CAN_SUBNETS) and peer.subnets_digest:

@@ -84,7 +84,7 @@ class Authority(Component):
             is_void_offer = self._leases.binding(address) is None and not self._may_bind(address, index)
             return None if is_void_offer else SELF
         replicas = self._replica_sets.at(address)
-        if lease is not None and lease.has_agreed:
+        if lease is not None and lease.has_agreed and not self._is_reserved_everywhere(address, replicas):
             return self.owner_address(index) or next((peer.address for peer in replicas.current_peers()), None)
         if self._may_bind(address, index):
             return SELF
@@ -126,7 +126,7 @@ class Authority(Component):
         return not plan.is_in_ranges(address) or not any(x.plan_differs or x.heard_at < known_at for x in peers)
 
     def open_reserved(self, address: int, now: float) -> None:
-        """Begin to store the unclaimed block of a reserved address, so that its host need not wait for a claim."""
+        """Begin to store the block of a reserved address if it is unclaimed, or its owner is an unreachable partner."""
         index = self._context.pool.index_of(address)
         if self._replica_sets.get(index) is not None or self._learning.is_running or self._is_capped(index, now):
             return
@@ -134,8 +134,12 @@ class Authority(Component):
         is_unclaimed = block is None or (
             block.state in (BlockState.TENTATIVE, BlockState.CLAIMING) and not block.orphan_until
         )
-        if is_unclaimed and self._is_reserved_everywhere(address, None):
-            self._replica_sets.create(index)
+        partner = self._peers.partners.get(self.owner_address(index) or b"")
+        is_unserved = is_unclaimed or (partner is not None and partner.is_unreachable)
+        if is_unserved and self._is_reserved_everywhere(address, None):
+            replicas = self._replica_sets.create(index)
+            if partner is not None:
+                self._replica_sets.join(replicas, partner.address)
 
     # --- lease time -------------------------------------------------------------------------------
 

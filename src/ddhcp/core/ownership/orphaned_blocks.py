@@ -231,7 +231,7 @@ class Orphans(Component):
 
     def on_yielded(self, block: Block) -> None:
         """Keep an address block quarantined for its known leases after yielding it to another claimant."""
-        block.orphan_until = max(block.orphan_until, self._known_until(block.index) - block.missed_s)
+        block.orphan_until = max(block.orphan_until, self._known_until(block.index) - block.clock_stopped_s)
 
     # --- new owner --------------------------------------------------------------------------------
 

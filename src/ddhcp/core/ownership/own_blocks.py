@@ -58,12 +58,14 @@ class OwnBlocks(Component):
         block.expires_at = now  # the previous owner's claim does not carry over
         block.empty_since = now
         block.is_resumed = block.is_forfeited = block.was_free = False
-        block.missed_s = 0.0
+        block.clock_stopped_s = 0.0
         block.consents = frozenset()
         self._persisted_claims.forget(block.index, now)
         replicas = self._replica_sets.get(block.index)
-        is_complete = replicas is not None and (
-            former in replicas.members or (bool(replicas.peers) and not any(former))
+        is_complete = (
+            replicas is not None
+            and replicas.epoch != 0
+            and (former in replicas.members or (bool(replicas.peers) and not any(former)))
         )
         self._replica_sets.found(block.index)
         self._leases.set_own(block.index, True)

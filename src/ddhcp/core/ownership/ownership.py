@@ -159,7 +159,7 @@ class Ownership(Component):
         self._announcer.forget_extensions()
         self._registry.on_clock_stop(seconds)
         for block in self._table.known.values():
-            block.missed_s += seconds
+            block.clock_stopped_s += seconds
         for block in self._table.ours.values():
             self._table.set_expiry(block, block.expires_at - seconds)
             block.is_forfeited = block.expires_at <= now

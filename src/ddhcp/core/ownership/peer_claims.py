@@ -86,6 +86,7 @@ class PeerClaims(Component):
         else:
             closed_s = math.ceil(claim.closed_until - now)
             self._enter(HeardClaim(claim.index, closed_s, claim.owner_id, claim.owner), now)
+            self._table.known[claim.index].slack_s = float(self._context.silence_s)
 
     # --- inquiries ----------------------------------------------------------------------------------
 
@@ -160,7 +161,7 @@ class PeerClaims(Component):
         if block is None or block.state not in (BlockState.CLAIMED, BlockState.OURS):
             is_new = True
         elif block.is_claimed_by(peer.address):
-            is_new = now + claim_s > block.claim_expires_at + 2 * TRANSIT_S
+            is_new = block.slack_s > 0 or now + claim_s > block.claim_expires_at + 2 * TRANSIT_S
         else:  # a late section must not displace a newer announcement
             is_new = block.state is BlockState.CLAIMED and (
                 block.is_overdue or (block.is_relayed and now > block.announced_at + TRANSIT_S)

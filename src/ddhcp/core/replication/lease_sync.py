@@ -16,6 +16,7 @@ from ..peer import Peer
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.internal_events import PeerChanged, RecordsStored
+from ..state.replica_sets import ReplicaSet
 from ..state.timers import Timers
 from .channel import WINDOW, Channel, Update
 from .data_loss import DataLoss
@@ -106,6 +107,16 @@ class Channels(Component):
     def is_idle(self) -> bool:
         """Return whether all reachable peers have acknowledged all replicated lease records."""
         return not any((x.updates or x.in_flight) and not x.peer.is_unreachable for x in self._channels.values())
+
+    def has_undelivered(self, replicas: ReplicaSet) -> bool:
+        """Return whether a replica has yet to acknowledge changed lease records of an address block."""
+        first = self._context.pool.first_address(replicas.index)
+        for channel in filter(None, (self._channels.get(peer.address) for peer in replicas.peers)):
+            update = channel.updates.get(replicas.index)
+            sent = (section for segment in channel.in_flight for section in segment if section.first == first)
+            if (update is not None and update.addresses) or any(section.records for section in sent):
+                return True
+        return False
 
     def lag(self) -> int:
         """Return how many lease records wait to be sent or acknowledged."""

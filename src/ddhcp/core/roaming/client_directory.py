@@ -1,12 +1,13 @@
 """Keep a distributed directory of client addresses, so that a roaming client is found without a multicast.
 
 A hash of a client's MAC selects two nodes as its registrars. A lease is registered when it is granted, again at its
-first renewal in case of loss, and after membership changes. A query about an unknown client implicitly registers the
+first renewal in case of loss, and when a registrar starts. A query about an unknown client implicitly registers the
 querying node as its server.
 """
 
 from __future__ import annotations
 
+import math
 import zlib
 from collections import OrderedDict
 from collections.abc import Sequence
@@ -26,6 +27,8 @@ REGISTRARS: Final = 2  # per client
 REGISTRATIONS: Final = 2  # how often a lease is registered with each
 INFORMED_AFTER: Final = 0.6  # fraction of the lease time after which a new registrar knows all its clients
 LOSSY: Final = 20  # a link is lossy if it drops more than one refresh in this many
+REFILL_GAP_S: Final = 0.02  # between the batches of leases that are registered with peers that have started
+REFILL_BATCH: Final = 64
 MAX_REGISTERED: Final = 65536  # entries per table, about 10 MB; the oldest are evicted
 
 
@@ -43,6 +46,10 @@ class ClientDirectory(Component):
         # By leased address: the version of the hash ring and of the record when it was registered, and how often.
         self._sent: OrderedDict[int, tuple[int, int]] = OrderedDict()
         self._restarts = 0  # peer restarts seen
+        self._started: set[bytes] = set()  # nodes with an empty directory, for the next pass over the own blocks
+        self._refilled: set[bytes] = set()  # those of the current pass
+        self._blocks_left: list[int] = []
+        self._refill_at = math.inf
 
     def is_needed(self) -> bool:
         """Return whether a peer may have leases that this node does not store."""
@@ -107,9 +114,31 @@ class ClientDirectory(Component):
                 if lease is not None and lease.state is LEASED and lease.granted_at == now:
                     self._register_lease(lease, now)
 
-    def on_peer_restarted(self) -> None:
-        """Have leases registered again, because a restarted peer has lost its part of the client directory."""
+    def on_peer_started(self, peer: Peer, now: float) -> None:
+        """Schedule the registration of running leases with a peer whose part of the client directory is empty."""
         self._restarts += 1
+        if self._leases.leased_count and self.is_needed() and self._context.has(Safeguard.REGISTRARS):
+            self._started |= {peer.address, self._context.address}
+            self._refill_at = min(self._refill_at, now + REFILL_GAP_S)
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due to register leases in the client directory, infinity if never."""
+        return self._refill_at
+
+    def run(self, now: float) -> None:
+        """Register the next batch of this node's leases with the client directory nodes that have started."""
+        if now < self._refill_at:
+            return
+        if not self._blocks_left:
+            self._refilled, self._started, self._blocks_left = self._started, set(), sorted(self._leases.own_indices)
+        batch: list[Lease] = []
+        while self._blocks_left and len(batch) < REFILL_BATCH:
+            batch += (lease for lease in self._leases.in_block(self._blocks_left.pop()) if lease.state is LEASED)
+        for lease in batch:
+            for registrar in self.of(lease.chaddr, now):
+                if registrar in self._refilled:
+                    self._send(lease, registrar)
+        self._refill_at = now + REFILL_GAP_S if self._blocks_left or self._started else math.inf
 
     def _register_lease(self, lease: Lease, now: float) -> None:
         version = self._placement.version + self._restarts + self._leases.generation(lease.address)
@@ -121,9 +150,12 @@ class ClientDirectory(Component):
         remember(self._sent, lease.address, (version, count + 1), MAX_REGISTERED)
         informed = self._informed.pop(lease.chaddr, b"")
         for registrar in self.of(lease.chaddr, now):
-            if registrar == self._context.address:
-                self.register(lease.chaddr, lease.address)
-            elif registrar != informed:
-                self._context.send_extension(
-                    registrar, LookupMessage(lease.address, 0, lease.chaddr, lease.identity, is_note=True)
-                )
+            if registrar != informed:
+                self._send(lease, registrar)
+
+    def _send(self, lease: Lease, registrar: bytes) -> None:
+        if registrar == self._context.address:
+            self.register(lease.chaddr, lease.address)
+        else:
+            entry = LookupMessage(lease.address, 0, lease.chaddr, lease.identity, is_note=True)
+            self._context.send_extension(registrar, entry)

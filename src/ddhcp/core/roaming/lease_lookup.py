@@ -11,15 +11,18 @@ from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message
+from ...dhcp.constants import DISCOVER
 from ...swarm import CAN_LOOKUP, Found, Locate, LookupMessage, Redirect, WantedClient
 from ..bindings.granting import OFFER_LIFETIME_S
+from ..compat.older_versions import may_be_upgrading
+from ..membership.reply_jitter import MAX_SPREAD_S
 from ..membership.ring_placement import Placement
 from ..ownership.grant_authority import Authority
 from ..ownership.relayed_claims import RelayedClaims
 from ..peer import Peer
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated
-from ..state.lease import DECLINED, HELD, MAX_UINT32, SELF, Lease
+from ..state.lease import DECLINED, HELD, MAX_UINT32, SELF, Lease, belongs
 from ..state.limits import RateLimiter
 from .address_borrowing import AddressBorrowing
 from .client_directory import ClientDirectory
@@ -27,7 +30,9 @@ from .pending_requests import PendingRequests
 
 DELAYS_S = (0.08, 0.08, 0.08)  # timeout of each attempt; afterwards the client is offered a new address
 MAX_LOOKUPS: Final = 1024  # pending lookups
-ASKED_ALL_PER_S: Final = 2.0  # rate limit of multicast lookups, which only version 0.1 needs
+# Rate limit of multicast lookups, which stand in for an incomplete client directory.
+MULTICASTS_PER_S: Final = 5.0
+MULTICAST_BURST: Final = 20.0
 
 
 @dataclass(slots=True)
@@ -37,6 +42,7 @@ class _Query:
     ``asked``: the peers whose replies are accepted.
     ``address``: the candidate that the first of them is to confirm; None while the directory is queried.
     ``was_redirected``: a registrar has named the node that probably serves the client.
+    ``was_multicast``: any peer may report the lease, and the others stay silent.
     """
 
     request: Message
@@ -46,6 +52,7 @@ class _Query:
     asked: tuple[bytes, ...] = ()
     address: int | None = None
     was_redirected: bool = False
+    was_multicast: bool = False
 
 
 class Lookup(Component):
@@ -72,7 +79,7 @@ class Lookup(Component):
         self.pending: PendingRequests[tuple[int, bytes], _Query] = PendingRequests(
             DELAYS_S, MAX_LOOKUPS, ask=self._send, give_up=self._on_timeout
         )
-        self._asked_all = RateLimiter(0, 1, ASKED_ALL_PER_S, ASKED_ALL_PER_S)
+        self._multicast_rate = RateLimiter(0, 1, MULTICASTS_PER_S, MULTICAST_BURST)
 
     # --- requests ---------------------------------------------------------------------------------
 
@@ -126,14 +133,16 @@ class Lookup(Component):
             server = self._peers.get(self._directory.served_by(query.scope, chaddr, own_address))
         query.was_redirected = server is not None
         peers = [server] if server is not None else self._directory.to_ask(directory, now)
-        earlier = self._peers.older.of_version_0_1(now)
-        if earlier and self._asked_all.allows(b"", now):
-            self._context.multicast_extension(self._locate(query), for_ddhcp=False)
-            peers += (peer for peer in earlier if peer not in peers)
+        older = self._peers.older
+        is_starting = now < self._context.link_up_at + MAX_SPREAD_S  # the registrars may not be identified yet
+        if (is_starting or older.need_multicast_lookups(now)) and self._multicast_rate.allows(b"", now):
+            query.was_multicast = True
+            self._context.multicast_extension(self._locate(query), for_ddhcp=not older.need_classic_group(now))
         query.asked = tuple(peer.address for peer in peers)
-        if query.asked:
+        is_sent = bool(query.asked) or query.was_multicast
+        if is_sent:
             self.pending.put((query.request.xid, chaddr), query, now)
-        return bool(query.asked)
+        return is_sent
 
     def _locate(self, query: _Query) -> Locate:
         return self._borrowing.locate(query.request, query.identity, query.scope)
@@ -168,6 +177,9 @@ class Lookup(Component):
         self._context.internal_events.append(ClientLocated(query.request, query.link, query.identity, address, is_held))
 
     def _on_timeout(self, query: _Query, now: float) -> None:
+        owner = self._peers.get(query.asked[0]) if query.address is not None else None
+        if owner is not None and may_be_upgrading(owner, now) and query.request.message_type == DISCOVER:
+            return  # the client retransmits, and so keeps its address
         self._resolve(query, None)
 
     def on_found(self, message: Found, peer: Peer, now: float) -> None:
@@ -178,7 +190,7 @@ class Lookup(Component):
         query = self.pending.get((message.xid, message.chaddr))
         if query is None:
             self._borrowing.on_found(message, peer, now)
-        elif peer.address not in query.asked or query.address not in (None, message.address):
+        elif not (peer.address in query.asked or query.was_multicast) or query.address not in (None, message.address):
             self._context.count("swarm.drop.unasked-answer")
         elif message.holds_it:
             if self._leases.plan.scope_at(message.address) == query.scope:
@@ -186,7 +198,7 @@ class Lookup(Component):
             # An address in another subnet does not rule out one in this subnet.
         elif query.address is None:
             query.asked = tuple(address for address in query.asked if address != peer.address)
-            if query.asked:
+            if query.asked or query.was_multicast:
                 return  # wait for the other peers
             if not query.was_redirected:
                 self._directory.note_informed(message.chaddr, peer.address)
@@ -236,7 +248,7 @@ class Lookup(Component):
     def _holds(self, lease: Lease | None, message: LookupMessage) -> bool:
         """Return whether the address is leased to the client, or free and reserved for it or last used by it."""
         leases, address = self._leases, message.address
-        is_its_own = lease is not None and leases.belongs(lease, message.identity, message.chaddr)
+        is_its_own = lease is not None and belongs(lease, message.identity, message.chaddr)
         if lease is not None and lease.state in HELD:
             return is_its_own or leases.is_reservation_holder(lease, message.chaddr)
         if not is_its_own and leases.plan.reservation(address) is None:

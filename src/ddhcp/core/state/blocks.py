@@ -140,7 +140,8 @@ class Block:
     ``owner_id``, ``owner_address``: zeros if unknown.
     ``announced_at``, ``timeout_s``, ``claim_expires_at``: time, lifetime and expiry of the last announcement.
     ``is_relayed``: the claim was relayed or restored from the store.
-    ``missed_s``: how long the local clock has been stopped since the announcement.
+    ``clock_stopped_s``: how long the local clock has been stopped since the announcement.
+    ``slack_s``: by how long a claim that was restored from the store may outlast the announced one.
     ``orphan_until``: when the last lease of an unreachable owner can end, else 0.
 
     While CLAIMING:
@@ -167,7 +168,8 @@ class Block:
     is_relayed: bool = False
     announced_at: float = -math.inf
     claim_expires_at: float = 0.0
-    missed_s: float = 0.0
+    clock_stopped_s: float = 0.0
+    slack_s: float = 0.0
     orphan_until: float = 0.0
 
     claimed_since: float = -math.inf
@@ -200,7 +202,8 @@ class Block:
         transits = 2 if self.is_relayed else 1
         return (
             self.claim_expires_at
-            - self.missed_s
+            - self.clock_stopped_s
+            - self.slack_s
             - transits * TRANSIT_S
             - DRIFT * (self.claim_expires_at - self.announced_at)
         )
@@ -326,8 +329,8 @@ class BlockTable:
         self.set_owner(block, node_id, address)
         # A relayed time includes quarantine; the maximum timeout prevents adding it again.
         block.timeout_s = MAX_TIMEOUT_S if is_relayed else timeout_s
-        block.is_relayed, block.announced_at, block.missed_s = is_relayed, now, 0.0
-        block.claim_expires_at = now + timeout_s
+        block.is_relayed, block.announced_at, block.clock_stopped_s = is_relayed, now, 0.0
+        block.claim_expires_at, block.slack_s = now + timeout_s, 0.0
         self.set_expiry(block, block.claim_expires_at)
 
     def _count_claim(self, address: bytes, change: int) -> None:

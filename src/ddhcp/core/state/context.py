@@ -63,6 +63,7 @@ class Context:
     ``has_carrier``: the link really works. With ``has_partner`` it counts as up regardless, since a dead partner takes
         down the carrier of a direct cable.
     ``served``: the client links advertised in HELLO.
+    ``served_addresses``, ``ever_served``: the subnets with clients now, and at any time since the start.
     ``nodes``: the peers to reach by unicast instead of multicast; ``has_node_list``: the registry's list is current.
     ``lease_time_s``: the current default lease time.
     ``longest_term_s``: the longest lease that may be running; ``longest_lease_s``: the same, capped to fit a claim.
@@ -84,7 +85,7 @@ class Context:
         self.link_up = False
         self.link_up_at = -math.inf
         self.served: tuple[ServedLink, ...] = ()
-        self.served_addresses = AddressSet()
+        self.served_addresses = self.ever_served = AddressSet()
         self.subnets_digest = b""
         self.stopping = False
         self.lease_time_s = config.lease_time_s
@@ -180,10 +181,6 @@ class Context:
     def down_remembered_s(self) -> int:
         """For how many seconds a replica set still lists a member that is down; longer than all failover waits."""
         return 4 * self.longest_term_s + 3600
-
-    def serves(self, address: int) -> bool:
-        """Return whether this node has clients in the network of an address."""
-        return address in self.served_addresses
 
     def cover_lease(self, lease_s: float) -> None:
         """Raise the longest known lease time to ``lease_s``, so that address block claims cover it."""

@@ -65,7 +65,7 @@ class Peers:
 
     def unpin(self, peer: Peer) -> None:
         """Allow the eviction of a peer with which this node no longer replicates leases."""
-        peer.is_pinned = peer.is_unreachable = False
+        peer.is_pinned = peer.is_unreachable = peer.has_failed = False
 
     def set_partner(self, peer: Peer, address: int) -> None:
         """Make a peer a failover partner with that IPv4 address, or no partner (0)."""

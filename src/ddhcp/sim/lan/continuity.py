@@ -15,13 +15,18 @@ FULL_LENGTH = 0.95  # of the configured lease time
 
 @dataclass(slots=True)
 class _Grant:
-    """A client's latest ACK. ``known_since`` holds the servers that sent it or have had time to replicate it."""
+    """A client's latest ACK.
+
+    ``known_since`` holds the servers that sent it or have had time to replicate it, ``knew_before`` the same for the
+    earlier ACKs of that address.
+    """
 
     address: int
     chaddr: bytes
     until: float
     is_full_length: bool
     known_since: dict[int, float]
+    knew_before: set[int]
     ignored: int = 0
 
 
@@ -45,13 +50,20 @@ class ContinuityChecker:
         responsible = self._responsible(client, servers)
         if last is not None and last.until > now and responsible and self._availability.is_current(granter):
             if last.address != client.address:
-                self._lost(client, f"is moved to {dotted(client.address)} by n{granter}", responsible)
+                if self._can_know(granter, last):
+                    self._lost(client, f"is moved to {dotted(client.address)} by n{granter}", responsible)
             elif last.is_full_length and share < FULL_LENGTH and granter in responsible:
                 text = f"n{granter} renews {dotted(last.address)} for only {share:.1%} of the lease time"
                 self._observer.violation("I16", text, address=last.address)
+        knew = {*last.known_since, *last.knew_before} if last is not None and last.address == client.address else set()
         self._grants[client.number] = _Grant(
-            client.address, client.chaddr, client.lease_ends_at, share >= FULL_LENGTH, {granter: now}
+            client.address, client.chaddr, client.lease_ends_at, share >= FULL_LENGTH, {granter: now}, knew
         )
+
+    def _can_know(self, server: int, grant: _Grant) -> bool:
+        """Return False if a server has been cut off from a lease since it began; its offer may then come first."""
+        is_connected = any((source, server) in self._availability.connected_since for source in grant.known_since)
+        return is_connected or server in grant.known_since or server in grant.knew_before
 
     def refused(self, client: Client, sender: int, servers: list[int]) -> None:
         """Check whether a NAK for an unexpired lease violates an invariant."""
@@ -74,6 +86,7 @@ class ContinuityChecker:
         """Exempt a simulated server that lost its disk from lease checks until it has synchronised again."""
         for grant in self._grants.values():
             grant.known_since.pop(number, None)
+            grant.knew_before.discard(number)
 
     def check_replicas(self) -> None:
         """Check that each lease is on every disk that it has had time to reach. Call before connectivity changes."""

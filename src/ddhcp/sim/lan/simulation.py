@@ -18,6 +18,7 @@ from ..world import Advance, World
 from .allocation import AllocationChecker
 from .availability import Availability
 from .continuity import ContinuityChecker
+from .health import check_health
 
 GIVE_UP_S = 180.0  # a client without an address then pauses, so that a full range does not dominate the run time
 
@@ -59,12 +60,14 @@ class LanSimulation(World):
             client.stop_random_actions()
         if advance("liveness", self.now + self.setup.lease_s + self._availability.sync_s):
             self._continuity.check_replicas()
+            check_health(self.observer, self._availability)
             self.unserved = sum(client.waiting_since is not None for client in self.clients.values())
 
     # --- servers --------------------------------------------------------------------------------
 
     def connectivity_changed(self) -> None:
         self._continuity.check_replicas()
+        check_health(self.observer, self._availability)
         for checker in self._allocation.values():
             checker.checkpoint()
         self._availability.update()

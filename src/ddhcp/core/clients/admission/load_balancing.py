@@ -131,18 +131,17 @@ class LoadBalancer(Component):
         """Return the preferred server for a client by rendezvous hashing; None for this node."""
         best, highest = None, _rank(self._context.node_id, exchange)
         for server in self._known.values():
-            if (
-                exchange.link in server.links
-                and not (server.peer.has_left or server.peer.is_unreachable)
-                and self._is_alive(server)
-            ):
+            if exchange.link in server.links and self._is_alive(server, now):
                 rank = _rank(server.peer.node_id, exchange)
                 if rank > highest:
                     best, highest = server, rank
         return best
 
-    @staticmethod
-    def _is_alive(server: _LinkPeer) -> bool:
+    def _is_alive(self, server: _LinkPeer, now: float) -> bool:
+        # Behind a broken sync cable a partner keeps its clients: only it knows the leases that it grants meanwhile.
+        is_silent = server.peer.is_unreachable and not server.peer.has_beacon(self._context.config.heartbeat_s, now)
+        if server.peer.has_left or is_silent:
+            return False
         if server.peer.heard_at > server.heard_at:
             server.missed, server.heard_at = 0, server.peer.heard_at
         return server.missed < MAX_MISSED

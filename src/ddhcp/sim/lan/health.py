@@ -1,0 +1,33 @@
+"""Check that servers report their redundancy truthfully (invariant I18)."""
+
+from __future__ import annotations
+
+from ...core import Node
+from ...core.views import RedundancyView
+from ..observer import Observer
+from .availability import Availability
+
+
+def check_health(observer: Observer, availability: Availability) -> None:
+    """Compare each server's reported redundancy with the simulated faults. Call before connectivity changes."""
+    if availability.stable_s < availability.sync_s or observer.engine.now < availability.upgraded_at:
+        return
+    for host in availability.hosts:
+        if host.number in availability.working_since and isinstance(host.node, Node):
+            error = _misreport(host.node.inspect.redundancy(host.now()), host.number, availability)
+            if error:
+                observer.violation("I18", f"n{host.number} {error}")
+
+
+def _misreport(view: RedundancyView, number: int, availability: Availability) -> str:
+    """Describe what is wrong in a server's redundancy report; "" if nothing is."""
+    shown_up = {peer.address for peer in view.peers if peer.state == "up"}
+    reported = [host.number for host in availability.hosts if host.address in shown_up]
+    connected = sorted(peer for server, peer in availability.connected_since if server == number)
+    if reported != connected:
+        return f"reports the peers {reported} as up, but can replicate to {connected}"
+    if availability.is_complete and view.unreplicated:
+        return f"reports {view.unreplicated} leases without replicas, although all servers work"
+    if not connected and view.unreplicated < view.leases:
+        return f"is alone, but reports only {view.unreplicated} of {view.leases} leases without replicas"
+    return ""
