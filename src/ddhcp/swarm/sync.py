@@ -34,6 +34,7 @@ IS_GONE: Final = 2  # the sender does not store the block
 IS_INTACT: Final = 8  # the sender rejoins with all the records that it had as an active member
 MAY_LEAVE: Final = 4  # the replica set no longer needs the receiver
 COVERS_LOSSES: Final = 16  # the sender has every lease replicated by members that are now down
+CONFIRMS_CLAIM: Final = 32  # the receiver's claim on the block is certainly still valid at the sender
 
 SYNC_HEAD: Final = struct.Struct("!8s8sQQQII")
 _SECTION: Final = struct.Struct("!II16sBHHHIBB")

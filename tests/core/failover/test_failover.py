@@ -476,3 +476,13 @@ def test_a_reservation_passes_to_another_host_once_the_first_has_moved():
     lan.run_for(2)
     lan.boot(901)
     assert lan.held[901] == address != lan.held[900]
+
+
+@either
+def test_the_survivor_serves_after_a_step_of_its_wall_clock(a, b):
+    lan, clients = pair(20)
+    lan.kill(a)
+    lan.feed(b, e.ClockStoodStill(30 * 86400))
+    lan.run_for(30)
+    assert lan.renew(clients) == {LEASE_S}
+    assert len(lan.arrive(30)) == 30

@@ -122,7 +122,12 @@ class ClaimArbitration(Component):
         unheard = [peer for peer in self._peers if peer.claims_at < since and self._may_be_active(peer, now)]
         if not unheard:
             context.bypassed_until = -math.inf
-        return unheard
+        return [peer for peer in unheard if not self._is_dead_partner(peer, now)]
+
+    def _is_dead_partner(self, peer: Peer, now: float) -> bool:
+        """Return whether a failover partner is silent on all links, so that its clients depend on this node."""
+        is_silent = peer.is_unreachable and not peer.has_beacon(self._context.config.heartbeat_s, now)
+        return is_silent and bool(peer.partner_address)
 
     def _is_silent(self, peer: Peer, now: float) -> bool:
         is_silent = peer.heard_at == -math.inf or peer.is_unreachable or Peers.is_missing(peer, now)
@@ -143,6 +148,8 @@ class ClaimArbitration(Component):
         former = self._peers.get(block.former_owner)
         if former is not None and former not in asked and self._may_be_active(former, now):
             asked.append(former)
+        if block.is_forfeited:
+            asked = [peer for peer in asked if not self._is_dead_partner(peer, now)]
         return [peer for peer in asked if peer.address not in block.consents]
 
     def ask(self, blocks: Iterable[Block], now: float) -> None:

@@ -170,6 +170,11 @@ class PeerClaims(Component):
             self._activity.on_indirect_claim(peer.address, peer.node_id, now + claim_s, now)
             self._take(peer, [Claim(replicas.index, claim_s)], now, is_relayed=True)
 
+    def on_claim_confirmed(self, index: int) -> None:
+        """Reclaim a block without consent after a clock jump, because a replica reports that the claim never lapsed."""
+        if index in self._table.claiming:
+            self._table.claiming[index].is_forfeited = False
+
     def _take(self, peer: Peer, claims: Sequence[Claim], now: float, *, is_relayed: bool = False) -> list[Block]:
         """Record a peer's claims, and return the disputed address blocks that this node keeps.
 

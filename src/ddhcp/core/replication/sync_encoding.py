@@ -52,7 +52,7 @@ class Encoder(Component):
                 room = self._fill(section, update, channel.peer.address, room, now, is_first=len(sections) == 1)
                 if update.addresses:
                     break
-                self._finish(section, update, replicas)
+                self._finish(section, update, replicas, channel.peer.address, now)
             del channel.updates[index]
         return sections
 
@@ -81,7 +81,7 @@ class Encoder(Component):
             del update.addresses[address]
         return room
 
-    def _finish(self, section: BlockSection, update: Update, replicas: ReplicaSet) -> None:
+    def _finish(self, section: BlockSection, update: Update, replicas: ReplicaSet, to: bytes, now: float) -> None:
         section.answers = update.answers
         if update.asks:
             section.asks, section.digest = replicas.round, self.digest(replicas.index)
@@ -89,6 +89,9 @@ class Encoder(Component):
             section.flags |= wire.IS_INTACT
         if update.answers and not replicas.uncovered():
             section.flags |= wire.COVERS_LOSSES
+        block = self._table.get(replicas.index) if update.answers else None
+        if block is not None and block.is_claimed_by(to) and not block.is_relayed and block.certain_until > now:
+            section.flags |= wire.CONFIRMS_CLAIM
         if update.may_leave:
             section.flags |= wire.MAY_LEAVE
 

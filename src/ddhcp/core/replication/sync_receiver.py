@@ -160,6 +160,8 @@ class SyncReceiver(Component):
         if section.answers:
             if section.answers == replicas.round and section.flags & wire.COVERS_LOSSES:
                 self._replica_sets.cover(replicas)
+            if section.answers == replicas.round and section.flags & wire.CONFIRMS_CLAIM:
+                self._peer_claims.on_claim_confirmed(index)
             self._replica_sets.note_intact(replicas, peer.address, bool(section.flags & wire.IS_INTACT))
             self._replica_sets.note_compared(replicas, peer.address, section.answers)
         if section.flags & wire.MAY_LEAVE and self._may_leave(replicas):

@@ -7,7 +7,7 @@ import random
 from collections.abc import Callable
 from dataclasses import replace
 
-from ..fault import MOVE, PEER_DOWN, PERMANENT, ROLLBACK, RUSH, SNAPSHOT, SPLIT, STOP_S, UPGRADE, Fault
+from ..fault import FREEZE, MOVE, PEER_DOWN, PERMANENT, ROLLBACK, RUSH, SNAPSHOT, SPLIT, STOP_S, UPGRADE, Fault
 from ..setup import Setup
 
 LONG = (0.2, 0.6, 1.2, 3.5)  # outage lengths in lease times
@@ -52,6 +52,17 @@ class Script:
     def power_loss(self) -> None:
         """A simulated server loses power. Another one may restart while it is down."""
         self._power_off(self._server(), self._length())
+
+    def pause(self) -> None:
+        """A simulated server's process or virtual machine is paused, and later resumes."""
+        self._outage(self._rng.choice(("pause", "suspend", FREEZE)), self._server(), self._length())
+
+    def clock_step(self) -> None:
+        """A simulated server's wall clock is stepped forward, as by NTP, while another server is off."""
+        server, length_s = self._server(), self._length()
+        at, step_s = self.at + length_s * self._rng.random(), self._setup.lease_s * self._rng.choice((0.1, 1.5, 100))
+        self._faults.append(Fault("clock-step", at, at, ((server + 1) % self._setup.nodes,), step_s))
+        self._outage("crash", server, length_s)
 
     def blackout(self) -> None:
         """All servers lose power at once."""
