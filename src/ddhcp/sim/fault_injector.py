@@ -177,7 +177,7 @@ class FaultInjector:
         for node in fault.nodes:
             host = self._simulation.hosts[node]
             host.pause(hears=False)
-            self._simulation.engine.at(fault.until, host.thaw, fault.until - fault.at)
+            self._simulation.engine.at(fault.until, self._simulation.thaw, node, fault.until - fault.at)
 
     def _step_clock(self, fault: Fault, number: int) -> None:
         for node in fault.nodes:

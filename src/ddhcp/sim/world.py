@@ -253,6 +253,10 @@ class World:
             host.disk = disk
         self.disk_lost(number)
 
+    def thaw(self, number: int, seconds: float) -> None:
+        """Resume a simulated machine whose clock was stopped for ``seconds``."""
+        self.hosts[number].thaw(seconds)
+
     def disk_lost(self, number: int) -> None:
         """Notify the checks that a simulated machine lost committed data."""
 

@@ -411,7 +411,8 @@ def test_a_server_that_was_paused_beyond_its_claims_allocates_nothing_that_was_t
 def test_a_client_that_released_during_an_outage_can_return_afterwards(a, b):
     lan, clients = pair(6)
     lan.kill(a)
-    lan.keep_renewing(clients, 1.3 * LEASE_S)
+    lan.keep_renewing(clients, 1.2 * LEASE_S)
+    lan.run_for(600)
     for client in clients:
         release(lan, client, b)
     lan.restart(a)
@@ -486,3 +487,16 @@ def test_the_survivor_serves_after_a_step_of_its_wall_clock(a, b):
     lan.run_for(30)
     assert lan.renew(clients) == {LEASE_S}
     assert len(lan.arrive(30)) == 30
+
+
+@either
+def test_a_returning_server_renews_no_expired_lease_before_it_has_compared(a, b):
+    lan, (sleeper, *_) = pair(4)
+    lan.kill(a)
+    lan.feed(b, e.DeclarePeerDown(lan.addresses[a]))
+    lan.run_for(1.8 * LEASE_S)
+    assert lan.held[sleeper] in {lan.held[client] for client in lan.arrive(ALL)}
+    lan.partition()
+    lan.restart(a)
+    lan.run_for(3)
+    assert lan.renew([sleeper], a) == {0}

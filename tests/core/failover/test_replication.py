@@ -345,3 +345,31 @@ def test_a_record_leaves_only_after_the_commit() -> None:
     lease(swarm, 0)
     segments = [effect for effect in swarm.feed(0, e.Wake()) if isinstance(effect, f.SendUnicast)]
     assert [(effect.durable, effect.binding) for effect in segments] == [(True, None)]
+
+
+def test_a_paused_replica_that_was_declared_down_catches_up_without_a_client() -> None:
+    swarm = claimed(4)
+    address = lease(swarm, 0)
+    swarm.run_for(5)
+    paused = swarm.storing(address)[-1]
+    crash(swarm, paused)
+    swarm.run_for(LEASE_S)
+    for number in {0, 1, 2, 3} - {paused}:
+        swarm.feed(number, e.DeclarePeerDown(swarm.addresses[paused]))
+    swarm.client_sends(0, message(c.REQUEST, ciaddr=address))
+    swarm.run_for(30)
+    added = lease(swarm, 0, client=2)
+    swarm.stopped.remove(paused)
+    swarm.run_for(2)
+    disk = swarm.disks[paused]
+    assert disk.has_lease(added, chaddr(2)) or address not in disk.leases, "it is up to date or has left the set"
+
+
+def test_an_owner_serves_after_a_clock_step_although_a_peer_is_dead() -> None:
+    swarm = claimed(3)
+    address = lease(swarm, 0)
+    swarm.run_for(5)
+    crash(swarm, 2)
+    swarm.feed(0, e.ClockStoodStill(86400))
+    swarm.run_for(15)
+    assert POOL.index_of(address) in swarm.nodes[0].own_blocks(swarm.now)

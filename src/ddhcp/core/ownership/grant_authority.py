@@ -12,7 +12,7 @@ from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, BlockState
 from ..state.claim_lifetime import CLAIM_MARGIN_S
 from ..state.component import Component, State
-from ..state.lease import SELF, is_taken
+from ..state.lease import SELF, Lease, is_taken
 from ..state.replica_sets import ReplicaSet
 from .allocation_holds import AllocationHolds
 from .claim_announcements import Announcer
@@ -82,7 +82,7 @@ class Authority(Component):
         lease = self._leases.at(address)
         if lease is not None and is_taken(lease.state) and not lease.has_agreed:
             is_void_offer = self._leases.binding(address) is None and not self._may_bind(address, index)
-            return None if is_void_offer else SELF
+            return None if is_void_offer or self._may_be_reassigned(lease, now) else SELF
         replicas = self._replica_sets.at(address)
         if lease is not None and lease.has_agreed and not self._is_reserved_everywhere(address, replicas):
             return self.owner_address(index) or next((peer.address for peer in replicas.current_peers()), None)
@@ -90,6 +90,11 @@ class Authority(Component):
             return SELF
         allocator = self._leases.allocator(address)
         return allocator if allocator and replicas.has_live(allocator) else None
+
+    def _may_be_reassigned(self, lease: Lease, now: float) -> bool:
+        """Return whether a lease expired while this node was away, and has yet to be compared with the replicas."""
+        frozen_s = self._frozen_s if lease.renewed_at <= self._thawed_at else 0.0
+        return lease.expires_at - frozen_s <= now and self._replica_sets.at(lease.address).syncing_since is not None
 
     def _may_bind(self, address: int, index: int) -> bool:
         """Return whether this node may give an unbound address of a served block to a client."""

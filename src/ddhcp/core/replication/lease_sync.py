@@ -121,7 +121,7 @@ class Channels(Component):
     def lag(self) -> int:
         """Return how many lease records wait to be sent or acknowledged."""
         count = 0
-        for channel in self._channels.values():
+        for channel in [each for each in self._channels.values() if self.is_watched(each.peer)]:
             count += len(channel.renewed) + sum(len(update.addresses) for update in channel.updates.values())
             count += sum(len(section.records) for segment in channel.in_flight for section in segment)
         return count
@@ -227,8 +227,6 @@ class Channels(Component):
                 self._queue_renewals(channel)
             if not channel.peer.is_unreachable:
                 self._send_updates(channel, now)
-            elif not self.is_watched(channel.peer):
-                channel.updates.clear()
             if now >= self._timeout_at(channel):
                 self._on_timeout(channel, now)
             if channel.owes_ack:

@@ -90,7 +90,7 @@ class Encoder(Component):
         if update.answers and not replicas.uncovered():
             section.flags |= wire.COVERS_LOSSES
         block = self._table.get(replicas.index) if update.answers else None
-        if block is not None and block.is_claimed_by(to) and not block.is_relayed and block.certain_until > now:
+        if block is not None and block.is_claimed_by(to) and block.is_certainly_valid(now):
             section.flags |= wire.CONFIRMS_CLAIM
         if update.may_leave:
             section.flags |= wire.MAY_LEAVE

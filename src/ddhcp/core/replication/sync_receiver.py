@@ -68,7 +68,7 @@ class SyncReceiver(Component):
         if self._is_needed(index) or self._leases.allocator(self._context.pool.first_address(index)) != peer.address:
             self._replica_sets.note_refusal(replicas, peer.address, now)
         else:
-            self._replica_sets.drop(index)
+            self._drop(replicas)
 
     def _is_needed(self, index: int) -> bool:
         return self._leases.is_own(index) or not self._leases.is_vacant(index)
@@ -170,6 +170,10 @@ class SyncReceiver(Component):
     def _leave(self, replicas: ReplicaSet, now: float) -> None:
         for member in replicas.peers:
             self._channels.update(member, replicas.index, now).gone_epoch = replicas.epoch
+        self._drop(replicas)
+
+    def _drop(self, replicas: ReplicaSet) -> None:
+        """Stop storing an address block, and do not rejoin when a member still lists this node."""
         if len(self._left) >= MAX_LEFT:
             del self._left[next(iter(self._left))]
         self._left[replicas.index] = replicas.epoch, replicas.members[SELF].rank

@@ -191,6 +191,10 @@ class Block:
         """Return whether the peer at ``address`` is the known owner of this block."""
         return self.state is BlockState.CLAIMED and self.owner_address == address
 
+    def is_certainly_valid(self, now: float) -> bool:
+        """Return whether a peer's block claim cannot have expired. A third node's report may overstate it."""
+        return (not self.is_relayed or self.slack_s > 0) and self.certain_until > now
+
     @property
     def is_overdue(self) -> bool:
         """Whether the block stays CLAIMED past its claim expiry, because the owner may be beyond a partition."""

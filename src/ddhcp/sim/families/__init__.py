@@ -8,7 +8,7 @@ from __future__ import annotations
 from ..setup import Setup
 from .clients import draw_crowd, draw_full, draw_lend, draw_roam
 from .family import Family, Fixed
-from .lan import ANY, DISKS, MAINTENANCE, PARTITIONS, LanFamily
+from .lan import ANY, CLOCKS, DISKS, MAINTENANCE, PARTITIONS, WITHOUT_DATA_LOSS, LanFamily
 from .links import draw_cuts, draw_rush, draw_sites
 from .machines import draw_adoption, draw_paused, draw_update
 from .ordinary import draw_setup
@@ -25,6 +25,9 @@ LAN_FAMILIES = {
         "LAN: the operator declares a server down, and it returns",
     LanFamily("never", (PARTITIONS, PARTITIONS), never_share=1.0): "LAN: long partitions without a peer-down timer",
     LanFamily("outages", (ANY,) * 4): "LAN: four outages of any kind in a row",
+    LanFamily("cascade", (WITHOUT_DATA_LOSS,) * 3, death_share=0.6, never_share=1.0, between=Script.brief_calm):
+        "LAN: each outage begins within seconds of the last one's end",
+    LanFamily("clocks", (CLOCKS, CLOCKS)): "LAN: servers are paused, or the survivor's clock is stepped",
     LanFamily("relays", (ANY, ANY), relay_share=1.0): "LAN: outages with all clients behind a relay",
     LanFamily("subnets", (ANY, ANY), relay_share=0.4, segments=3): "LAN: outages with three local or relayed subnets",
     LanFamily("upgrade", ((Script.rolling_upgrade,),), relay_share=0.2):

@@ -23,6 +23,8 @@ PREFIXES = (0x0A000000, 0xC0A80100, 0xAC100500)  # 10.0.0.0, 192.168.1.0, 172.16
 MAINTENANCE = (Script.restart, Script.power_loss, Script.blackout)
 DISKS = (Script.empty_disk, Script.rollback, Script.full_disk)
 PARTITIONS = (Script.server_link_failure, Script.split)
+CLOCKS = (Script.pause, Script.clock_step)
+WITHOUT_DATA_LOSS = (*MAINTENANCE, *PARTITIONS, Script.full_disk, Script.pause)
 ANY = (*MAINTENANCE, *DISKS, *PARTITIONS, Script.peer_down)
 
 
@@ -37,15 +39,16 @@ class LanFamily:
     cable_share: float = 0.2
     never_share: float = 0.2
     segments: int = 1
+    between: Outage = Script.calm
 
     def __call__(self, seed: int, fixed: Fixed) -> Setup:
         """Randomly generate the simulation setup of a seed. Raises ValueError."""
         rng = random.Random(f"{seed}/{self.name}")
         script = Script(self._draw_site(rng, fixed), rng)
         for outages in self.steps:
-            script.calm()
+            self.between(script)
             rng.choice(outages)(script)
-        script.calm()
+        self.between(script)
         if rng.random() < self.death_share:
             script.death()
         return script.finish()

@@ -44,6 +44,10 @@ class Script:
         """Nothing fails for at least as long as the servers need to synchronise."""
         self.at += self._calm_s + self._rng.choice((0.0, 900.0, self._setup.lease_s * self._rng.uniform(0.1, 0.6)))
 
+    def brief_calm(self) -> None:
+        """The next simulated outage follows before the servers may have synchronised."""
+        self.at += self._rng.choice((0.01, 0.5, 3.0, 12.0, 40.0))
+
     def restart(self) -> None:
         """A simulated server is stopped cleanly and started again."""
         self._outage("stop", self._server(), self._length())

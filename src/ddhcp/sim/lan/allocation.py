@@ -103,12 +103,10 @@ class AllocationChecker:
         return FAIR_SHARE * self._free_then * ready / len(availability.hosts) - (self._free_then - free)
 
     def _is_recovering(self) -> bool:
-        """Return whether a lost disk, a peer-down or an upgrade may still keep expired leases from being reused."""
-        lost_at = max(self._declared_at, self._availability.upgraded_at, *self._availability.disk_lost_at.values())
-        return (
-            self._observer.engine.now - lost_at
-            < self._observer.setup.lease_s + self._lead_s + self._availability.sync_s
-        )
+        """Return whether a lost disk, a peer-down, an upgrade or a stopped clock may delay the reuse of leases."""
+        servers, setup = self._availability, self._observer.setup
+        lost_at = max(self._declared_at, servers.upgraded_at, servers.thawed_at, *servers.disk_lost_at.values())
+        return self._observer.engine.now - lost_at < setup.lease_s + self._lead_s + servers.sync_s
 
     def _free(self, since: float) -> int:
         return sum(at <= since for at in self._free_at.values())

@@ -28,6 +28,7 @@ class Availability:
         self.connected_since: dict[tuple[int, int], float] = {}
         self.changed_at = 0.0
         self.upgraded_at = -math.inf  # when the last older release was replaced; infinite until then
+        self.thawed_at = -math.inf  # when a server last resumed whose clock had stopped
         self.disk_lost_at: dict[int, float] = {}
         self.declared_down_at: dict[int, float] = {}
 

@@ -75,6 +75,10 @@ class LanSimulation(World):
             self._availability.disk_lost_at[number] = self.now
             self._lost_disks.remove(number)
 
+    def thaw(self, number: int, seconds: float) -> None:
+        super().thaw(number, seconds)
+        self._availability.thawed_at = self.now
+
     def disk_lost(self, number: int) -> None:
         self._continuity.disk_lost(number)
         self._lost_disks.add(number)
