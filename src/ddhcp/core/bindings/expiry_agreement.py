@@ -39,7 +39,7 @@ class ExpiryAgreement(Component):
 
     def advance(self, lease: Lease, now: float) -> None:
         """Take the next step towards freeing the address of an ended or declined binding."""
-        is_released = lease.released_at is not None and lease.released_at >= lease.granted_at
+        is_released = _is_released(lease)
         if lease.expires_at > now and not is_released:
             return
         replicas = self._replica_sets.at(lease.address)
@@ -87,8 +87,8 @@ class ExpiryAgreement(Component):
         """Accept a replica's proposal to end a binding, unless it runs here and its client has not released it."""
         if lease.has_agreed or (lease.state is LEASED and not record.flags & wire.IS_RELEASED):
             return
-        if lease.agreed_by is not None and lease.released_at is not None and not record.flags & wire.IS_RELEASED:
-            return  # the proposals crossed; if both nodes agreed, neither could serve a client that returns
+        if _is_released(lease) and not record.flags & wire.IS_RELEASED:
+            return  # this node proposes the end itself; if both agreed, neither could serve a client that returns
         self.suspend(lease, "released")
         lease.has_agreed = True
         self._publisher.save(lease.address)
@@ -125,3 +125,8 @@ class ExpiryAgreement(Component):
         """Continue freeing the addresses that waited for a lost replica's leases to expire."""
         while (index := self._retry.pop(now)) is not None:
             self.review(index, now)
+
+
+def _is_released(lease: Lease) -> bool:
+    """Return whether a lease's client released it after this node last granted it."""
+    return lease.released_at is not None and lease.released_at >= lease.granted_at
