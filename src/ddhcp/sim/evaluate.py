@@ -40,20 +40,20 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m ddhcp.sim.evaluate", description=__doc__)
     add = parser.add_argument
     add("--sizes", type=_integers, default=(10, 100), help="numbers of nodes, with commas (default 10,100)")
-    add("--losses", type=_shares, default=(0.0, 0.1, 0.3), help="shares lost, with commas (default 0,0.1,0.3)")
-    add("--kinds", type=_kinds, default=tuple(KINDS), help="of classic, mixed, ours (default all)")
-    add("--clients", type=int, default=CLIENTS_PER_NODE, help=f"for each node (default {CLIENTS_PER_NODE})")
-    add("--seeds", type=int, default=3, help="runs for each cell (default 3)")
+    add("--losses", type=_shares, default=(0.0, 0.1, 0.3), help="packet loss rates, with commas (default 0,0.1,0.3)")
+    add("--kinds", type=_kinds, default=tuple(KINDS), help="swarm types: classic, mixed, ours (default all)")
+    add("--clients", type=int, default=CLIENTS_PER_NODE, help=f"clients per node (default {CLIENTS_PER_NODE})")
+    add("--seeds", type=int, default=3, help="runs per configuration (default 3)")
     add("--seed", type=int, default=1, help="the first seed (default 1)")
-    add("--jobs", type=int, default=1, help="runs at a time")
+    add("--jobs", type=int, default=1, help="parallel runs")
     add("--full", action="store_true", help=f"all of N {SIZES} and losses {LOSSES}: many hours")
-    add("--results", type=Path, default=Path("build/evaluation.jsonl"), help="where results are kept and taken up")
-    add("--write-only", action="store_true", help="only write the document from the results that are there")
+    add("--results", type=Path, default=Path("build/evaluation.jsonl"), help="results file, extended by each run")
+    add("--write-only", action="store_true", help="only write the document from existing results")
     add("--campaign", type=Path, action="append", default=[], metavar="FILE",
-        help="what ddhcp-sim --json wrote; the document sums it up (may be given again)")  # fmt: skip
+        help="output of ddhcp-sim --json to summarise (repeatable)")  # fmt: skip
     add("--mixed", type=Path, action="append", default=[], metavar="FILE",
-        help="the same of a campaign with classic nodes")  # fmt: skip
-    add("--docs", type=Path, default=Path("docs"), help="where the document goes")
+        help="the same for runs with classic nodes")  # fmt: skip
+    add("--docs", type=Path, default=Path("docs"), help="output directory")
     options = parser.parse_args(arguments)
     if options.full:
         options.sizes, options.losses = SIZES, LOSSES

@@ -1,4 +1,4 @@
-"""Writes docs/evaluation.md from what was measured."""
+"""Write docs/evaluation.md from simulation results."""
 
 from __future__ import annotations
 
@@ -29,20 +29,20 @@ PLOTS = (
 _INTRODUCTION = f"""\
 # Evaluation
 
-How swarms fare in the [simulator](simulator.md): of ddhcp nodes, of classic ones, and half of each. The classic nodes
-are a model of the C daemon; the others run the code of the daemon. `make evaluation` measures it again.
+[Simulated](simulator.md) swarms of ddhcp nodes ("ours"), of classic nodes, and of half of each ("mixed"). Classic nodes
+are a model of the C daemon; the others run the daemon's core. `make evaluation` repeats the measurement.
 
 ## Scenario
 
-Nodes boot within a minute, and their clients come in two minutes. Five quiet minutes later the node with most
-leases dies, and its clients go to others. Then the swarm is partitioned for 150 s while a quarter of the clients move.
-Leases last 300 s, T is 60 s and t 12 s, and the pool is four times as large as needed. From {LARGE} nodes on it is
-quiet for {LARGE_QUIET_S:.0f} s, and watched for {LARGE_HEALING_S:.0f} s after the partition.
+Nodes boot within a minute, and their clients arrive within two. After five idle minutes the node with the most leases
+fails, and its clients roam. Then the swarm is partitioned for 150 s while a quarter of the clients roam. Timers have
+their defaults (leases of 300 s), and the pool is four times as large as needed. With {LARGE:,} nodes the idle phase
+lasts {LARGE_QUIET_S:.0f} s, and the run ends {LARGE_HEALING_S:.0f} s after the partition.
 """
 
 
 def cell_text(values: Sequence[float | None], form: str) -> str:
-    """The median of the simulation runs of a table cell; a run without a value counts as 'never'."""
+    """Format the median of several simulation runs; a run without a value counts as 'never'."""
     known = [value for value in values if value is not None]
     return form.format(statistics.median(known)) if 2 * len(known) > len(values) else "never"
 
@@ -52,7 +52,7 @@ def _runs(paths: Iterable[Path]) -> list[dict[str, Any]]:
 
 
 def campaign_lines(paths: Sequence[Path]) -> list[str]:
-    """The report section about simulations of random faults: a row for each scenario family."""
+    """Format the results of simulations with random faults, one table row per scenario family."""
     by_family: dict[str, list[dict[str, Any]]] = {}
     for run in _runs(paths):
         by_family.setdefault(run["family"], []).append(run)
@@ -60,7 +60,7 @@ def campaign_lines(paths: Sequence[Path]) -> list[str]:
         return []
     lines = [
         "## Random faults", "",
-        "Swarms of ddhcp nodes drawn from seeds, with faults within the assumptions of the protocol, by",
+        "Each seed generates a swarm of ddhcp nodes, and faults within the assumptions of the protocol, for one",
         "[family](simulator.md). A seed fails if any invariant does not hold.", "",
         "| family | seeds | virtual hours | faults | address-seconds with two clients | seeds that failed |",
         "| --- | --- | --- | --- | --- | --- |",
@@ -70,13 +70,13 @@ def campaign_lines(paths: Sequence[Path]) -> list[str]:
         seconds = sum(run["duplicate_address_seconds"] for run in runs)
         faults = sum(len(run["faults"]) for run in runs)
         failed = {run["seed"]: sorted({v["invariant"] for v in run["violations"]}) for run in runs if run["violations"]}
-        told = ", ".join(f"{seed} ({' '.join(found)})" for seed, found in sorted(failed.items())) or "none"
-        lines.append(f"| {family} | {len(runs)} | {hours:.0f} | {faults} | {seconds:.0f} | {told} |")
+        failures = ", ".join(f"{seed} ({' '.join(found)})" for seed, found in sorted(failed.items())) or "none"
+        lines.append(f"| {family} | {len(runs)} | {hours:.0f} | {faults} | {seconds:.0f} | {failures} |")
     return [*lines, ""]
 
 
 def mixed_lines(paths: Sequence[Path]) -> list[str]:
-    """The report section about simulations with ddhcpd nodes in the swarm: what gave an address to two clients."""
+    """Format the causes of duplicate leases in simulations that include ddhcpd nodes."""
     runs = _runs(paths)
     if not runs:
         return []
@@ -86,7 +86,7 @@ def mixed_lines(paths: Sequence[Path]) -> list[str]:
             causes.setdefault(duplicate["cause"], []).append(duplicate["seconds"])
     ours = sum(run["duplicate_address_seconds"] for run in runs)
     lines = [
-        "### With classic nodes among them", "",
+        "### With classic nodes", "",
         f"{len(runs)} seeds, {sum(run['nodes'] for run in runs)} nodes, of them "
         f"{sum(run['classic'] for run in runs)} classic. Address-seconds with two clients in which no classic node had",
         f"a part: {ours:.0f}. The others:", "",
@@ -119,6 +119,6 @@ def write(results: list[Measurement], path: Path, campaign: Sequence[str]) -> No
 
 
 def _seeds(results: Sequence[Measurement]) -> str:
-    """How many seeds each swarm size was simulated with."""
+    """Describe how many seeds each swarm size was simulated with."""
     by_size = {m.nodes: len({other.seed for other in results if other.nodes == m.nodes}) for m in results}
     return ", ".join(f"{count} seed{'s' * (count != 1)} with {nodes} nodes" for nodes, count in sorted(by_size.items()))
