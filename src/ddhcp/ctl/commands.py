@@ -309,6 +309,7 @@ def peer_down(daemon: Daemon, options: argparse.Namespace) -> Object:
     found = _run_and_report(daemon, options, "peer-down", done, node=options.node)
     if not options.json and not found["already_down"]:
         print(f"Its free addresses are taken over after the lead time ({duration(found['lead_time_s'])}).")
+        print("If two servers are lost, that can take a lease time; see `ddhcpctl status`.")
     return found
 
 

@@ -54,8 +54,8 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
         yield Problem(
             "peer-missing", WARNING,
             f"No contact with {_labels(silent)} for {duration(int(min(peer.silent_s for peer in silent)))}. Known "
-            "leases are still renewed, but its share of the free addresses cannot be used. If it is off and will stay "
-            "off, `ddhcpctl peer-down NODE` takes that over.",
+            "leases are still renewed, but its free addresses cannot be used until failover.peer-down-after has passed "
+            "for their subnet. If it is off and will stay off, `ddhcpctl peer-down NODE` takes them over.",
         )  # fmt: skip
     if view.unreplicated:
         missing = [peer for peer in view.peers if peer.state != "up"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ...core import Node
+from ...core.membership.failure_detection import FORGOTTEN_AFTER_S
 from ...core.views import RedundancyView
 from ..observer import Observer
 from .availability import Availability
@@ -30,6 +31,7 @@ def _misreport(view: RedundancyView, number: int, availability: Availability) ->
         return f"reports the peers {reported} as up, but can replicate to {connected}"
     if availability.is_complete and view.unreplicated:
         return f"reports {view.unreplicated} leases without replicas, although all servers work"
-    if not connected and view.unreplicated < view.leases:
+    is_single = not view.peers and availability.changed_at + availability.stable_s > FORGOTTEN_AFTER_S
+    if not connected and not is_single and view.unreplicated < view.leases:
         return f"is alone, but reports only {view.unreplicated} of {view.leases} leases without replicas"
     return ""
