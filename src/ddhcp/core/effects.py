@@ -227,7 +227,7 @@ class ForgetLease:
 
 @dataclass(slots=True, init=False)
 class ProlongLease:
-    """The lease of ``address`` was renewed within the time that its stored row covers, so nothing is written.
+    """A lease was renewed within the time that its stored row covers, so nothing needs to be written.
 
     ``after_claim``: the durable multicast (numbered from 1) that must be sent before the reply; 0 for none.
     """

@@ -48,12 +48,12 @@ class ServerLinkUp:
 
 @dataclass(slots=True, frozen=True)
 class ServerLinkDown:
-    """The inter-server link is gone, down, or has no usable link-local address."""
+    """The server link is gone, down, or has no usable link-local address."""
 
 
 @dataclass(slots=True, init=False)
 class SwarmReceived:
-    """A datagram has arrived on the inter-server link.
+    """A datagram has arrived on the server link.
 
     ``source``: the sender's 16-byte address. ``multicast``: it was sent to a group (port 1234) rather than to this node
     (port 1235). ``waited_s``: how long it was queued.
@@ -215,7 +215,7 @@ class Reconfigure:
 
 @dataclass(slots=True, frozen=True)
 class ClockStoodStill:
-    """The monotonic clock was stopped for ``seconds``, as in a paused VM, so address block claims may have expired.
+    """The monotonic clock was stopped for ``seconds``, as in a paused VM, so block claims may have expired.
 
     The driver infers this from a jump of the wall clock, and must report it before any other event.
     """
@@ -244,7 +244,7 @@ class RegistryAnswered:
 
 @dataclass(slots=True, frozen=True)
 class SendFailed:
-    """Sending on the inter-server link has failed, after ``left`` address block ownership multicasts (0 if unknown)."""
+    """A send on the server link has failed. ``left``: block claim multicasts sent before it, 0 if unknown."""
 
     left: int = 0
 

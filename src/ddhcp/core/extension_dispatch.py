@@ -31,7 +31,7 @@ from .wiring import Components
 
 
 class ExtensionDispatcher:
-    """Decodes ddhcp-only peer messages and routes them by type."""
+    """Decodes the messages of ddhcp's protocol extension and routes them by type."""
 
     def __init__(self, components: Components, unauthenticated: UnauthenticatedPeers) -> None:
         self._components = components
@@ -44,7 +44,7 @@ class ExtensionDispatcher:
             Redirect: self._on_redirect,
             Surrender: components.release_forwarding.on_surrender,
             SurrenderAck: components.release_forwarding.on_ack,
-            Challenge: self._on_unsealed_challenge,
+            Challenge: self._on_unauthenticated_challenge,
             Hearsay: self._on_hearsay,
             Memo: self._on_memo,
             Subnets: self._on_subnets,
@@ -53,9 +53,9 @@ class ExtensionDispatcher:
         components.context.authenticator.on_trusted = self._on_trusted
 
     def on_message(self, extension: Extension, peer: Peer, now: float, *, is_multicast: bool, is_stale: bool) -> None:
-        """Decode and dispatch a ddhcp-only peer message.
+        """Decode and dispatch a protocol extension message.
 
-        Stale messages are dropped, except for peer discovery (HELLO) and relayed block claims (HEARSAY).
+        Stale messages are dropped, except for HELLO and relayed block claims (HEARSAY).
         """
         try:
             message: object = read_extension(extension)
@@ -82,7 +82,7 @@ class ExtensionDispatcher:
             self._components.discovery.identify_by_unicast(peer, now)
 
     def _on_hello(self, message: Hello, peer: Peer, now: float, *, is_multicast: bool) -> None:
-        """Pass a peer discovery message (HELLO) to all components that track peers or consent to claims."""
+        """Pass a HELLO message to all components that track peers or consent to claims."""
         components, blocks = self._components, message.blocks
         described = _description(peer)
         consents = components.consents.on_hello(message, blocks, peer, now) if blocks else ()
@@ -127,7 +127,7 @@ class ExtensionDispatcher:
         is_trusted = not self._context.authenticator.is_unauthenticated(peer.address)
         self._context.effects.append(HeardMemo(message.data, peer.address, is_trusted))
 
-    def _on_unsealed_challenge(self, message: Challenge, peer: Peer, now: float) -> None:
+    def _on_unauthenticated_challenge(self, message: Challenge, peer: Peer, now: float) -> None:
         self._context.count("swarm.drop.unsealed-challenge")
 
     def _on_trusted(self, address: bytes, now: float) -> None:
@@ -135,14 +135,14 @@ class ExtensionDispatcher:
         self._components.discovery.probe(address)
 
     def _on_redirect(self, message: Redirect, peer: Peer, now: float) -> None:
-        """Pass a peer referral (REDIRECT) to the component with the matching pending request."""
+        """Pass a peer's REDIRECT to the component with the matching pending request."""
         components = self._components
-        for asker in (
+        for handler in (
             components.forwarding.on_redirect,
             components.lookup.on_redirect,
             components.release_forwarding.on_redirect,
         ):
-            if asker(message, peer, now):
+            if handler(message, peer, now):
                 return
         self._context.count("swarm.drop.unasked-answer")
 

@@ -62,7 +62,7 @@ class Inspection(Component):
 
     @property
     def address(self) -> bytes:
-        """The node's own address on the inter-server link (16 bytes), zeros before that is known."""
+        """The node's own address on the server link (16 bytes), zeros before that is known."""
         return self._context.address
 
     def name_of(self, address: bytes) -> str:
@@ -113,7 +113,7 @@ class Inspection(Component):
         return any(self._leases.free_in_scope(scope) for scope in range(self._leases.plan.scope_count))
 
     def other_swarms(self, now: float) -> list[str]:
-        """Return the prefix and address block size of each foreign swarm seen recently on the inter-server link."""
+        """Return the prefix and address block size of each foreign swarm seen recently on the server link."""
         return self._peer_log.other_swarms(now)
 
     def is_cautious(self, now: float) -> bool:

@@ -87,7 +87,7 @@ class Node:
         }
 
     def handle(self, event: e.Event, now: float) -> list[Effect]:
-        """Process one event and return the effects (I/O actions) to perform, in order."""
+        """Process one event and return the effects to perform, in order."""
         if self._has_stopped:
             return []  # the final announcement would not cover a lease granted now
         self._is_deadline_known = False
@@ -362,7 +362,7 @@ class Node:
         return self._components.policies.networks()
 
     def view(self) -> NodeView:
-        """Return the node's id and its pool and address block claim settings."""
+        """Return the node's id and its pool and block claim settings."""
         config, pool = self._context.config, self._context.pool
         return NodeView(
             node_id=self._context.node_id,
@@ -425,7 +425,7 @@ class Node:
         return [*effects, *map(SaveClaim, self.claims()), *map(SavePeer, self.peers_of_ours())]
 
     def claims(self) -> list[StoredClaim]:
-        """Return the persisted address block claims of other nodes."""
+        """Return the persisted block claims of other nodes."""
         return self._components.persisted_claims.rows()
 
     def peers_of_ours(self) -> list[StoredPeer]:

@@ -50,7 +50,7 @@ _STORE_EFFECTS: Final = (
 
 
 class Outbox:
-    """Executes one node's effects (I/O actions). Drivers subclass it and implement the I/O methods.
+    """Executes one node's effects. Drivers subclass it and implement the I/O methods.
 
     Rows and the effects that depend on them accumulate until :meth:`take_batch`. The driver commits batches in order
     and reports each outcome. ``is_durable``: whether anything is persisted.
@@ -62,7 +62,7 @@ class Outbox:
         self._waiting: list[Effect] = []
         self._unsaved: dict[int, StoreEffect] = {}  # by address, the latest row that is not known to be on disk
         self._unsent_claims = 0  # multicasts that failed
-        self._claims_left = 0  # durable multicasts that were sent or dropped
+        self._claims_done = 0  # durable multicasts that were sent or dropped
         self._after_claim: dict[int, int] = {}  # lease address -> the multicast that its reply waits for
         # Positions in the stream of deferred effects: queued, released, and the last that depends on an unsent claim.
         self._queued = self._released = self._withhold_until = 0
@@ -78,7 +78,7 @@ class Outbox:
         raise NotImplementedError
 
     def tell(self, effect: Log) -> None:
-        """Log a line."""
+        """Write a line to the log."""
         raise NotImplementedError
 
     def call(self, effect: RunHook) -> None:
@@ -97,21 +97,21 @@ class Outbox:
         raise NotImplementedError
 
     def stopped(self) -> None:
-        """Note that the node has stopped."""
+        """Handle the completion of the node's shutdown."""
         raise NotImplementedError
 
     # --- effects --------------------------------------------------------------------------------
 
     def perform(self, effects: list[Effect], now: float) -> None:
-        """Execute effects (I/O actions) in order, deferring those that depend on a lease store commit."""
-        waits = stays = False  # whether the latest DHCP reply was deferred, or withheld
+        """Execute effects in order, deferring those that depend on a lease store commit."""
+        waits = is_withheld = False  # whether the latest DHCP reply was deferred, or withheld
         unsent_claims = self._unsent_claims
         for effect in effects:
             # Most frequent types first, one per test: isinstance with a tuple is slower.
             if isinstance(effect, SendDhcp):
-                stays = effect.durable and self._unsent_claims != unsent_claims
-                waits = not stays and self._send_or_wait(effect, now)
-                if stays:
+                is_withheld = effect.durable and self._unsent_claims != unsent_claims
+                waits = not is_withheld and self._send_or_wait(effect, now)
+                if is_withheld:
                     self.withheld()
             elif isinstance(effect, SaveLease):
                 self.store(effect)
@@ -120,15 +120,15 @@ class Outbox:
                     self.tell(effect)
                 elif waits:
                     self._waiting.append(effect)
-                elif not stays:
+                elif not is_withheld:
                     self.tell(effect)
             elif isinstance(effect, RunHook):
                 if waits:
                     self._waiting.append(effect)
-                elif not stays or effect.arguments[0] != _GRANTED_HOOK:
+                elif not is_withheld or effect.arguments[0] != _GRANTED_HOOK:
                     self.call(effect)
             elif isinstance(effect, ProlongLease):
-                if effect.after_claim > self._claims_left:
+                if effect.after_claim > self._claims_done:
                     self._after_claim[effect.address] = effect.after_claim
             elif isinstance(effect, (ProbeAddress, AskRegistry)):
                 self.send(effect, now)
@@ -157,7 +157,7 @@ class Outbox:
             self._waiting.append(effect)
         else:
             if effect.durable and isinstance(effect, SendMulticast):
-                self._note_left(1)
+                self._count_claims_done(1)
             self.send(effect, now)
         return waits
 
@@ -180,7 +180,7 @@ class Outbox:
     # --- batches --------------------------------------------------------------------------------
 
     def take_batch(self) -> tuple[list[StoreEffect], list[Effect]] | None:
-        """Return the accumulated store rows and the actions that wait for their commit, or None if there are none.
+        """Return the accumulated store rows and the effects that wait for their commit, or None if there are none.
 
         Pass the effects to :meth:`written` or :meth:`failed`, in batch order. Failed rows must be retried with a later
         batch.
@@ -200,7 +200,7 @@ class Outbox:
                 del self._unsaved[address]
 
     def written(self, waiting: list[Effect], now: float) -> None:
-        """Perform the actions, such as ACKs, that waited for a lease store commit. Call :meth:`saved` first."""
+        """Perform the effects, such as ACKs, that waited for a lease store commit. Call :meth:`saved` first."""
         for effect in waiting:
             self._released += 1
             if self._released <= self._withhold_until and _depends_on_claims(effect):
@@ -212,11 +212,11 @@ class Outbox:
                 self.call(effect)
             else:
                 if isinstance(effect, SendMulticast):
-                    self._note_left(1)
+                    self._count_claims_done(1)
                 self.send(effect, now)
 
     def failed(self, waiting: list[Effect]) -> tuple[int, SendFailed | None]:
-        """Drop the actions, such as ACKs, that waited for a lease store commit which failed.
+        """Drop the effects, such as ACKs, that waited for a lease store commit which failed.
 
         Returns the number of datagrams and, if announcements were among them, the event to feed the node after
         :meth:`claims_unsent`.
@@ -224,20 +224,20 @@ class Outbox:
         self._released += len(waiting)
         datagrams = [effect for effect in waiting if not isinstance(effect, _NOTIFICATIONS)]
         claims = sum(isinstance(effect, SendMulticast) for effect in datagrams)
-        event = SendFailed(self._claims_left) if claims else None
-        self._note_left(claims)
+        event = SendFailed(self._claims_done) if claims else None
+        self._count_claims_done(claims)
         return len(datagrams), event
 
-    def _note_left(self, count: int) -> None:
-        """Count address block ownership multicasts that were sent or dropped."""
-        self._claims_left += count
+    def _count_claims_done(self, count: int) -> None:
+        """Count block claim multicasts that were sent or dropped."""
+        self._claims_done += count
         if self._after_claim:
-            left = self._claims_left
+            left = self._claims_done
             self._after_claim = {address: number for address, number in self._after_claim.items() if number > left}
 
 
 def _depends_on_claims(effect: Effect) -> bool:
-    """Return whether an effect (I/O action) acknowledges or reports a lease."""
+    """Return whether an effect acknowledges or reports a lease."""
     return isinstance(effect, (SendDhcp, *_NOTIFICATIONS)) or (
         isinstance(effect, SendUnicast) and effect.binding is not None
     )

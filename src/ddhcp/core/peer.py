@@ -1,4 +1,4 @@
-"""What this node knows about one peer: identity, capabilities, liveness and subnets."""
+"""The state of one peer: identity, capabilities, liveness and subnets."""
 
 from __future__ import annotations
 
@@ -112,7 +112,7 @@ class Peer:
         return self.served is not None and address in self.served
 
     def note_refresh(self, now: float) -> None:
-        """Update a peer's address block claim refresh statistics for an announcement, before its claims are recorded.
+        """Update a peer's block claim refresh statistics for an announcement, before its claims are recorded.
 
         Announcements have no sequence numbers, so losses are estimated from the gaps between them.
         """

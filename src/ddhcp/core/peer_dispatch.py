@@ -1,4 +1,4 @@
-"""Authenticate, decode and dispatch the datagrams from the inter-server link."""
+"""Authenticate, decode and dispatch the datagrams from the server link."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ _BY_MULTICAST: Final = (UpdateClaim, Inquire)
 
 
 def _aged(claims: tuple[Claim, ...], waited_s: int) -> tuple[Claim, ...]:
-    """Shorten address block claims by the time that they were queued, dropping those that have expired."""
+    """Shorten block claims by the time that they were queued, dropping those that have expired."""
     if not waited_s:
         return claims
     left = (Claim(claim.index, max(0, claim.timeout_s - waited_s)) for claim in claims)
-    return tuple(now for now, claim in zip(left, claims, strict=True) if now.timeout_s or not claim.timeout_s)
+    return tuple(aged for aged, claim in zip(left, claims, strict=True) if aged.timeout_s or not claim.timeout_s)
 
 
 class PeerDispatcher(Component):
@@ -35,11 +35,11 @@ class PeerDispatcher(Component):
         self._other_pools = PoolMigration(components, self._unauthenticated)
 
     def receive(self, event: SwarmReceived, now: float) -> None:
-        """Process one datagram from the inter-server link."""
+        """Process one datagram from the server link."""
         context = self._context
         if event.multicast:
-            context.tally.heard += 1
-            context.tally.heard_bytes += len(event.data)
+            context.tally.multicasts += 1
+            context.tally.multicast_bytes += len(event.data)
         else:
             context.counters["direct.recv_pkg"] += 1
             context.counters["direct.recv_byte"] += len(event.data)
@@ -75,13 +75,13 @@ class PeerDispatcher(Component):
         if context.config.has_registry and source not in context.nodes:
             context.nodes |= {source}  # it joined after the last registry query
         if peer.is_unreachable:
-            self._components.channels.on_heard(peer, now)
+            self._components.channels.on_peer_seen(peer, now)
         accepted = self._unauthenticated.filter_message(message, peer)
         if accepted is None:
             return
         message = accepted
         if isinstance(message, UpdateClaim):
-            context.tally.claims_heard += 1
+            context.tally.claims_received += 1
             claims = _aged(message.claims, int(waited_s))
             self._components.activity.on_announcement(peer, claims, waited_s, now)
             self._components.peer_claims.on_update_claim(peer, claims, now)

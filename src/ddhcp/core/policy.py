@@ -217,7 +217,7 @@ class Reservation:
         return repr((self.address, ids)).encode() + b"".join(sorted(self.ports))
 
     def recognises(self, identity: bytes, chaddr: bytes) -> bool:
-        """Whether this host is the client with that identity (:func:`ddhcp.dhcp.identity`) and chaddr (16 bytes).
+        """Return whether this reservation matches a client's identity (:func:`ddhcp.dhcp.identity`) and chaddr.
 
         A host known by name or relay port cannot be identified here; the node that saw its request has done that.
         """
@@ -252,7 +252,7 @@ KNOWN = "known"  # the class of all hosts that have a reservation
 
 @dataclass(frozen=True, slots=True)
 class Sent:
-    """A class criterion: an option equals one of ``values``, or has a prefix in ``beginnings`` or part in ``parts``."""
+    """A client class criterion: an option equals, starts with (``beginnings``) or contains (``parts``) a value."""
 
     code: int
     values: tuple[bytes, ...] = ()
@@ -293,7 +293,7 @@ class ClientClass:
 
     @property
     def has_criteria(self) -> bool:
-        """Whether a client can be in this class without a reservation that says so."""
+        """Whether the class has match criteria, rather than being assigned only by reservations."""
         sent = (self.vendor_prefixes, self.user_classes, self.mac_prefixes, self.circuit_ids, self.remote_ids)
         return any((*sent, self.sent, self.any_of, self.all_of, self.none_of))
 

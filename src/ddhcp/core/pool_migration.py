@@ -108,7 +108,7 @@ def _rebase_classic(message: Message, theirs: Pool, ours: Pool) -> Message:
 
 
 def rebase_extension(message: object, theirs: Pool, ours: Pool) -> object:
-    """Return a ddhcp-only peer message with its address block indices relative to this node's pool, ``ours``."""
+    """Return a protocol extension message with its address block indices relative to this node's pool, ``ours``."""
     if isinstance(message, Hello):
         return replace(message, blocks=tuple(_rebase(index, theirs, ours) for index in message.blocks))
     if isinstance(message, Hearsay):

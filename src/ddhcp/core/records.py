@@ -32,7 +32,7 @@ class StoredClaim:
 
 @dataclass(slots=True, frozen=True)
 class StoredPeer:
-    """A known ddhcp peer, by its inter-server link ``address``.
+    """A known ddhcp peer, by its server link ``address``.
 
     ``known_until``: until when it is assumed active without further messages. ``partner_address``: its IPv4 address if
     it is a failover partner, else 0. ``is_down``: it was declared down.
@@ -48,7 +48,7 @@ class StoredPeer:
 
 @dataclass(slots=True, frozen=True)
 class StoredNode:
-    """This node's identity on the inter-server link, which it needs to serve when it starts without carrier there.
+    """This node's identity on the server link, which it needs to serve when it starts without carrier there.
 
     ``sequence`` grows with the commits; a peer that has seen a higher one reveals a lost or rolled-back disk.
     ``has_partner``: the node has had a failover partner.
@@ -82,7 +82,7 @@ class StoredReplicaSet:
     """The nodes that store the leases of address block ``index``.
 
     ``founder``: the node that claimed the block (16 bytes, b"" for this node); it allocates the addresses that have no
-    record. ``epoch``: a random number below 2^32 that tells separate claims of one block apart.
+    record. ``epoch``: a random number below 2^32 that distinguishes separate claims of one block.
     """
 
     index: int

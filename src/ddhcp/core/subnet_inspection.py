@@ -1,4 +1,4 @@
-"""Answer questions about a node's subnets and relays."""
+"""Read-only queries about a node's subnets and relays."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class SubnetInspection(Component):
         return sum(map(self._leases.free_in_scope, range(self._leases.plan.scope_count)))
 
     def usage(self, now: float) -> list[SubnetUsage]:
-        """Count the addresses of each subnet."""
+        """Count the total, used and free addresses of each subnet."""
         plan, served = self._leases.plan, self._policies.subnets.served()
         found = []
         for number in plan.subnet_scopes():

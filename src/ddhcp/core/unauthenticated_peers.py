@@ -32,7 +32,7 @@ M = TypeVar("M")
 
 
 class UnauthenticatedPeers(Component):
-    """Filters the messages of peers that do not have the peer authentication key."""
+    """Filters the messages of peers that do not have the swarm key."""
 
     def __init__(self, components: Components) -> None:
         super().__init__(components)
@@ -86,15 +86,15 @@ class UnauthenticatedPeers(Component):
         return None if is_refused else message
 
     def _is_protected(self, index: int) -> bool:
-        """Return whether a node with the peer authentication key owns address block ``index``."""
+        """Return whether a node with the swarm key owns address block ``index``."""
         owner = self._authority.owner_address(index)
         is_foreign = owner is not None and self._authenticator.is_trusted(owner)
         return is_foreign or self._table.state(index) is BlockState.OURS
 
     def _may_claim(self, index: int, is_its_own: bool) -> bool:
-        """Return whether to process an unauthenticated address block claim.
+        """Return whether to process an unauthenticated peer's block claim.
 
-        One of a local block passes, to draw an objection.
+        A claim of one of this node's blocks is processed, so that this node objects to it.
         """
         if not self._is_protected(index) or (is_its_own and self._table.state(index) is BlockState.OURS):
             return True

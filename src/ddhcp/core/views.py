@@ -46,7 +46,7 @@ class NetworkView:
 
 @dataclass(frozen=True, slots=True)
 class NodeView:
-    """A node's 8-byte id, its pool, and its address block claim settings as described in ``NodeConfig``.
+    """A node's 8-byte id, its pool, and its block claim settings as described in ``NodeConfig``.
 
     ``refresh_factor``: refreshes per block timeout, as classic (ddhcpd) control tools display it.
     """

@@ -9,7 +9,7 @@ import pytest
 from ddhcp.core import Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.clients.conflicts.probed_addresses import BATCH, CHECKED_AGAIN_S, FEW
+from ddhcp.core.clients.conflicts.probed_addresses import BATCH, MIN_STOCK, REPROBE_S
 from ddhcp.core.policy import DEFAULT_PROBE_TIMEOUT_S, Network, Policy, Subnet
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
@@ -89,13 +89,13 @@ def test_a_waiting_client_speeds_up_a_claim_that_began_for_spares():
 
 def test_after_a_burst_a_node_releases_spare_blocks_and_reduces_probing():
     site = Site()
-    assert (site.blocks(), len(site.probes)) == (1, FEW)
+    assert (site.blocks(), len(site.probes)) == (1, MIN_STOCK)
     site.serve(200, 200, 1)
     assert site.blocks() > 20
     site.probes.clear()
-    site.run_for(10 * CHECKED_AGAIN_S)
+    site.run_for(10 * REPROBE_S)
     assert site.blocks() <= 9
-    assert len(site.probes) <= 10 * FEW
+    assert len(site.probes) <= 10 * MIN_STOCK
 
 
 def test_a_mesh_node_claims_few_extra_blocks_and_keeps_the_inquiry_interval():

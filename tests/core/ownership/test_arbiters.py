@@ -30,7 +30,7 @@ def address_of(number):
 
 def arbiters(node, index, now):
     """The addresses of the arbiters of a block, as a node sees it."""
-    return node._components.arbitration._of(index, now)
+    return node._components.arbitration._arbiters_of(index, now)
 
 
 def idle_swarm(count, config=CONFIG, seed=0):

@@ -102,10 +102,10 @@ def test_own_former_blocks_come_first_then_never_owned_then_the_longest_free() -
     table = chooser.table
     for index in (3, 7, 9):
         table.apply(index, BlockEvent.CLAIMED_BY_STRONGER)
-        table.apply(index, BlockEvent.GIVEN_UP)
+        table.apply(index, BlockEvent.RELEASED)
     table.apply(5, BlockEvent.WE_INQUIRE)
     table.apply(5, BlockEvent.UNCONTESTED)
-    table.apply(5, BlockEvent.WE_GIVE_UP)
+    table.apply(5, BlockEvent.WE_RELEASE)
     chooser.choice.note_former_block(5)
     chosen = chooser.choice.choose(16, 0.0)
     assert chosen[0] == 5

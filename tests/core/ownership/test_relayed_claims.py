@@ -115,7 +115,7 @@ def test_a_renewal_for_an_unknown_owner_is_looked_up_on_peers() -> None:
     swarm.run_for(30)
     swarm.stopped.add(0)
     index = POOL.index_of(offer.yiaddr)
-    swarm.nodes[3]._components.peer_claims._on_given_up(index, swarm.nodes[3]._peers.get(swarm.addresses[0]), swarm.now)
+    swarm.nodes[3]._components.peer_claims._on_released(index, swarm.nodes[3]._peers.get(swarm.addresses[0]), swarm.now)
     assert states(swarm, index) == [2, 2, 0]
     swarm.run_for(400)
     swarm.client_sends(3, message(c.REQUEST, 1, xid=9, ciaddr=offer.yiaddr))
@@ -280,14 +280,14 @@ def test_a_third_node_objects_for_an_owner_that_cannot_reach_the_inquirer() -> N
 
 def test_a_claim_that_a_live_owner_stopped_announcing_is_not_relayed() -> None:
     """The release was lost. Relaying the claim would leave the block unusable until it expires."""
-    for is_given_up in (False, True):
+    for is_released in (False, True):
         swarm = swarm_of(2)
         codec = SwarmCodec(b"\xff" * 8, POOL.prefix, POOL.prefix_len, POOL.block_size)
         for _ in range(8):
             swarm.feed(1, e.SwarmReceived(codec.update_claim([(BLOCK, 600), (BLOCK + 1, 600)]), PEER, True))
             swarm.run_for(60)
         for _ in range(8):
-            kept = [(BLOCK + 1, 600)] if is_given_up else [(BLOCK, 600), (BLOCK + 1, 600)]
+            kept = [(BLOCK + 1, 600)] if is_released else [(BLOCK, 600), (BLOCK + 1, 600)]
             swarm.feed(1, e.SwarmReceived(codec.update_claim(kept), PEER, True))
             swarm.run_for(60)
         assert states(swarm)[1] == 2
@@ -298,7 +298,7 @@ def test_a_claim_that_a_live_owner_stopped_announcing_is_not_relayed() -> None:
             for effect in swarm.nodes[1].handle(inquiry, swarm.now)
             if isinstance(effect, f.SendUnicast) and effect.destination == swarm.addresses[0]
         ]
-        assert bool(told) is not is_given_up
+        assert bool(told) is not is_released
 
 
 def test_refused_consent_is_explained_with_a_relayed_claim() -> None:

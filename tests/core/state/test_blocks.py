@@ -17,7 +17,7 @@ PEER_EVENTS = (
     BlockEvent.INQUIRED_BY_WEAKER,
     BlockEvent.CLAIMED_BY_STRONGER,
     BlockEvent.CLAIMED_BY_WEAKER,
-    BlockEvent.GIVEN_UP,
+    BlockEvent.RELEASED,
 )
 
 

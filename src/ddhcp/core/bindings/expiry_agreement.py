@@ -1,7 +1,7 @@
 """Free an address once all replica set members have agreed that its binding is over.
 
-Any member may renew a binding, so none can tell alone that it has ended. One proposes the end. Each of the others
-promises durably not to renew that generation, and reports how long its grants still run. The proposer is not bound
+Any member may renew a binding, so none knows alone that it has ended. One proposes the end. Each of the others
+commits durably not to renew that generation, and reports how long its grants still run. The proposer is not bound
 until it frees the address, and proposes only while all are reachable: a partition never stops a member from renewing.
 """
 
@@ -84,7 +84,7 @@ class ExpiryAgreement(Component):
             self._replica_sets.to_review[replicas.index] = None
 
     def on_proposal(self, lease: Lease, record: AddressRecord) -> None:
-        """Accept a replica's proposal to end a binding, unless it runs here and its client has not released it."""
+        """Accept a replica's proposal to end a binding, unless the lease is active here and was not released."""
         if lease.has_agreed or (lease.state is LEASED and not record.flags & wire.IS_RELEASED):
             return
         if _is_released(lease) and not record.flags & wire.IS_RELEASED:
@@ -94,7 +94,7 @@ class ExpiryAgreement(Component):
         self._publisher.save(lease.address)
 
     def on_agreed(self, lease: Lease, record: AddressRecord, member: bytes, now: float) -> None:
-        """Count a replica set member's agreement to end a binding, or void it if the client is still there."""
+        """Count a replica's agreement to end a binding, or cancel the proposal if the client is still active."""
         if lease.state is LEASED:
             self.cancel(lease, now)
             return
@@ -118,7 +118,7 @@ class ExpiryAgreement(Component):
                 self.advance(lease, now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to free the addresses of ended bindings, infinity if never."""
+        """Return when :meth:`run` must next free the addresses of ended bindings, infinity if never."""
         return self._retry.next_at()
 
     def run(self, now: float) -> None:

@@ -127,7 +127,7 @@ class Granting(Component):
         """Store and replicate a granted lease. ``step``: the increase of its record's version, 0 for a renewal."""
         address, has_moved = lease.address, lease.place != at
         if has_moved:
-            self._publisher.report_place(lease, at, now)
+            self._publisher.report_location(lease, at, now)
         is_changed = not lease.held_until or granted_s > lease.granted_s
         if step:
             lease.cover(granted_s, self._context.config.renewal_slack_s)
@@ -172,7 +172,7 @@ class Granting(Component):
         return 0 < most <= self._leases.taken_by(chaddr, scope)
 
     def _leave(self, other: Lease, now: float) -> None:
-        """End a client's binding because it chose another address in the same subnet (RFC 2131 2.1)."""
+        """End a client's old binding after it has chosen another address in the same subnet (RFC 2131 2.1)."""
         if other.state is OFFERED:
             self._leases.withdraw_offer(other)
         elif other.state is LEASED:

@@ -12,10 +12,10 @@ from ..state.internal_events import RecordsStored
 from ..state.lease import LEASED, Lease
 from .record_publisher import Publisher
 
-WAIT_S: Final = 0.6  # allows two retransmissions, and is well below that of clients
+WAIT_S: Final = 0.6  # allows two SYNC retransmissions, and ends well before clients retransmit
 MAX_WAITING: Final = 16384  # further clients get the lead time at once
 
-Reply = Callable[[int, float], None]  # called with the lease time in seconds and the instant
+Reply = Callable[[int, float], None]  # called with the lease time in seconds and the current time
 
 
 class _Waiting:
@@ -30,7 +30,7 @@ class _Waiting:
 
 
 class AckGate(Component):
-    """Enforces the lead time (MCLT, RFC 8156 4.4): a binding that only this node has stored gets no more."""
+    """Limits a lease to the lead time (MCLT, RFC 8156 4.4) until a replica has stored it."""
 
     def __init__(self, state: State, publisher: Publisher) -> None:
         super().__init__(state)
@@ -86,11 +86,11 @@ class AckGate(Component):
             self._context.count("swarm.acks_unreplicated")
             lease.is_pending = not waiting.stored_at
             lease_s = min(lease_s, self._context.config.lead_time_s) if lease.is_pending else lease_s
-        if now <= waiting.until + WAIT_S:  # later, the client would count its lease from too late an instant
+        if now <= waiting.until + WAIT_S:  # after a later ACK, the lease would outlast its record
             waiting.reply(lease_s, now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to send the ACKs that wait for replication, infinity if never."""
+        """Return when :meth:`run` must next send the ACKs that wait for replication, infinity if never."""
         return next(iter(self._waiting.values())).until if self._waiting else math.inf
 
     def run(self, now: float) -> None:

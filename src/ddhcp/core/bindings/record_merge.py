@@ -31,7 +31,7 @@ class RecordMerger(Component):
 
     def merge(self, record: AddressRecord, sender: bytes, now: float) -> bool:
         """Merge a replica's lease record. Returns whether the sender needs this node's record in return."""
-        if record.generation == MAX_UINT32:  # nothing could supersede it, so members would argue forever
+        if record.generation == MAX_UINT32:  # nothing could supersede it, so replicas would never converge
             self._context.count("swarm.drop.replica-refused")
             return False
         ours = self._leases.binding(record.address)
@@ -140,7 +140,7 @@ class RecordMerger(Component):
             expires_at = max(expires_at, replaced.expires_at)
         offer = self._leases.other_binding(record.address, record.identity)
         if offer is not None and offer.state is OFFERED and record.flags & wire.IS_OWN_GRANT and same is None:
-            self._leases.withdraw_offer(offer)  # the client has chosen the sender's
+            self._leases.withdraw_offer(offer)  # the client has accepted the sender's offer
         lease = self._leases.bind(record.address, record.identity, record.chaddr, state, expires_at)
         # The proposer may not know this member, so it must not renew what it first learns from one that has agreed.
         lease.has_agreed = bool(record.flags & wire.HAS_AGREED) and not was_running
@@ -179,7 +179,7 @@ class RecordMerger(Component):
         if record.flags & wire.IS_CONFIRMED:
             lease.renewed_at = max(lease.renewed_at, now - record.granted_ago_ms / 1000)
         if record.flags & wire.IS_OWN_GRANT and lease.place != sender:
-            self._publisher.report_place(lease, sender, now)
+            self._publisher.report_location(lease, sender, now)
 
 
 def _is_still_in_use(ours: Lease, record: AddressRecord) -> bool:

@@ -77,8 +77,8 @@ class Publisher(Component):
             if how:
                 self._context.log(logging.INFO, f"lease-{how}", address=address, mac=mac)
 
-    def report_place(self, lease: Lease, at: bytes, now: float) -> None:
-        """Note at which node a client is, b"" for this one, and log if it has roamed."""
+    def report_location(self, lease: Lease, at: bytes, now: float) -> None:
+        """Record which node serves a client (b"" for this one), and log if the client has roamed."""
         before, lease.place, lease.moved_at = lease.place, at, now
         if (at or before) in self._peers.partners or not self._leases.is_own(
             self._context.pool.index_of(lease.address)

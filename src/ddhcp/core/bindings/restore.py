@@ -92,7 +92,7 @@ class Restorer(Component):
         return lease
 
     def change_address(self, former: bytes, now: float) -> None:
-        """Rejoin the shared replica sets under a new inter-server link address; the former one counts as down."""
+        """Rejoin the shared replica sets under a new server link address; the former one counts as down."""
         sets, leases = self._replica_sets, self._leases
         for replicas in sets.all():
             if not replicas.peers:

@@ -23,9 +23,9 @@ from ..state.lease import (
     OFFERED,
     SELF,
     Lease,
+    conflict_identity,
     is_held_by,
     is_used_by,
-    user_identity,
 )
 from ..state.limits import RateLimiter, remember
 from .expiry_agreement import ExpiryAgreement
@@ -55,7 +55,7 @@ class Termination(Component):
         self._decline_rate = RateLimiter(declines / self._conflicts.probation_s, declines)
 
     def release(self, address: int, now: float, *, is_relayed: bool = False, how: str = "released") -> None:
-        """End the lease of an address. ``is_relayed``: the report is delayed, so the client may have it again."""
+        """Release the lease of an address. ``is_relayed``: the RELEASE was delayed, and may predate a renewal."""
         lease = self._leases.at(address)
         if lease is not None and lease.state in HELD:
             self._agreement.suspend(lease, how)
@@ -103,8 +103,8 @@ class Termination(Component):
             seconds=self._conflicts.probation_s,
         )  # fmt: skip
 
-    def quarantine_conflict(self, address: int, user: bytes, now: float) -> None:
-        """Quarantine ``address``, which the device with MAC ``user`` uses without a lease.
+    def quarantine_conflict(self, address: int, responder_mac: bytes, now: float) -> None:
+        """Quarantine ``address``, which the device with ``responder_mac`` uses without a lease.
 
         The quarantine lasts at least until any lease of the address ends.
         """
@@ -115,14 +115,16 @@ class Termination(Component):
             client = lease.chaddr if lease.state in ACTIVE else client
             until = max(now, lease.expires_at) if lease.state in HELD else now
             self._publisher.report_end(lease)
-        self._quarantine(address, user_identity(user), user.ljust(len(_NO_CHADDR), b"\0"), until, now)
+        self._quarantine(
+            address, conflict_identity(responder_mac), responder_mac.ljust(len(_NO_CHADDR), b"\0"), until, now
+        )
         self._context.count("dhcp.conflicts")
-        if self._logged_conflicts.get(address) == user:
+        if self._logged_conflicts.get(address) == responder_mac:
             return
-        remember(self._logged_conflicts, address, user, MAX_REPORTED)
+        remember(self._logged_conflicts, address, responder_mac, MAX_REPORTED)
         self._context.log(
-            logging.WARNING, "address-in-use", address=dotted(address), mac=mac_text(client), by=mac_text(user),
-            seconds=self._conflicts.probation_s,
+            logging.WARNING, "address-in-use", address=dotted(address), mac=mac_text(client),
+            by=mac_text(responder_mac), seconds=self._conflicts.probation_s,
         )  # fmt: skip
 
     def _quarantine(self, address: int, identity: bytes, chaddr: bytes, until: float, now: float) -> None:
@@ -132,10 +134,10 @@ class Termination(Component):
         self._publisher.publish(address, REASSIGN, now)
         self._leases.extend_quarantine(address, until)
 
-    def end_quarantine(self, address: int, user: bytes, now: float) -> None:
-        """End the quarantine of ``address``, because the ARP reply from MAC ``user`` proved no conflict."""
+    def end_quarantine(self, address: int, responder_mac: bytes, now: float) -> None:
+        """End the quarantine of ``address``, because ``responder_mac`` turned out to be an ARP proxy."""
         lease = self._leases.at(address)
-        if lease is not None and is_used_by(lease, user):
+        if lease is not None and is_used_by(lease, responder_mac):
             self.abandon(lease, now)
 
     def abandon(self, lease: Lease, now: float) -> None:
@@ -169,7 +171,7 @@ class Termination(Component):
         return leases.declined_count >= max(1, int(stored * self._conflicts.max_declined_share))
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to expire offers and bindings, infinity if never."""
+        """Return when :meth:`run` must next expire offers and bindings, infinity if never."""
         at, expiry = self._agreement.deadline(), self._leases.next_expiry_at()
         return at if expiry is None else min(at, expiry)
 

@@ -82,10 +82,7 @@ class Exchanges(Component):
         waiting[exchange.key] = exchange
 
     def await_adoption(self, index: int, exchange: Exchange, now: float) -> bool:
-        """Suspend a client request if address block ``index`` has lost its owner and is about to get one.
-
-        Returns whether it is.
-        """
+        """Suspend a client request if block ``index`` is about to be adopted. Returns whether it was suspended."""
         is_orphan = self._orphans.await_owner(index, now)
         if is_orphan:
             self.await_owner(index, exchange)

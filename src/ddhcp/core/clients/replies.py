@@ -175,7 +175,7 @@ class ReplySender(Component):
         tally = self._context.tally
         tally.sent += 1
         tally.sent_bytes += len(payload)
-        # Replies leave from the link's own address, whatever option 54 is configured to say.
+        # Replies are sent from the link's own address, even if option 54 is configured differently.
         link = exchange.policy.link
         binding = address if durable else None
         self._context.effects.append(

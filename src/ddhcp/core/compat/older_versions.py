@@ -51,7 +51,7 @@ class OlderPeers:
         self._of_version_0_1: list[Peer] = []
 
     def note_identified(self, peer: Peer) -> None:
-        """Take note of the version of a peer that is new or has restarted."""
+        """Record the version of a peer that is new or has restarted."""
         if self._are_present or not peer.can(CAN_SYNC) or not peer.can(CAN_KEEP):
             self._scanned_at = -math.inf
 

@@ -19,8 +19,8 @@ INTERVAL_S: Final = 0.5
 RETRY_S: Final = 5.0  # while blocks are claimed for a partner
 SCOPES_AT_ONCE: Final = 128
 SAMPLED_BLOCKS: Final = 64  # of a subnet, to estimate the unclaimed shares without a scan
-FAIR: Final = 0.7  # a partner with less than this part of this node's free addresses gets more,
-PLENTY: Final = 2048  # unless it has this many
+FAIR: Final = 0.7  # a partner with less than this fraction of this node's free addresses gets more
+PLENTY: Final = 2048  # a partner with this many free addresses gets no more
 
 
 class AddressBalancer(Component):
@@ -40,9 +40,8 @@ class AddressBalancer(Component):
         self._not_before = -math.inf
         self._retry: dict[int, None] = {}
         self._retry_at = math.inf
-        self._balanced: dict[
-            tuple[int, bytes], int
-        ] = {}  # by scope and partner, the free addresses of all at that time
+        # By scope and partner, the free addresses of all at that time.
+        self._balanced: dict[tuple[int, bytes], int] = {}
 
     def reset(self) -> None:
         """Schedule a rebalancing of all free addresses, as the failover partners or the subnets have changed."""
@@ -58,7 +57,7 @@ class AddressBalancer(Component):
         for peer in replicas.current_peers():
             if not self._can_allocate(replicas, peer, now):
                 continue
-            # In a mesh the announcing node holds all free addresses, so that it can give the block up.
+            # In a mesh the owner holds all free addresses, so that it can release the block.
             collects = block is not None and block.is_claimed_by(peer.address) and not peer.partner_address
             # A partner keeps its share while its client link is down, since it may be the survivor when that returns.
             served = self._context.ever_served if peer.partner_address else self._context.served_addresses
@@ -71,7 +70,7 @@ class AddressBalancer(Component):
         return self._takeover.allocates_from(replicas, peer.address) <= now
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to balance free addresses between failover partners, infinity if never."""
+        """Return when :meth:`run` must next balance free addresses between failover partners, infinity if never."""
         is_due = self._peers.partners and self._leases.changed_scopes
         return max(self._not_before, self._context.started_at) if is_due else self._retry_at
 
@@ -93,7 +92,7 @@ class AddressBalancer(Component):
     def _balance(self, scope: int, partners: list[Peer], now: float) -> None:
         leases = self._leases
         total = leases.free_in_scope(scope) + sum(leases.free_at(scope, peer.address) for peer in partners)
-        # Partners that store different blocks can each think the other poorer, and would never stop passing.
+        # Partners that store different blocks can each count fewer at the other, and would transfer forever.
         unbalanced = [peer for peer in partners if self._balanced.get((scope, peer.address)) != total]
         if not unbalanced:
             return

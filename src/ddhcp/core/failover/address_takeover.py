@@ -15,7 +15,7 @@ from ..state.replica_sets import ACTIVE, DOWN, ReplicaSet
 class AddressTakeover(Component):
     """Delays the takeover of a lost peer's free addresses until the leases that it granted unseen have expired.
 
-    One that no other member stored ends within the lead time. If two members are lost with no comparison between,
+    An unreplicated lease ends within the lead time. If two members are lost with no comparison between,
     both copies of a lease may be, and the wait is a full lease time.
     """
 
@@ -24,7 +24,7 @@ class AddressTakeover(Component):
         self._publisher = publisher
 
     def activate(self, replicas: ReplicaSet, now: float) -> float:
-        """Make this node an active member of a replica set once it has all records. Returns when to look again."""
+        """Make this node an active member of a replica set once it has all records. Returns when to recheck."""
         if replicas.has_active(SELF) or replicas.uncompared:
             return math.inf
         has_source = any(replicas.has_active(peer.address) for peer in replicas.peers)
@@ -40,7 +40,7 @@ class AddressTakeover(Component):
         return math.inf
 
     def cover_losses(self, replicas: ReplicaSet, now: float) -> float:
-        """Stop counting a lost replica once this node has the survivors' leases. Returns when to look again."""
+        """Stop counting a lost replica once this node has the survivors' leases. Returns when to recheck."""
         if not replicas.uncovered() or replicas.uncompared or not replicas.has_active(SELF):
             return math.inf
         complete_at = self._times.lost_leases_end_at(replicas)
@@ -57,10 +57,7 @@ class AddressTakeover(Component):
         return -math.inf if lost_at is None else lost_at + self._times.lead_s(replicas.index)
 
     def inherit(self, replicas: ReplicaSet, now: float) -> float:
-        """Take the free addresses of former replica set members if this node is the oldest.
-
-        Returns when to look again.
-        """
+        """Take the free addresses of former replica set members if this node is the oldest. Returns when to recheck."""
         sets, index = self._replica_sets, replicas.index
         former = [node for node in self._leases.allocators(index) if not replicas.has_live(node)]
         if not former or not replicas.epoch or replicas.uncompared:

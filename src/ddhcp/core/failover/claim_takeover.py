@@ -1,4 +1,4 @@
-"""Keep each stored address block announced by one member, so that nodes outside its replica set keep off."""
+"""Keep each replicated block claimed by one replica, so that nodes outside its replica set do not claim it."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class ClaimTakeover(Component):
         self._replica_sets.drop(replicas.index)
 
     def review(self, replicas: ReplicaSet, now: float) -> float:
-        """Announce the claim on an address block if that is this node's duty. Returns when to look again."""
+        """Take over a block's claim if this node is its first reachable replica. Returns when to recheck."""
         context, index = self._context, replicas.index
         block = self._table.get(index)
         is_able = context.link_up and context.can_commit and not context.stopping and context.has(Safeguard.GUARDIAN)

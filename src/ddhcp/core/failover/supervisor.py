@@ -1,4 +1,4 @@
-"""Review a replica set whenever its members, their reachability or its address block claim change."""
+"""Review a replica set whenever its members, their reachability or its block claim change."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ class Supervisor(Component):
         self._balancer.reset()
 
     def resynchronise(self, now: float) -> None:
-        """Compare all lease records with the replicas before allocating again, as this node has been away."""
+        """Compare all lease records with the replicas before allocating again, after a restart or disconnection."""
         self._channels.reconnect(now)
         for replicas in self._replica_sets.all():
             self._replica_sets.resynchronise(replicas, now)
@@ -95,7 +95,7 @@ class Supervisor(Component):
         self.review_all()
 
     def finish_stop(self, now: float) -> bool:
-        """Return whether the node may stop now, and if so log which blocks other replica set members carry on."""
+        """Return whether replication allows the node to stop now, and if so log the blocks handed over."""
         is_idle = self._channels.is_idle() and not self._replica_sets.to_review
         if not is_idle and now < self._stop_by and self._context.has_carrier:
             return False
@@ -112,7 +112,7 @@ class Supervisor(Component):
     # --- reviews ----------------------------------------------------------------------------------
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to review replica sets, infinity if never."""
+        """Return when :meth:`run` must next review replica sets, infinity if never."""
         if self._replica_sets.to_review:
             return self._reviewed_at
         return min(min(self._review_at.next_at(), self._compare_at), min(self._review_all_at, self._stop_by))

@@ -103,7 +103,7 @@ class AddressUsage(Component):
             self._full_at, self._sent_version = -math.inf, -1
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to report address usage to peers, infinity if never."""
+        """Return when :meth:`run` must next report address usage to peers, infinity if never."""
         context = self._context
         if len(self._peers) <= context.config.replicas or not context.link_up:
             return math.inf

@@ -37,28 +37,28 @@ MAX_DOUBLINGS = 7  # back off to an hour but never stop, since a partition may h
 FEW_PEERS = 16  # up to this many, a new or restarted peer is answered without the following pause
 ANSWER_PAUSE_S = 5.0  # minimum interval between replies to multicast HELLOs
 ANSWERED_WITHIN_S = ANSWER_PAUSE_S + MAX_SPREAD_S  # the longest wait for replies to a multicast HELLO
-TOGETHER_S = 1.0  # queries for peers seen within this time are batched
-ALL_FROM = 3  # from this many requesters on, the reply is multicast
+BATCH_S = 1.0  # queries for peers seen within this time are batched
+MULTICAST_THRESHOLD = 3  # from this many requesters on, the reply is multicast
 CAPABILITIES = (
     CAN_LOOKUP | CAN_SYNC | CAN_REDIRECT | CAN_SURRENDER | CAN_HEARSAY | CAN_CONSENT | CAN_KEEP | CAN_TELL | CAN_SUBNETS
 )
 
 
 class PeerDiscovery(Component):
-    """Sends this node's peer discovery messages (HELLO), and records those of its peers."""
+    """Discovers peers and their capabilities by exchanging HELLO messages."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
-        self._asked_by: dict[bytes, None] = {}  # peers that await a reply
+        self._requesters: dict[bytes, None] = {}  # peers that await a reply
         self._answer_at = math.inf
         self._answered_at = -math.inf
-        self._asked_at = -math.inf
+        self._discovery_at = -math.inf
         self._wanted: dict[bytes, None] = {}  # peers to query
-        self._ask_at = math.inf
-        self._named_at = -math.inf
+        self._query_at = math.inf
+        self._queried_at = -math.inf
 
     def _hello(self, *, wants_answer: bool) -> Hello:
-        """Build a peer discovery message (HELLO) that describes this node."""
+        """Build a HELLO message that describes this node."""
         context = self._context
         return Hello(
             wants_answer, CAPABILITIES, context.incarnation, context.config.software, plan=self._leases.plan.digest,
@@ -69,8 +69,8 @@ class PeerDiscovery(Component):
         self._context.multicast_extension(hello, for_ddhcp=not self._peers.older.need_classic_group(now))
 
     def discover_peers(self, now: float) -> None:
-        """Multicast a peer discovery message (HELLO) that asks all ddhcp peers to reply."""
-        self._asked_at = now
+        """Multicast a HELLO message to which all ddhcp peers reply, in order to discover them."""
+        self._discovery_at = now
         self._peers.older.expect_replies(now + ANSWERED_WITHIN_S)
         self._multicast(self._hello(wants_answer=True), now)
 
@@ -79,7 +79,7 @@ class PeerDiscovery(Component):
         self._multicast(replace(self._hello(wants_answer=False), owns_nothing=True), now)
 
     def announce_shutdown(self, now: float) -> None:
-        """Multicast a peer discovery message (HELLO) that announces this node's shutdown."""
+        """Multicast a HELLO message that announces this node's shutdown."""
         if self._context.link_up:
             self._multicast(replace(self._hello(wants_answer=False), is_leaving=True), now)
 
@@ -91,11 +91,11 @@ class PeerDiscovery(Component):
             self.probe(peer.address)
         else:
             self._wanted[peer.address] = None
-            self._ask_at = min(self._ask_at, max(now + TOGETHER_S, self._named_at + HELLO_INTERVAL_S))
+            self._query_at = min(self._query_at, max(now + BATCH_S, self._queried_at + HELLO_INTERVAL_S))
 
     def _is_due(self, peer: Peer, now: float) -> bool:
         """Return whether to ask a peer to identify itself (HELLO) now, and if so count the attempt."""
-        if now < max(self._due_at(peer), self._asked_at + ANSWERED_WITHIN_S) or self._context.stopping:
+        if now < max(self._due_at(peer), self._discovery_at + ANSWERED_WITHIN_S) or self._context.stopping:
             return False
         peer.hello_count += 1
         peer.hello_at = now
@@ -110,13 +110,13 @@ class PeerDiscovery(Component):
         return peer.hello_at + HELLO_INTERVAL_S * 2.0**doublings
 
     def identify_by_unicast(self, peer: Peer, now: float) -> None:
-        """Ask an unidentified peer that has sent a ddhcp-only message to identify itself, by unicast HELLO."""
+        """Send a unicast HELLO request to an unidentified peer that has used a protocol extension."""
         peer.hello_count = min(peer.hello_count, HELLO_ATTEMPTS - 1)
         if self._is_due(peer, now):
             self.probe(peer.address)
 
     def probe(self, address: bytes, blocks: tuple[int, ...] = (), *, are_owned: bool = False) -> None:
-        """Unicast a peer discovery message that requests a reply, and consent to this node's claims of ``blocks``."""
+        """Unicast a HELLO message that requests a reply, and consent to this node's claims of ``blocks``."""
         self._context.send_extension(
             address, replace(self._hello(wants_answer=True), blocks=blocks, are_owned=are_owned)
         )
@@ -126,35 +126,35 @@ class PeerDiscovery(Component):
         self._context.send_extension(address, replace(self._hello(wants_answer=True), blocks=blocks, are_doubted=True))
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to send peer discovery messages, infinity if never."""
-        return min(self._answer_at, self._ask_at) if self._context.link_up else math.inf
+        """Return when :meth:`run` must next send HELLO messages, infinity if never."""
+        return min(self._answer_at, self._query_at) if self._context.link_up else math.inf
 
     def run(self, now: float) -> None:
-        """Send the batched peer discovery (HELLO) requests and replies that are due."""
-        if self._context.link_up and now >= self._ask_at:
-            self._ask_for_wanted(now)
+        """Send the batched HELLO requests and replies that are due."""
+        if self._context.link_up and now >= self._query_at:
+            self._query_unidentified(now)
         if self._context.link_up and now >= self._answer_at:
             self._answer(now)
 
-    def _ask_for_wanted(self, now: float) -> None:
+    def _query_unidentified(self, now: float) -> None:
         wanted = tuple(islice(self._wanted, MAX_WANTED))
         self._context.multicast_extension(replace(self._hello(wants_answer=True), wanted=wanted), for_ddhcp=True)
         for address in wanted:
             del self._wanted[address]
-        self._ask_at, self._named_at = now + TOGETHER_S if self._wanted else math.inf, now
+        self._query_at, self._queried_at = now + BATCH_S if self._wanted else math.inf, now
 
     def _answer(self, now: float) -> None:
-        if len(self._asked_by) >= ALL_FROM:
+        if len(self._requesters) >= MULTICAST_THRESHOLD:
             self.advertise(now)
         else:
-            for address in self._asked_by:
+            for address in self._requesters:
                 self._context.send_extension(address, self._hello(wants_answer=False))
-        self._asked_by.clear()
+        self._requesters.clear()
         self._answer_at, self._answered_at = math.inf, now
 
     def _answer_later(self, peer: Peer, now: float) -> None:
-        if len(self._asked_by) < ALL_FROM:  # enough to choose a multicast
-            self._asked_by[peer.address] = None
+        if len(self._requesters) < MULTICAST_THRESHOLD:  # enough to choose a multicast
+            self._requesters[peer.address] = None
         if self._answer_at == math.inf:
             answer_at = now + spread_s(self._peers) * self._context.rng.random()
             self._answer_at = max(answer_at, self._answered_at + ANSWER_PAUSE_S)
@@ -162,9 +162,7 @@ class PeerDiscovery(Component):
     def on_hello(
         self, message: Hello, peer: Peer, now: float, consents: tuple[int, ...] = (), *, is_multicast: bool = False
     ) -> bool:
-        """Record a peer's discovery message (HELLO) and reply if asked.
-
-        Returns whether the peer is new or has restarted.
+        """Record a peer's HELLO message and reply if requested. Returns whether the peer is new or has restarted.
 
         ``consents``: the blocks to list in the reply.
         """
@@ -213,7 +211,7 @@ class PeerDiscovery(Component):
         self.advertise(now)
 
     def advertise(self, now: float) -> None:
-        """Multicast a peer discovery message (HELLO) with this node's current description."""
+        """Multicast a HELLO message with this node's current description."""
         if self._context.link_up:
             self._multicast(self._hello(wants_answer=False), now)
 

@@ -40,11 +40,11 @@ class FailureDetector(Component):
         self._check_at = math.inf
 
     def set_links(self, links: dict[str, ClientLink], now: float) -> None:
-        """Update peer failure detection after a client interface or the inter-server interface has changed."""
+        """Update peer failure detection after a client interface or the server interface has changed."""
         self._links = links
         context = self._context
-        can_hear = context.has_carrier or (context.link_up and bool(links))
-        self._listening_since = min(self._listening_since, now) if can_hear else math.inf
+        can_receive = context.has_carrier or (context.link_up and bool(links))
+        self._listening_since = min(self._listening_since, now) if can_receive else math.inf
         for address, served in list(self._served.items()):
             peer = self._peers.get(address)
             if peer is not None:
@@ -130,7 +130,7 @@ class FailureDetector(Component):
         return max(peer.heard_at, peer.beacon_at, self._listening_since) + context.down_after_s(lease_s)
 
     def declare_down(self, peer: Peer, now: float, by: str) -> None:
-        """Declare a peer down in all subnets, until it is heard again."""
+        """Declare a peer down in all subnets, until its next message arrives."""
         if peer.is_down:
             return
         config, lease_s = self._context.config, self._context.longest_term_s
@@ -146,8 +146,8 @@ class FailureDetector(Component):
         peer = self._peers.partners.get(data[len(BEACON) :])
         if peer is None:
             return
-        # Answer at once: the partner may notice a partition seconds before this node does, and could be told to
-        # declare it down meanwhile. The interval keeps answers from being answered forever.
+        # Reply at once: the partner may detect a partition seconds before this node does, and the operator could
+        # declare this node down meanwhile. The interval prevents a reply loop.
         if not peer.is_unreachable and now >= peer.beacon_at + self._context.config.heartbeat_s / 2:
             self._send_beacon(peer)
         peer.beacon_at, peer.awaited_until = now, now + self._context.silence_s
@@ -163,7 +163,7 @@ class FailureDetector(Component):
         self._check_at = now
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to send liveness beacons or declare peers down, infinity if never."""
+        """Return when :meth:`run` must next send liveness beacons or declare peers down, infinity if never."""
         return self._check_at
 
     def run(self, now: float) -> None:
@@ -182,7 +182,7 @@ class FailureDetector(Component):
                 self.declare_down(peer, now, "registry" if context.config.has_registry else "timer")
 
     def view(self, peer: Peer, name: str, now: float) -> ReplicaPeerView:
-        """Describe a peer for the operator."""
+        """Return a peer's reachability for status displays."""
         state = "down" if peer.is_down else "unreachable" if peer.is_unreachable or peer.has_failed else "up"
         silent_s = max(0.0, now - max(peer.heard_at, self._context.started_at))
         has_beacon = peer.has_beacon(self._context.config.heartbeat_s, now)

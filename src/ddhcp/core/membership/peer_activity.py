@@ -1,4 +1,4 @@
-"""Record when peers were last heard, and how often they refresh their address block claims."""
+"""Record each peer's last message, and how often it refreshes its block claims."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .peer_log import PeerLog
 
 
 class PeerActivity(Component):
-    """Updates the peer table from received messages and address block claims."""
+    """Updates the peer table from received messages and block claims."""
 
     def __init__(self, state: State, sync: ClaimSync, peer_log: PeerLog) -> None:
         super().__init__(state)

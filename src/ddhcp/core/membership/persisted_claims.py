@@ -1,4 +1,4 @@
-"""Persist other nodes' claims, so that a node that restarts in a partition does not take their address blocks for free.
+"""Persist peers' block claims, so that a node that restarts in a partition does not treat their blocks as free.
 
 A row expires later than its claim, so most refreshes need no write. Rows that are nearly due are written in the same
 commit, which makes the commit rate independent of the number of nodes.
@@ -23,7 +23,7 @@ MAX_REMEMBERED = 65536  # rows in the store, about 5 MB; further claims are not 
 
 
 class PersistedClaims(Component):
-    """Writes the address block claims of peers to the lease store in batches."""
+    """Writes the block claims of peers to the lease store in batches."""
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
@@ -33,7 +33,7 @@ class PersistedClaims(Component):
         self._saved_at = -math.inf
 
     def rows(self) -> list[StoredClaim]:
-        """Return the persisted address block claims that are still in force."""
+        """Return the persisted block claims that are still in force."""
         claimed = ((self._table.get(index), until) for index, (_, until) in self._rows.items())
         return [
             StoredClaim(block.index, block.owner_id, block.owner_address, until)
@@ -42,11 +42,11 @@ class PersistedClaims(Component):
         ]
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to persist the peers' address block claims, infinity if never."""
+        """Return when :meth:`run` must next persist the peers' block claims, infinity if never."""
         return self._save_at
 
     def restored(self, claim: StoredClaim) -> None:
-        """Record that the lease store contains a peer's address block claim."""
+        """Record that the lease store contains a peer's block claim."""
         self._rows[claim.index] = (claim.owner, claim.closed_until)
 
     def forget(self, index: int, now: float, *, is_free: bool = False) -> None:
@@ -86,7 +86,7 @@ class PersistedClaims(Component):
         self._save_at = min(self._save_at, max(at, self._saved_at + SAVE_PAUSE_S))
 
     def run(self, now: float) -> None:
-        """Write a batch of changed address block claims of peers to the lease store when one is due."""
+        """Write a batch of changed block claims of peers to the lease store when one is due."""
         if now < self._save_at:
             return
         self._saved_at, self._save_at = now, math.inf
@@ -95,7 +95,7 @@ class PersistedClaims(Component):
             self._save_by(now)
 
     def save_all(self) -> None:
-        """Write all changed address block claims of peers to the lease store at shutdown."""
+        """Write all changed block claims of peers to the lease store at shutdown."""
         self._save_some(len(self._stale))
 
     def _save_some(self, count: int) -> None:

@@ -14,7 +14,7 @@ from ..state.component import Component, State
 from ..state.hash_ring import RING, RING_BITS, HashRing
 from ..state.peers import Peers
 
-REPLICAS_ASKED: Final = 4  # replicas asked per attempt when an owner does not reply
+REPLICAS_QUERIED: Final = 4  # replicas asked per attempt when an owner does not reply
 _SPREAD: Final = 0x9E3779B1  # multiplier for Fibonacci hashing
 
 
@@ -85,7 +85,7 @@ class Placement(Component):
 
         return counts
 
-    def likely_replicas(self, index: int, owner: bytes, now: float, count: int = REPLICAS_ASKED) -> tuple[bytes, ...]:
+    def likely_replicas(self, index: int, owner: bytes, now: float, count: int = REPLICAS_QUERIED) -> tuple[bytes, ...]:
         """Return the likely replicas of address block ``index`` other than ``owner``, the most likely first."""
 
         def may_keep(address: bytes) -> bool:
@@ -104,7 +104,7 @@ class Placement(Component):
         return self._ring.before(self._place(index), 1, sharers) == (self._shared_by,)
 
     def between(self, first: int, last: int) -> list[range]:
-        """Return the primary prefix's blocks from ``first`` to ``last`` that the hash ring assigns to this node."""
+        """Return the home prefix's blocks from ``first`` to ``last`` that the hash ring assigns to this node."""
         assert self._shared_by is not None
         found: list[range] = []
         if not self._has_common_index(first):

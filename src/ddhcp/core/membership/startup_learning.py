@@ -15,7 +15,7 @@ QUIET_S: Final = 1.0  # learning ends after this long without a new peer or clai
 
 
 class Learning(Component):
-    """Times the startup phase in which the node learns its peers' address block claims.
+    """Times the startup phase in which the node learns its peers' block claims.
 
     ``until``: its latest end; infinity before the link is up, None afterwards.
     """
@@ -32,7 +32,7 @@ class Learning(Component):
         return self.until is not None
 
     def link_up(self, now: float) -> None:
-        """Start learning the peers' address block claims when the inter-server link first comes up."""
+        """Start learning the peers' block claims when the server link first comes up."""
         if self.until != math.inf:
             return
         self.until = now + self._context.config.block_timeout_s
@@ -41,7 +41,7 @@ class Learning(Component):
             self._check_at = now + LISTENED_S - QUIET_S
 
     def left_s(self, now: float) -> float:
-        """Estimate the remaining seconds of the startup phase in which the node learns its peers' block claims."""
+        """Estimate the remaining seconds of the learning phase after startup."""
         if self.until is None:
             return 0.0
         is_settled = self._known == (len(self._peers), len(self._table.known))
@@ -49,11 +49,11 @@ class Learning(Component):
         return max(0.0, min(self.until, soon) - now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to end the startup wait for the peers' block claims, infinity if never."""
+        """Return when to check for the end of the learning phase after startup, infinity if never."""
         return math.inf if self.until is None else min(self.until, self._check_at)
 
     def run(self, now: float) -> None:
-        """End the startup wait for the peers' address block claims when due.
+        """End the learning phase once the peers' block claims are known.
 
         Classic peers ignore claim requests, so they take a block timeout.
         """

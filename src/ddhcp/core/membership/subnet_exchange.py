@@ -71,7 +71,7 @@ class SubnetExchange(Component):
         return True
 
     def on_hello(self, message: Hello, peer: Peer, now: float) -> None:
-        """Take note of the subnets that a peer discovery message (HELLO) implies."""
+        """Update a peer's subnets from its HELLO message, and request its subnet list if that is unknown."""
         if not peer.can(CAN_SUBNETS):
             peer.pool, peer.served = implied_subnets(message, self._context.pool)
             peer.subnets_digest, peer.differences = b"", ()
@@ -155,7 +155,7 @@ class SubnetExchange(Component):
         self._due_at = min(self._due_at, request.due_at)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to repeat requests for the peers' subnet lists, infinity if never."""
+        """Return when :meth:`run` must next repeat requests for the peers' subnet lists, infinity if never."""
         return self._due_at if self._requests or self._warn_at else math.inf
 
     def run(self, now: float) -> None:

@@ -17,10 +17,10 @@ from ..state.component import Component, State
 from ..state.internal_events import AddressesFree, UnknownLeasesExpired
 from ..state.timers import Timers
 from .claim_announcements import Announcer
-from .claim_arbitration import MAX_ASKED, ClaimArbitration
+from .claim_arbitration import MAX_BLOCKS_PER_HELLO, ClaimArbitration
 
-ASK_AGAIN_S = 5.0  # the longest interval between consent requests for an adopted block
-FIRST_AGAIN_S = 1.0  # the shortest
+MAX_RETRY_S = 5.0  # the longest interval between consent requests for an adopted block
+MIN_RETRY_S = 1.0  # the shortest
 
 
 class AllocationHolds(Component):
@@ -58,7 +58,7 @@ class AllocationHolds(Component):
         return index in self._adopted_at
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to resume allocation in suspended address blocks, infinity if never."""
+        """Return when :meth:`run` must next resume allocation in suspended address blocks, infinity if never."""
         return self._check_at.next_at()
 
     def hold(self, index: int, until: float) -> None:
@@ -88,7 +88,7 @@ class AllocationHolds(Component):
 
     def run(self, now: float) -> None:
         """Resume allocation in blocks whose suspension is over, and repeat consent requests for those taken over."""
-        asked: dict[bytes, tuple[Peer, list[Block]]] = {}
+        requests: dict[bytes, tuple[Peer, list[Block]]] = {}
         while (index := self._check_at.pop(now)) is not None:
             if index in self._with_unknown_leases and self._leases.has_block(index):
                 self._with_unknown_leases.remove(index)
@@ -99,19 +99,19 @@ class AllocationHolds(Component):
             )
             if block is not None and lacking:
                 for peer in lacking:
-                    asked.setdefault(peer.address, (peer, []))[1].append(block)
+                    requests.setdefault(peer.address, (peer, []))[1].append(block)
                 waited_s = now - self._adopted_at[index]
-                self._check_at.set(index, now + min(ASK_AGAIN_S, max(FIRST_AGAIN_S, waited_s)))
+                self._check_at.set(index, now + min(MAX_RETRY_S, max(MIN_RETRY_S, waited_s)))
                 continue
             self.forget(index)
             if index in self._table.ours:
                 self._leases.resume_block(index)
                 self._persisted_claims.forget(index, now)
                 self._context.internal_events.append(AddressesFree())
-        for peer, blocks in asked.values():
-            self._ask(peer, blocks[:MAX_ASKED], now)
+        for peer, blocks in requests.values():
+            self._request_consent(peer, blocks[:MAX_BLOCKS_PER_HELLO], now)
 
-    def _ask(self, peer: Peer, blocks: list[Block], now: float) -> None:
+    def _request_consent(self, peer: Peer, blocks: list[Block], now: float) -> None:
         """Unicast this node's claims of taken-over address blocks to a peer, and request its consent."""
         self._announcer.unicast_claims(blocks, peer, now)
         self._discovery.probe(peer.address, tuple(block.index for block in blocks), are_owned=True)

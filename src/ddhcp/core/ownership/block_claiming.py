@@ -1,4 +1,4 @@
-"""Claim blocks: obtain the arbitrating nodes' consent, then multicast three inquiries to which any node may object."""
+"""Claim address blocks: obtain the arbiters' consent, then multicast three inquiries to which any node may object."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ..state.blocks import Block, BlockEvent, BlockState
 from ..state.component import Component, State
 from ..state.timers import Timers
 from .block_selection import BlockSelector
-from .claim_arbitration import ASK_AGAIN_S, CONSENT_WITHIN_S, ClaimArbitration
+from .claim_arbitration import CONSENT_RETRY_S, CONSENT_WITHIN_S, ClaimArbitration
 from .etcd_claims import Registry
 from .spare_addresses import MAX_CLAIMING, SpareAddresses
 
@@ -28,7 +28,7 @@ UNSPACED_GAP_S: Final = 0.001  # as classic nodes send them
 
 
 class BlockClaimer(Component):
-    """Claims address blocks by asking peers for consent and objections.
+    """Claims address blocks by sending consent requests and inquiries to peers.
 
     ``supply`` is that of scope 0; those of subnets are created on demand.
     """
@@ -57,7 +57,7 @@ class BlockClaimer(Component):
         self._is_pool_full = False
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to advance address block claims while the link works, infinity if never."""
+        """Return when :meth:`run` must next advance block claims while the link works, infinity if never."""
         retry_at = self._retries.next_at()
         return retry_at if self._registry.is_used else min(self._next_at, retry_at)
 
@@ -76,7 +76,7 @@ class BlockClaimer(Component):
         self.begin([self._table.apply(index, BlockEvent.WE_INQUIRE)], now, URGENT_GAP_S)
 
     def want_if_available(self, index: int, now: float) -> None:
-        """Begin claiming a free address block if its arbitrating nodes are likely to consent."""
+        """Begin claiming a free address block if its arbiters are likely to consent."""
         if len(self._table.claiming) < MAX_CLAIMING and self._arbitration.may_choose(index, now):
             self.want(index, now)
 
@@ -124,7 +124,7 @@ class BlockClaimer(Component):
         self._context.log(logging.WARNING, "pool-full", pool=pool, waiting=waiting, advice=advice)
 
     def left_s(self, now: float) -> float:
-        """Return the time until the next block claim completes if nobody objects, infinity if none is under way."""
+        """Return the time until the next block claim completes if no peer objects, infinity if none is under way."""
         return min(
             (
                 block.next_inquiry_at - now + (INQUIRIES - block.claim_count) * block.inquiry_gap_s
@@ -144,7 +144,7 @@ class BlockClaimer(Component):
         return now - self._context.link_up_at >= LISTENED_S
 
     def _expedite(self, gap_s: float, now: float) -> None:
-        """Shorten the interval between the remaining requests for objections to claims on free address blocks."""
+        """Speed up the pending claims of free blocks by shortening the interval between their inquiries."""
         self._expedited_at = now
         for block in self._table.claiming.values():
             if block.was_free and block.inquiry_gap_s > gap_s and self._has_listened(block.claimed_since):
@@ -154,7 +154,7 @@ class BlockClaimer(Component):
                     self._next_at = min(self._next_at, block.next_inquiry_at)
 
     def begin(self, blocks: Iterable[Block], now: float, gap_s: float = math.inf, *, were_free: bool = False) -> None:
-        """Schedule the requests for objections to new address block claims, at most ``gap_s`` apart."""
+        """Schedule the inquiries for new block claims, at most ``gap_s`` apart."""
         is_spaced = self._context.has(Safeguard.SPACED_INQUIRIES)
         for block in blocks:
             block.was_free = were_free
@@ -168,10 +168,10 @@ class BlockClaimer(Component):
         block.consents = frozenset()
         block.next_inquiry_at = block.claimed_since = max(now, self._not_before)
         self._next_at = min(self._next_at, block.next_inquiry_at)
-        self._registry.ask_soon(now)
+        self._registry.request_soon(now)
 
     def restart(self, now: float) -> None:
-        """Restart all block claims at that instant, because claim inquiries or objections may have been lost."""
+        """Restart all pending block claims at ``now``, because inquiries or objections may have been lost."""
         self._not_before = now
         for block in self._table.claiming.values():
             self._begin(block, now)
@@ -179,13 +179,13 @@ class BlockClaimer(Component):
     # --- progress -----------------------------------------------------------------------------------
 
     def on_consent(self, block: Block, peer: Peer, now: float) -> None:
-        """Record an arbitrating peer's consent to a block claim; after the last, ask all peers for objections."""
+        """Record an arbiter's consent to a block claim, and start the inquiries once all have consented."""
         block.consents |= {peer.address}
         if not block.claim_count and self._arbitration.have_consented(block, now):
             block.next_inquiry_at = self._next_at = now
 
     def run(self, now: float) -> list[Block]:
-        """Send the due requests for objections and consent. Returns the blocks whose claim is complete."""
+        """Send the due inquiries and consent requests. Returns the blocks whose claim is complete."""
         while (scope := self._retries.pop(now)) is not None:
             if scope < self._leases.plan.scope_count:
                 self.ensure_supply(now, scope)
@@ -198,7 +198,7 @@ class BlockClaimer(Component):
         inquired: list[Block] = []
         owned: list[Block] = []
         for block in claiming:
-            if self._has_slept(block, now):
+            if self._was_paused(block, now):
                 self._begin(block, now)  # objections may wait unread
             if block.next_inquiry_at > now:
                 continue
@@ -208,42 +208,42 @@ class BlockClaimer(Component):
                 inquired.append(block)
             else:
                 owned.append(block)
-        self._ask_for_consent(lacking, now)
+        self._request_consent(lacking, now)
         self._inquire(inquired, now)
         self._next_at = min((x.next_inquiry_at for x in claiming if x.next_inquiry_at > now), default=math.inf)
         return owned
 
-    def _has_slept(self, block: Block, now: float) -> bool:
+    def _was_paused(self, block: Block, now: float) -> bool:
         is_spaced = self._context.has(Safeguard.SPACED_INQUIRIES)
         is_late = now - block.next_inquiry_at > max(block.inquiry_gap_s, URGENT_GAP_S)
         return is_spaced and block.claim_count > 0 and is_late
 
-    def _ask_for_consent(self, blocks: list[Block], now: float) -> None:
+    def _request_consent(self, blocks: list[Block], now: float) -> None:
         """Request missing consents to block claims, and abandon overdue claims unless the block was this node's.
 
         Such forfeited blocks have clients.
         """
-        asked: list[Block] = []
+        pending: list[Block] = []
         for block in blocks:
             is_late = now - block.claimed_since >= CONSENT_WITHIN_S
             if is_late and not block.is_forfeited:
                 self._arbitration.note_refused(block, now)
                 self._context.count("swarm.claims_doubted")
-                self._table.apply(block.index, BlockEvent.WE_GIVE_UP)
+                self._table.apply(block.index, BlockEvent.WE_RELEASE)
                 continue
-            block.next_inquiry_at = now + (self._context.config.tentative_timeout_s if is_late else ASK_AGAIN_S)
-            asked.append(block)
-        self._arbitration.ask(asked, now)
-        if len(asked) < len(blocks):
+            block.next_inquiry_at = now + (self._context.config.tentative_timeout_s if is_late else CONSENT_RETRY_S)
+            pending.append(block)
+        self._arbitration.request_consent(pending, now)
+        if len(pending) < len(blocks):
             self._supplies[0].note_failed_claim(now)
 
     def _inquire(self, blocks: list[Block], now: float) -> None:
-        """Multicast the next request for objections to claiming these blocks, in as many packets as needed."""
+        """Multicast the next INQUIRE for these pending block claims, in as many packets as needed."""
         for block in blocks:
             block.claim_count += 1
             block.next_inquiry_at = now + block.inquiry_gap_s
             if not block.was_free:
-                self._arbitration.ask_former_owner(block)
+                self._arbitration.query_former_owner(block)
         context = self._context
         for is_home in (True, False):
             indices = [block.index for block in blocks if context.pool.is_home(block.index) == is_home]

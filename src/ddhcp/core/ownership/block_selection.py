@@ -19,8 +19,8 @@ from ..state.limits import remember
 from .claim_arbitration import ClaimArbitration
 
 CANDIDATES = 16  # blocks drawn for each block wanted, of those that may be free
-MAX_CANDIDATES = 4096  # and no more than this, so that a choice costs milliseconds in the largest pool
-MAX_FORMER = 1024  # blocks remembered as once ours
+MAX_CANDIDATES = 4096  # bounds a selection to milliseconds in the largest pool
+MAX_FORMER = 1024  # formerly owned blocks that are remembered
 
 
 class BlockSelector(Component):
@@ -66,5 +66,5 @@ class BlockSelector(Component):
         yield from drawn
 
     def _is_new(self, index: int) -> bool:
-        """Whether the address block has no known former owner."""
+        """Return whether an address block has no known former owner."""
         return index not in self._table.freed

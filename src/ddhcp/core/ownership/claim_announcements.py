@@ -1,4 +1,4 @@
-"""Announce this node's address block claims (UPDATECLAIM), and track when they expire.
+"""Announce this node's block claims (UPDATECLAIM), and track when they expire.
 
 One jittered timer refreshes all claims together, and replies to contested claims are rate limited. Other nodes stay out
 of a block until its announced claim expires.
@@ -61,7 +61,7 @@ class _Extension(NamedTuple):
 
 
 def send_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> None:
-    """Send address block claims to one peer in claim relay messages (HEARSAY), if it supports them."""
+    """Unicast block claims to one peer in HEARSAY messages, if it supports them."""
     valid = [claim for claim in claims if claim.closed_s > 0]
     if peer.can(CAN_HEARSAY) and not context.stopping:
         for start in range(0, len(valid), CLAIMS_PER_MESSAGE):
@@ -69,7 +69,7 @@ def send_claims(context: Context, peer: Peer, claims: Iterable[HeardClaim]) -> N
 
 
 class Announcer(Component):
-    """Sends and refreshes this node's address block claims. ``refresh_at``: when the next full announcement is due."""
+    """Sends and refreshes this node's block claims. ``refresh_at``: when the next full announcement is due."""
 
     def __init__(self, state: State, discovery: PeerDiscovery, registry: Registry) -> None:
         super().__init__(state)
@@ -128,7 +128,7 @@ class Announcer(Component):
         return CLAIM_MARGIN_S + (0.0 if self._can_send(now) else DRIFT * block.timeout_s)
 
     def required_announcement(self, index: int, lease_s: int, now: float) -> int:
-        """Return the number of the pending address block claim multicast that must precede the ACK of a lease, or 0."""
+        """Return the number of the pending block claim multicast that must precede the ACK of a lease, or 0."""
         if now >= self._waits_until or index not in self._extensions:
             return 0
         until = now + lease_s + CLAIM_MARGIN_S
@@ -136,7 +136,7 @@ class Announcer(Component):
         return numbers[-1] if numbers else 0
 
     def forget_extensions(self) -> None:
-        """Discard the record of address block claim extensions that may not have been sent."""
+        """Discard the record of block claim extensions that may not have been sent."""
         self._extensions.clear()
 
     def announce_all(self, now: float) -> None:
@@ -227,18 +227,18 @@ class Announcer(Component):
         """Unicast this node's claims of ``blocks`` to a peer, since wireless links often lose multicasts."""
         context = self._context
         if context.has(Safeguard.STICKY_CLAIMS):
-            promised = ((block.index, math.ceil(block.expires_at - now)) for block in blocks)
-            send_claims(context, peer, [HeardClaim(x, s, context.node_id, context.address) for x, s in promised])
+            lifetimes = ((block.index, math.ceil(block.expires_at - now)) for block in blocks)
+            send_claims(context, peer, [HeardClaim(x, s, context.node_id, context.address) for x, s in lifetimes])
 
     def may_answer(self, block: Block, now: float) -> bool:
-        """Return whether the rate limit allows a reply to a claim inquiry (INQUIRE) for ``block``."""
+        """Return whether the rate limit allows a reply to a peer's INQUIRE for ``block``."""
         may_answer = self._answers.allows(block.index, now)
         if not may_answer:
             self._context.count("swarm.replies_suppressed")
         return may_answer
 
     def may_object(self, block: Block, now: float) -> bool:
-        """Return whether to object to a lower-ranked peer's address block claim now.
+        """Return whether to object to a lower-ranked peer's block claim now.
 
         Backs off exponentially, as the link may be one-way.
         """
@@ -270,8 +270,8 @@ class Announcer(Component):
         """Undo the block claim extensions after the first ``left`` claim multicasts. Returns the retry delay."""
         # A later failure concerns some other packet.
         is_recent = now <= max(self._last_sent_at + FAILURE_REPORTED_S, self._waits_until)
-        for raises in self._extensions.values() if is_recent else ():
-            first = next((each for each in raises if each.number > left), None)
+        for extensions in self._extensions.values() if is_recent else ():
+            first = next((each for each in extensions if each.number > left), None)
             if first and self._table.ours.get(first.block.index) is first.block:
                 self._table.set_expiry(first.block, first.before)
         self._extensions.clear()
@@ -290,7 +290,7 @@ class Announcer(Component):
 
     # --- releasing blocks -------------------------------------------------------------------------
 
-    def give_up(self, indices: Sequence[int]) -> None:
+    def announce_release(self, indices: Sequence[int]) -> None:
         """Announce that this node has released these address blocks."""
         if self._context.link_up:
             self._send([(index, 0) for index in indices])
@@ -307,8 +307,8 @@ class Announcer(Component):
             may_be_renewed = self._replica_sets.is_shared(block.index)
             least_s = math.ceil(block.expires_at - now) if may_be_renewed else 1
             timeout_s = min(MAX_TIMEOUT_S, max(1, least_s, math.ceil(longest - now + CLAIM_MARGIN_S)))
-            promised_until = min(block.expires_at, now + timeout_s) if self._context.link_up else block.expires_at
-            self._context.effects.append(SaveBlock(StoredBlock(block.index, promised_until)))
+            claimed_until = min(block.expires_at, now + timeout_s) if self._context.link_up else block.expires_at
+            self._context.effects.append(SaveBlock(StoredBlock(block.index, claimed_until)))
             claims.append((block.index, timeout_s))
         if self._context.link_up:
             self._send(claims)

@@ -26,10 +26,10 @@ from ..state.component import Component, State
 from ..state.peers import Peers
 
 ARBITERS: Final = 2  # per block, possibly including the claimant
-ASK_AGAIN_S: Final = 0.25  # interval between consent requests
+CONSENT_RETRY_S: Final = 0.25  # interval between consent requests
 CONSENT_WITHIN_S: Final = 2.5  # without consent by then, the claim is abandoned
 SILENT_S: Final = 10.0  # how long the blocks of an unresponsive arbiter are avoided
-MAX_ASKED: Final = 255  # blocks per HELLO
+MAX_BLOCKS_PER_HELLO: Final = 255  # blocks per HELLO
 MAX_PROBED: Final = 32  # peers asked at a time
 MAX_GRANTED: Final = 65536  # outstanding consents; further requests are refused
 
@@ -64,10 +64,10 @@ class ClaimArbitration(Component):
         is_running = (not peer.has_left or bool(peer.partner_address)) and Peers.may_be_ddhcp(peer, now)
         return is_running and Peers.active_until(peer, self._context.silence_s) > now
 
-    def _counts(self, address: bytes, index: int, now: float) -> bool:
+    def _may_arbitrate(self, address: bytes, index: int, now: float) -> bool:
         """Return whether a node may arbitrate claims on an address block.
 
-        One that fails probes drops out by that subnet's timer.
+        An unreachable peer stops counting after the exclusion time of the block's subnet.
         """
         peer = self._peers.get(address)
         if peer is None or not self._may_be_active(peer, now):
@@ -75,28 +75,32 @@ class ClaimArbitration(Component):
         alive_at = max(peer.heard_at, peer.beacon_at, self._context.link_up_at)
         return not peer.is_unreachable or now < alive_at + self._context.exclusion_s(self._times.longest_s(index))
 
-    def _of(self, index: int, now: float) -> tuple[bytes, ...]:
+    def _arbiters_of(self, index: int, now: float) -> tuple[bytes, ...]:
         """Return the addresses of the nodes that arbitrate claims on a block, this node among them if it is one."""
-        return self._placement.arbiters(index, ARBITERS, lambda address: self._counts(address, index, now), now)
+        return self._placement.arbiters(index, ARBITERS, lambda address: self._may_arbitrate(address, index, now), now)
 
-    def is_relay_for(self, index: int, asking: Peer, now: float) -> bool:
-        """Return whether this node is one of the two live nodes that relay an address block's claim to ``asking``."""
+    def is_relay_for(self, index: int, requester: Peer, now: float) -> bool:
+        """Return whether this node is one of the two live nodes that relay a block's claim to ``requester``."""
 
         def is_alive(address: bytes) -> bool:
             peer = self._peers.get(address)
             # Version 0.1 does not relay claims reliably.
-            is_heard = peer is not None and peer is not asking and peer.can(CAN_KEEP) and Peers.is_alive(peer, now)
-            return address == self._context.address or (is_heard and self._counts(address, index, now))
+            is_live_peer = (
+                peer is not None and peer is not requester and peer.can(CAN_KEEP) and Peers.is_alive(peer, now)
+            )
+            return address == self._context.address or (is_live_peer and self._may_arbitrate(address, index, now))
 
         return self._context.address in self._placement.arbiters(index, ARBITERS, is_alive, now)
 
-    def _others(self, index: int, now: float) -> list[Peer]:
+    def _required_peers(self, index: int, now: float) -> list[Peer]:
         """Return the peers that must consent before this node owns an address block."""
-        arbiters = [self._peers.get(address) for address in self._of(index, now) if address != self._context.address]
-        asked = [peer for peer in arbiters if peer is not None]
+        arbiters = [
+            self._peers.get(address) for address in self._arbiters_of(index, now) if address != self._context.address
+        ]
+        required = [peer for peer in arbiters if peer is not None]
         # Version 0.1 has no arbiters, so each such node must be asked.
         earlier = self._peers.older.of_version_0_1(now) if self._context.pool.is_home(index) else []
-        return asked + [peer for peer in earlier if peer not in asked]
+        return required + [peer for peer in earlier if peer not in required]
 
     # --- requesting consent -----------------------------------------------------------------------
 
@@ -107,22 +111,24 @@ class ClaimArbitration(Component):
         if self._refused_until.get(index, -math.inf) > now or self.has_granted(index, now):
             self._verify_unused_consent(index, now)
             return False
-        return self._is_own_share(index, now) or not any(self._is_silent(x, now) for x in self._others(index, now))
+        return self._is_own_share(index, now) or not any(
+            self._is_silent(x, now) for x in self._required_peers(index, now)
+        )
 
     def _is_own_share(self, index: int, now: float) -> bool:
         """Return whether this node may claim an address block without consent, as the first node that arbitrates it."""
-        return self._placement.is_own_share(index, now) and not self._unheard_since_pause(now)
+        return self._placement.is_own_share(index, now) and not self._silent_since_pause(now)
 
-    def _unheard_since_pause(self, now: float) -> list[Peer]:
-        """Return the peers that have announced no claims since a long pause of this node, in which they bypassed it."""
+    def _silent_since_pause(self, now: float) -> list[Peer]:
+        """Return the peers that have announced no claims since this node resumed from a long pause."""
         context = self._context
         if now >= context.bypassed_until:
             return []
         since = context.clock_resumed_at
-        unheard = [peer for peer in self._peers if peer.claims_at < since and self._may_be_active(peer, now)]
-        if not unheard:
+        silent = [peer for peer in self._peers if peer.claims_at < since and self._may_be_active(peer, now)]
+        if not silent:
             context.bypassed_until = -math.inf
-        return [peer for peer in unheard if not self._is_dead_partner(peer, now)]
+        return [peer for peer in silent if not self._is_dead_partner(peer, now)]
 
     def _is_dead_partner(self, peer: Peer, now: float) -> bool:
         """Return whether a failover partner is silent on all links, so that its clients depend on this node."""
@@ -142,39 +148,39 @@ class ClaimArbitration(Component):
         """Return the peers yet to consent to a block claim: its arbiters, and a former owner that may be alive."""
         if not self._requires_consent or (block.was_free and self._is_own_share(block.index, now)):
             return []
-        if block.is_forfeited and (unheard := self._unheard_since_pause(now)):
-            return unheard
-        asked = self._others(block.index, now)
+        if block.is_forfeited and (silent := self._silent_since_pause(now)):
+            return silent
+        required = self._required_peers(block.index, now)
         former = self._peers.get(block.former_owner)
-        if former is not None and former not in asked and self._may_be_active(former, now):
-            asked.append(former)
+        if former is not None and former not in required and self._may_be_active(former, now):
+            required.append(former)
         if block.is_forfeited:
-            asked = [peer for peer in asked if not self._is_dead_partner(peer, now)]
-        return [peer for peer in asked if peer.address not in block.consents]
+            required = [peer for peer in required if not self._is_dead_partner(peer, now)]
+        return [peer for peer in required if peer.address not in block.consents]
 
-    def ask(self, blocks: Iterable[Block], now: float) -> None:
+    def request_consent(self, blocks: Iterable[Block], now: float) -> None:
         """Request the outstanding consent to this node's claims of these address blocks."""
-        asked: dict[tuple[bytes, bool], list[int]] = {}
+        required: dict[tuple[bytes, bool], list[int]] = {}
         for block in blocks:
             self._verify_consent(block.index, now)
             for peer in self.missing_consents(block, now):
                 # Version 0.1 confirms ownership only while the claim is announced.
                 are_owned = block.is_forfeited and peer.can(CAN_KEEP)
-                asked.setdefault((peer.address, are_owned), []).append(block.index)
-        for (address, are_owned), indices in islice(asked.items(), MAX_PROBED):
-            self._discovery.probe(address, tuple(indices[:MAX_ASKED]), are_owned=are_owned)
+                required.setdefault((peer.address, are_owned), []).append(block.index)
+        for (address, are_owned), indices in islice(required.items(), MAX_PROBED):
+            self._discovery.probe(address, tuple(indices[:MAX_BLOCKS_PER_HELLO]), are_owned=are_owned)
 
-    def ask_former_owner(self, block: Block) -> None:
+    def query_former_owner(self, block: Block) -> None:
         """Unicast a consent request to an address block's former owner, in case only its multicasts are lost."""
         owner = self._peers.get(block.owner_address) if self._requires_consent else None
         if owner is not None and owner.can(CAN_CONSENT):
             self._discovery.probe(owner.address, (block.index,))
 
     def note_refused(self, block: Block, now: float) -> None:
-        """For a while, avoid claiming a block that got no consent, and avoid its unresponsive arbitrating nodes."""
+        """For a while, avoid claiming a block that got no consent, and avoid its unresponsive arbiters."""
         self._refused_until = {index: until for index, until in self._refused_until.items() if until > now}
         self._refused_until[block.index] = now + self._context.config.tentative_timeout_s
-        for peer in self._others(block.index, now):
+        for peer in self._required_peers(block.index, now):
             if peer.heard_at < block.claimed_since and peer.address not in block.consents:
                 self._silent_until[peer.address] = now + SILENT_S
 
@@ -198,9 +204,9 @@ class ClaimArbitration(Component):
         """
         if not self._requires_consent:
             return True
-        if self._unheard_since_pause(now):
+        if self._silent_since_pause(now):
             return False
-        if peer.can(CAN_KEEP) and self._context.address not in self._of(index, now):
+        if peer.can(CAN_KEEP) and self._context.address not in self._arbiters_of(index, now):
             return was_owner  # this node is not an arbiter of the block
         if self.has_granted(index, now) and self._granted[index][0] != peer.address:
             self._verify_consent(index, now)
@@ -215,12 +221,12 @@ class ClaimArbitration(Component):
         return True
 
     def restore(self, claim: StoredClaim) -> None:
-        """Load a consent to a peer's address block claim that this node gave before its restart."""
+        """Load a consent to a peer's block claim that this node gave before its restart."""
         self._granted[claim.index] = (claim.owner, claim.closed_until - self._context.silence_s)
 
     def _verify_consent(self, index: int, now: float) -> None:
         """Ask the peer that was allowed to claim an address block whether it still claims it."""
-        if self.has_granted(index, now) and now - self._verified_at.get(index, -math.inf) >= ASK_AGAIN_S / 2:
+        if self.has_granted(index, now) and now - self._verified_at.get(index, -math.inf) >= CONSENT_RETRY_S / 2:
             self._verified_at[index] = now
             self._discovery.verify_claims(self._granted[index][0], (index,))
 
@@ -236,7 +242,7 @@ class ClaimArbitration(Component):
             self._revoke(index, now)
 
     def note_claimed(self, index: int) -> None:
-        """Discard this node's consent to an address block claim, because a claim has now been announced."""
+        """Discard this node's consent to a block claim, because a claim has now been announced."""
         self._granted.pop(index, None)
         self._verified_at.pop(index, None)
 

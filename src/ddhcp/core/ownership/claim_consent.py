@@ -1,4 +1,4 @@
-"""Handle the requests and replies for consent to address block claims, which peer discovery messages (HELLO) carry.
+"""Handle the consent requests and replies for block claims, which HELLO messages carry.
 
 See also ``claim_arbitration.py``.
 """
@@ -17,7 +17,7 @@ from .relayed_claims import RelayedClaims
 
 
 class ClaimConsent(Component):
-    """Answers peers' requests for consent to their address block claims, and records their consent to this node's."""
+    """Answers peers' requests for consent to their block claims, and records their consent to this node's."""
 
     def __init__(
         self,
@@ -36,7 +36,7 @@ class ClaimConsent(Component):
         self._claims = claims
 
     def on_hello(self, message: Hello, blocks: tuple[int, ...], peer: Peer, now: float) -> tuple[int, ...]:
-        """Process the blocks listed in a peer discovery message (HELLO). Returns the blocks to list in the reply."""
+        """Process the blocks listed in a HELLO message. Returns the blocks to list in the reply."""
         if not message.wants_answer:
             self._on_answer(message, blocks, peer, now)
             return ()

@@ -1,4 +1,4 @@
-"""Answer a peer's request for all address block claims (an empty INQUIRE)."""
+"""Answer a peer's request for all block claims (an empty INQUIRE)."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ class ClaimRequests(Component):
         self._relayed = relayed
 
     def answer(self, peer: Peer, now: float) -> None:
-        """Announce this node's address block claims, and send ``peer`` those of unreachable owners."""
+        """Announce this node's block claims, and send ``peer`` those of unreachable owners."""
         if self._context.config.has_registry:  # a multicast would be sent as one unicast per node
             self._announcer.unicast_claims(self._table.ours.values(), peer, now)
         elif self._context.has(Safeguard.SYNC):
             has_claims = self._table.ours or not self._learning.is_running  # otherwise this node has just started too
-            self._sync.on_asked(now)
+            self._sync.on_peer_request(now)
             if has_claims:
                 self._announcer.refresh_soon(now)
             self._relayed.on_claims_requested(peer, now)

@@ -26,7 +26,7 @@ RETRY_S: Final = 3.0  # after a failure, and while a wanted block is registered 
 REQUEST_TIMEOUT_S: Final = 15.0
 MIN_CLAIM_S: Final = 2.0  # claims are announced for an even number of seconds
 MAX_CHANGES: Final = 64  # claims, and releases, in one request; the rest follow in the next
-UNREACHABLE_AFTER_S: Final = 60.0  # nodes greet each other as soon as they are registered
+UNREACHABLE_AFTER_S: Final = 60.0  # nodes exchange HELLOs as soon as they are registered
 
 
 class Registry(Component):
@@ -45,16 +45,16 @@ class Registry(Component):
         self._listed_at: dict[bytes, float] = {}  # when each other node was first seen in the registry
         self._registered = frozenset[int]()
         self._until = 0.0
-        self._given: dict[int, bytes] = {}  # blocks that are being handed to this node, and by whom
-        self._holders: dict[int, bytes] = {}  # who is registered for the blocks that were last refused
+        self._transfers: dict[int, bytes] = {}  # blocks that are being handed to this node, and by whom
+        self._holders: dict[int, bytes] = {}  # the registered owners of the blocks that were last refused
         self._number = 0
         self._ttl_s = 0
-        self._asked_at = -math.inf
-        self._is_asked = False
-        self._ask_at = math.inf
+        self._requested_at = -math.inf
+        self._is_in_flight = False
+        self._request_at = math.inf
 
     def is_registered(self, index: int, now: float) -> bool:
-        """Whether address block ``index`` is registered in etcd to this node for long enough to be announced."""
+        """Return whether block ``index`` is registered in etcd to this node for long enough to be announced."""
         return self.left_s(index, now) >= MIN_CLAIM_S
 
     def left_s(self, index: int, now: float) -> float:
@@ -93,47 +93,47 @@ class Registry(Component):
         found = []
         for address, listed_at in self._listed_at.items():
             peer = self._peers.get(address)
-            is_heard = peer is not None and (peer.is_up or peer.heard_at >= listed_at - RENEW_S)
-            if not is_heard and now - listed_at >= UNREACHABLE_AFTER_S:
+            is_seen = peer is not None and (peer.is_up or peer.heard_at >= listed_at - RENEW_S)
+            if not is_seen and now - listed_at >= UNREACHABLE_AFTER_S:
                 found.append(address)
         return tuple(sorted(found))
 
     # --- requests -------------------------------------------------------------------------------
 
-    def ask_soon(self, now: float) -> None:
+    def request_soon(self, now: float) -> None:
         """Schedule an etcd request now, to claim or confirm an address block."""
         if self.is_used:
-            self._ask_at = min(self._ask_at, now)
+            self._request_at = min(self._request_at, now)
 
     def request_transfer(self, index: int, holder: bytes, now: float) -> None:
         """Register in etcd the address block ``index``, which the node at ``holder`` is handing over."""
-        self._given[index] = holder
-        self.ask_soon(now)
+        self._transfers[index] = holder
+        self.request_soon(now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to send an etcd request, infinity if never."""
-        return self._asked_at + REQUEST_TIMEOUT_S if self._is_asked else self._ask_at
+        """Return when :meth:`run` must next send an etcd request, infinity if never."""
+        return self._requested_at + REQUEST_TIMEOUT_S if self._is_in_flight else self._request_at
 
     def run(self, now: float, ttl_s: float) -> None:
         """Send an etcd request if one is due. ``ttl_s`` is the claim lifetime that entries must cover."""
         if now < self.deadline():
             return
-        if self._is_asked:
+        if self._is_in_flight:
             self._failed("no answer", now)
-        self._asked_at, self._is_asked, self._ask_at = now, True, math.inf
+        self._requested_at, self._is_in_flight, self._request_at = now, True, math.inf
         self._ttl_s = math.ceil((ttl_s + RENEW_S) * (1 + 2 * DRIFT))
-        self._ask(tuple(self._wanted(now)[:MAX_CHANGES]))
+        self._send_request(tuple(self._wanted(now)[:MAX_CHANGES]))
 
     def release_at_shutdown(self, now: float) -> None:
         """Release the freed address blocks in etcd at shutdown."""
         if self.is_used and self._ttl_s:
-            self._ask(())
+            self._send_request(())
 
-    def _ask(self, wanted: tuple[tuple[int, bytes], ...]) -> None:
+    def _send_request(self, wanted: tuple[tuple[int, bytes], ...]) -> None:
         self._number += 1
         free = (index for index in self._registered if self._table.state(index) is BlockState.FREE)
         unwanted = tuple(islice(free, MAX_CHANGES))
-        self._registered -= set(unwanted)  # others may have them before the answer is here
+        self._registered -= set(unwanted)  # peers may claim them before the reply arrives
         self._context.effects.append(AskRegistry(self._number, self._ttl_s, wanted, unwanted))
 
     def _wanted(self, now: float) -> list[tuple[int, bytes]]:
@@ -143,7 +143,7 @@ class Registry(Component):
         wanted = [(block.index, own if self._is_known_own(block) else UNKNOWN_ADDRESS) for block in known]
         return [
             (index, self._member_holding(index) or holder)
-            for index, holder in (*self._given.items(), *wanted)
+            for index, holder in (*self._transfers.items(), *wanted)
             if not self.is_registered(index, now)
         ]
 
@@ -159,23 +159,23 @@ class Registry(Component):
         return holder if is_member and self._replica_sets.is_leader(replicas) else None
 
     def _is_known_own(self, block: Block) -> bool:
-        """Whether an address block was this node's before, and its leases are known."""
+        """Return whether this node owned an address block before, and still has its leases."""
         return block.owner_address == self._context.address and self._leases.is_own(block.index)
 
     # --- results --------------------------------------------------------------------------------
 
     def on_answered(self, event: RegistryAnswered, now: float) -> bool:
         """Apply the result of an etcd request. Return False if it is stale or a failure."""
-        if event.number != self._number or not self._is_asked:
+        if event.number != self._number or not self._is_in_flight:
             return False  # superseded by a later request
-        self._is_asked = False
+        self._is_in_flight = False
         if event.problem:
             self._failed(event.problem, now)
             return False
         if self.failing_since is not None:
             self._context.log(logging.WARNING, "registry-back", seconds=int(now - self.failing_since))
         self.failing_since, self.problem = None, ""
-        self._until = self._asked_at + event.ttl_s * (1 - DRIFT)
+        self._until = self._requested_at + event.ttl_s * (1 - DRIFT)
         self._registered = frozenset(event.standing)
         self._holders = {index: holder for index, _, holder in event.refused}
         self._context.nodes = frozenset(event.nodes) - {self._context.address}
@@ -184,12 +184,12 @@ class Registry(Component):
         if event.warning and not self._warning:
             self._context.log(logging.WARNING, "registry-degraded", because=event.warning)
         self._warning = event.warning
-        self._given.clear()  # the giver retransmits
-        self._ask_at = min(self._ask_at, now + (RETRY_S if event.warning or self._wanted(now) else RENEW_S))
+        self._transfers.clear()  # pending transfers are requested again
+        self._request_at = min(self._request_at, now + (RETRY_S if event.warning or self._wanted(now) else RENEW_S))
         return True
 
     def _failed(self, problem: str, now: float) -> None:
-        self.problem, self._ask_at = problem, now + RETRY_S
+        self.problem, self._request_at = problem, now + RETRY_S
         self._context.has_node_list = False
         if self.failing_since is None:
             self.failing_since = now
@@ -199,4 +199,4 @@ class Registry(Component):
     def on_clock_stop(self, seconds: float) -> None:
         """Shorten the lifetime of this node's etcd entries by the time that the machine was suspended."""
         self._until -= seconds
-        self._asked_at -= seconds
+        self._requested_at -= seconds

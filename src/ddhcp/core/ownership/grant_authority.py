@@ -39,7 +39,7 @@ class Authority(Component):
         self._thawed_at, self._frozen_s = -math.inf, 0.0
 
     def on_clock_stop(self, seconds: float, now: float) -> None:
-        """Shorten the address block claims that replicas announced by the time for which this machine was frozen."""
+        """Shorten the block claims that replicas announced by the time for which this machine was frozen."""
         self._thawed_at, self._frozen_s = now, seconds
 
     def is_serving(self, index: int, now: float) -> bool:
@@ -68,7 +68,7 @@ class Authority(Component):
         return block.state is BlockState.CLAIMED and block.owner_address not in replicas.members
 
     def owner_address(self, index: int) -> bytes | None:
-        """Return the inter-server link address of the other node that announces block ``index``, if there is one."""
+        """Return the server link address of the other node that announces block ``index``, if there is one."""
         block = self._table.get(index)
         if block is None or block.state is not BlockState.CLAIMED or block.owner_address == UNKNOWN_ADDRESS:
             return None
@@ -120,7 +120,7 @@ class Authority(Component):
         }
 
     def _is_reserved_everywhere(self, address: int, replicas: ReplicaSet | None) -> bool:
-        """Return whether no other node gives ``address`` to anybody but its reserved host."""
+        """Return whether all nodes that could lease ``address`` know its reservation."""
         plan = self._leases.plan
         if plan.reservation(address) is None or (
             replicas is not None and replicas.syncing_since is not None and not replicas.has_active(SELF)

@@ -28,7 +28,7 @@ from .unreachable_owners import UnreachableOwners
 MAX_RANK = 16  # nodes of a higher rank share the last time slot
 URGENCY = 8  # divides the adoption delays if the block has clients
 FORWARD_TIMEOUT_S = 4.0  # the longest time for which a forwarded request is retried
-TOGETHER_S = 0.1  # adoptions within this time share one INQUIRE
+BATCH_S = 0.1  # adoptions within this time share one INQUIRE
 MAX_AT_ONCE = 256  # adoptions per batch, which bounds the delay for clients
 REPLICA_HEAD_START_S = 2.0  # head start for the nodes that store an orphan's leases
 SUCCESSION_S = 12.0  # how long after claim expiry clients wait for a new owner
@@ -51,13 +51,13 @@ class Orphans(Component):
         self._unreachable = unreachable
         self._claimer = claimer
         self._holds = holds
-        self._turns: Timers[int] = Timers()  # scheduled adoptions
+        self._adoptions: Timers[int] = Timers()  # scheduled adoptions
         self._awaited: Timers[int] = Timers()  # blocks that clients wait for, with timeouts
         self._backoff_until: dict[int, float] = {}  # after such a timeout: until when clients do not wait again
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to take over address blocks whose claim expired, infinity if never."""
-        return min(self._turns.next_at(), self._awaited.next_at())
+        """Return when :meth:`run` must next take over address blocks whose claim expired, infinity if never."""
+        return min(self._adoptions.next_at(), self._awaited.next_at())
 
     # --- claim expiry -----------------------------------------------------------------------------
 
@@ -89,7 +89,7 @@ class Orphans(Component):
         self._context.log(logging.INFO, "block-orphaned", block=block.index, seconds=int(block.orphan_until - now))
         self._table.set_expiry(block, block.orphan_until)
         wait_s = REPLICA_HEAD_START_S if self._has_replicas_elsewhere(block, now) else 0.0
-        self._plan(block, now, is_urgent=self._has_clients(block.index, now), wait_s=wait_s)
+        self._schedule_adoption(block, now, is_urgent=self._has_clients(block.index, now), wait_s=wait_s)
 
     def _knows_leases(self, index: int, now: float) -> bool:
         return self._known_until(index) > now
@@ -115,11 +115,11 @@ class Orphans(Component):
         first = self._placement.replica_candidates(index, MAX_RANK, is_living, now)
         return first.index(own_address) if own_address in first else MAX_RANK
 
-    def _plan(self, block: Block, now: float, *, is_urgent: bool, wait_s: float = 0.0) -> None:
+    def _schedule_adoption(self, block: Block, now: float, *, is_urgent: bool, wait_s: float = 0.0) -> None:
         """Schedule the takeover of an ownerless block after ``wait_s`` plus a delay growing with this node's rank."""
         pace_s = self._context.config.tentative_timeout_s / (URGENCY if is_urgent else 1)
         at = now + wait_s + pace_s * (self.rank(block.index, now) * 1.5 + 0.25 * self._context.rng.random())
-        self._turns.set(block.index, math.ceil(at / TOGETHER_S) * TOGETHER_S)
+        self._adoptions.set(block.index, math.ceil(at / BATCH_S) * BATCH_S)
 
     def _may_adopt(self) -> bool:
         context = self._context
@@ -133,7 +133,7 @@ class Orphans(Component):
     def run(self, now: float) -> None:
         """Start the takeovers of ownerless address blocks that are due, and time out waiting clients."""
         begun = 0
-        while (index := self._turns.pop(now)) is not None:
+        while (index := self._adoptions.pop(now)) is not None:
             if (
                 self._table.state(index) is not BlockState.ORPHAN
                 or not self._may_adopt()
@@ -141,7 +141,7 @@ class Orphans(Component):
             ):
                 continue
             if begun >= MAX_AT_ONCE:
-                self._turns.set(index, now + TOGETHER_S)
+                self._adoptions.set(index, now + BATCH_S)
                 continue
             begun += 1
             self._adopt(index, now)
@@ -169,8 +169,8 @@ class Orphans(Component):
         if block is not None and block.state is BlockState.ORPHAN:
             if not self._has_replicas_elsewhere(block, now):
                 self._adopt(index, now)
-            elif now + REPLICA_HEAD_START_S < self._turns.at(index):  # replicas go first
-                self._turns.set(index, now + REPLICA_HEAD_START_S)
+            elif now + REPLICA_HEAD_START_S < self._adoptions.at(index):  # replicas go first
+                self._adoptions.set(index, now + REPLICA_HEAD_START_S)
         return True
 
     def _has_replicas_elsewhere(self, block: Block, now: float) -> bool:
@@ -186,9 +186,8 @@ class Orphans(Component):
             return True
         if block.is_overdue or not self._unreachable.is_missing(block, now):
             return self.is_adopting(block, now)  # otherwise the owner may still be allocating
-        claim_lifetime_s = min(
-            block.timeout_s, self._context.claim_lifetime_s
-        )  # a relayed claim omits the original lifetime
+        # A relayed claim omits the original lifetime.
+        claim_lifetime_s = min(block.timeout_s, self._context.claim_lifetime_s)
         margin_s = 2 * TRANSIT_S + DRIFT * claim_lifetime_s + SHORTEST_GRANT_S + FORWARD_TIMEOUT_S
         return now > block.claim_expires_at - margin_s
 
@@ -203,7 +202,7 @@ class Orphans(Component):
     def must_adopt_now(self, index: int, peer: Peer, now: float) -> bool:
         """Handle a peer's intent to claim a block that may be ownerless. Returns whether to take it over at once.
 
-        A ddhcp peer is adopting the block, so this node backs off. A classic peer takes it for free, and only a claim
+        A ddhcp peer is adopting the block, so this node backs off. A classic peer treats it as free, and only a claim
         will stop it.
         """
         block = self._table.get(index)
@@ -216,7 +215,9 @@ class Orphans(Component):
             return False
         if peer.is_ddhcp:
             if block.state is BlockState.ORPHAN:
-                self._plan(block, now, is_urgent=False, wait_s=2 * self._context.config.tentative_timeout_s)
+                self._schedule_adoption(
+                    block, now, is_urgent=False, wait_s=2 * self._context.config.tentative_timeout_s
+                )
             return False
         is_due = self.is_adopting(block, now)
         is_others = block.owner_address != peer.address and self._unreachable.is_missing(block, now)
@@ -224,7 +225,7 @@ class Orphans(Component):
             block.orphan_until = self._unreachable.leases_end_at(block)
         if is_others or block.state is BlockState.ORPHAN:
             is_due = self.rank(index, now) == 0
-            self._plan(block, now, is_urgent=True)
+            self._schedule_adoption(block, now, is_urgent=True)
         if is_due:
             self._context.count("swarm.adopted_at_once")
         return is_due
@@ -240,7 +241,7 @@ class Orphans(Component):
 
         ``is_complete``: its owner was a fellow member.
         """
-        self._turns.cancel(block.index)
+        self._adoptions.cancel(block.index)
         until, block.orphan_until = block.orphan_until, 0.0
         if not until:
             return
@@ -257,6 +258,6 @@ class Orphans(Component):
     def on_claimed(self, block: Block, now: float) -> None:
         """Cancel the takeover of an address block that has an owner again, and resume its waiting clients."""
         block.orphan_until = 0.0
-        self._turns.cancel(block.index)
+        self._adoptions.cancel(block.index)
         if not self._has_no_owner(block.index, now):
             self.settle(block.index)

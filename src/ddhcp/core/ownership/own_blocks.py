@@ -151,19 +151,19 @@ class OwnBlocks(Component):
         """Release blocks that were unused for ``needless-timeout``, newest first, keeping enough spare addresses."""
         config = self._context.config
         keep = self._supply.needed(self._demand.at_home, now)
-        given_up: list[int] = []
+        released: list[int] = []
         for block in reversed(list(self._table.ours.values())):
-            if block.index in self._holds or not self._may_give_up(block.index) or self._has_hosts(block.index):
+            if block.index in self._holds or not self._may_release(block.index) or self._has_hosts(block.index):
                 block.empty_since = now
             elif (
                 now - block.empty_since >= config.needless_timeout_s
                 and self._leases.free_without_block(block.index) >= keep
             ):
-                given_up.append(block.index)
+                released.append(block.index)
                 self._drop(block)
-        self._announce_released(given_up)
+        self._announce_released(released)
 
-    def _may_give_up(self, index: int) -> bool:
+    def _may_release(self, index: int) -> bool:
         """Return whether all addresses of an own block are certainly free, and this node's to allocate."""
         leases, replicas = self._leases, self._replica_sets.get(index)
         is_all_ours = leases.is_unused(index) and leases.allocators(index) == [SELF] and leases.is_allowed(index)
@@ -177,20 +177,20 @@ class OwnBlocks(Component):
     def _announce_released(self, indices: list[int]) -> None:
         """Announce and log the release of these address blocks."""
         if indices:
-            self._announcer.give_up(indices)
+            self._announcer.announce_release(indices)
             self._context.log(logging.INFO, "blocks-given-up", blocks=indices)
 
     def _drop(self, block: Block) -> None:
         """Mark an own address block as free and delete its records."""
-        self._table.apply(block.index, BlockEvent.WE_GIVE_UP)
+        self._table.apply(block.index, BlockEvent.WE_RELEASE)
         self._disown(block)
         self._replica_sets.drop(block.index)
 
     def abandon(self) -> None:
         """Cancel pending claims and release empty address blocks at shutdown."""
         for block in list(self._table.claiming.values()):
-            self._table.apply(block.index, BlockEvent.WE_GIVE_UP)
-        unused = [block for block in self._table.ours.values() if self._may_give_up(block.index)]
+            self._table.apply(block.index, BlockEvent.WE_RELEASE)
+        unused = [block for block in self._table.ours.values() if self._may_release(block.index)]
         for block in unused:
             self._drop(block)
         self._announce_released([block.index for block in unused])

@@ -1,4 +1,4 @@
-"""The entry point of the address block ownership layer: queries, timers and inter-server link events."""
+"""The entry point of the address block ownership layer: queries, timers and server link events."""
 
 from __future__ import annotations
 
@@ -65,28 +65,28 @@ class Ownership(Component):
 
     def is_unowned(self, index: int, now: float) -> bool:
         """Return whether block ``index`` is certainly unowned, because all peers have announced their claims."""
-        hears = self._context.link_up and not self._learning.is_running and not self._registry.is_used
-        return hears and self._table.state(index) is BlockState.FREE and self._peers.have_all_announced(now)
+        is_receiving = self._context.link_up and not self._learning.is_running and not self._registry.is_used
+        return is_receiving and self._table.state(index) is BlockState.FREE and self._peers.have_all_announced(now)
 
     def find_owner(self, index: int, now: float, *, is_needed: bool) -> None:
-        """Ask for objections to claiming a block, to reveal its owner; without etcd only if it ``is_needed`` here."""
+        """Start claiming a block so that its unknown owner objects; without etcd, only if the block ``is_needed``."""
         if is_needed or self._registry.is_used:
             self._claimer.want(index, now)
 
     @property
     def is_learning(self) -> bool:
-        """Whether the node is still listening for address block claims after its link came up."""
+        """Whether the node is still listening for block claims after its link came up."""
         return self._learning.is_running
 
     @property
     def is_syncing(self) -> bool:
-        """Whether the node is still requesting its peers' address block claims."""
+        """Whether the node is still requesting its peers' block claims."""
         return self._sync.is_syncing
 
     # --- timers -----------------------------------------------------------------------------------
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to claim, announce or expire address blocks, infinity if never."""
+        """Return when :meth:`run` must next claim, announce or expire address blocks, infinity if never."""
         at = min(self._holds.deadline(), self._persisted_claims.deadline())
         at = min(at, self._table.next_timeout_at)
         at = min(at, self._learning.deadline())
@@ -99,7 +99,7 @@ class Ownership(Component):
         return at
 
     def catch_up(self, now: float) -> None:
-        """Expire overdue address block claims. Called before every event, since the process may have been paused."""
+        """Expire overdue block claims. Called before every event, since the process may have been paused."""
         fenced = []
         while (block := self._table.pop_timed_out(now)) is not None:
             if block.state is BlockState.OURS:
@@ -136,12 +136,12 @@ class Ownership(Component):
     # --- server link ------------------------------------------------------------------------------
 
     def link_up(self, now: float) -> None:
-        """Announce this node's address blocks and request its peers' claims when the inter-server link comes up."""
+        """Announce this node's address blocks and request its peers' claims when the server link comes up."""
         self._learning.link_up(now)
         for block in self._table.ours.values():  # this node's address may have changed
             self._table.set_owner(block, self._context.node_id, self._context.address)
         self._claimer.restart(now)
-        self._registry.ask_soon(now)
+        self._registry.request_soon(now)
         self._announcer.link_up(now)
         if self._table.ours:
             self._context.internal_events.append(AddressesFree())
@@ -149,7 +149,7 @@ class Ownership(Component):
         self._claimer.ensure_supply(now)
 
     def on_clock_stop(self, seconds: float, now: float) -> None:
-        """Shorten this node's address block claims by the time that its clock was stopped.
+        """Shorten this node's block claims by the time that its clock was stopped.
 
         Expired claims are inquired again before their blocks are served; the others are announced.
         """
@@ -184,7 +184,7 @@ class Ownership(Component):
         return full_timeout_s(self._context)
 
     def announce_last(self, now: float) -> None:
-        """Send the final announcement and persist the peers' address block claims at shutdown."""
+        """Send the final announcement and persist the peers' block claims at shutdown."""
         if self._table.ours:
             self._announcer.announce_last(now)
         self._persisted_claims.save_all()

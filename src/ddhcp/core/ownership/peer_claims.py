@@ -65,7 +65,7 @@ class PeerClaims(Component):
     # --- the store ----------------------------------------------------------------------------------
 
     def restore(self, claim: StoredClaim, now: float) -> None:
-        """Load a persisted address block claim of a peer, or a consent to one.
+        """Load a persisted block claim of a peer, or a consent to one.
 
         If this node owns the block too, it had adopted it, and the block is put on hold again.
         """
@@ -91,7 +91,7 @@ class PeerClaims(Component):
     # --- inquiries ----------------------------------------------------------------------------------
 
     def on_inquire(self, peer: Peer, indices: tuple[int, ...], now: float) -> None:
-        """Handle an INQUIRE, in which a peer asks for objections to its claiming these address blocks."""
+        """Handle an INQUIRE, in which a peer announces its intent to claim these address blocks."""
         self._relayed.on_inquired(indices, peer, now)
         self.on_wanted(peer, indices, now)
 
@@ -120,7 +120,7 @@ class PeerClaims(Component):
         before = self._table.state(index)
         if before is BlockState.CLAIMED and not self._context.has(Safeguard.STICKY_CLAIMS):
             self._table.apply(index, BlockEvent.TIMED_OUT)
-        elif before is BlockState.CLAIMED and self._unreachable.is_given_up(self._table.known[index]):
+        elif before is BlockState.CLAIMED and self._unreachable.is_released(self._table.known[index]):
             self._free(index, now)
         elif self._orphans.must_adopt_now(index, peer, now):
             block = self._table.apply(index, BlockEvent.WE_ADOPT)
@@ -143,7 +143,7 @@ class PeerClaims(Component):
         self._claimer.ensure_supply(now)
 
     def on_unicast_claims(self, peer: Peer, claims: Sequence[Claim], now: float) -> None:
-        """Handle address block claims that their owner sent by unicast.
+        """Handle block claims that their owner sent by unicast.
 
         Objections are unicast too, without backoff: multicasts may not reach the peer, which takes silence for
         agreement.
@@ -188,7 +188,7 @@ class PeerClaims(Component):
                 context.count("swarm.drop.bad-index")
             elif claim.timeout_s == 0:
                 self._arbitration.note_disclaimed(claim.index, peer, now)
-                self._on_given_up(claim.index, peer, now)
+                self._on_released(claim.index, peer, now)
             else:
                 replicas = self._replica_sets.get(claim.index)
                 is_member = replicas is not None and peer.address in replicas.members
@@ -226,7 +226,7 @@ class PeerClaims(Component):
         is_rival = before is BlockState.CLAIMED and block.owner_address != peer.address
         is_disputed = is_rival and not self._replica_sets.is_shared(block.index)
         if is_disputed and not self._unreachable.is_missing(block, now):  # otherwise this is a regular takeover
-            self._sync.ask(now)
+            self._sync.request_claims(now)
             self._relayed.on_rival(block, peer, now)
         self._table.enter_claim(block, peer.node_id, peer.address, claim.timeout_s, now, is_relayed=is_relayed)
         block.claim_count = 0
@@ -243,10 +243,10 @@ class PeerClaims(Component):
 
     def _free(self, index: int, now: float) -> None:
         """Mark an address block as free because its owner has released it."""
-        self._table.apply(index, BlockEvent.GIVEN_UP)
+        self._table.apply(index, BlockEvent.RELEASED)
         self._arbitration.forget_owner(index, now, is_free=True)
 
-    def _on_given_up(self, index: int, peer: Peer, now: float) -> None:
+    def _on_released(self, index: int, peer: Peer, now: float) -> None:
         block = self._table.get(index)
         if block is None:
             return
@@ -259,7 +259,7 @@ class PeerClaims(Component):
     # --- relayed claims ---------------------------------------------------------------------------
 
     def senders_claims(self, message: Hearsay, peer: Peer) -> tuple[Claim, ...]:
-        """Return the sender's own address block claims in a claim relay message (HEARSAY) that are new to this node."""
+        """Return the sender's own block claims in a HEARSAY message that are new to this node."""
         own = (claim for claim in message.claims if claim.owner == peer.address and claim.closed_s)
         return tuple(
             Claim(claim.index, min(MAX_TIMEOUT_S, claim.closed_s))
@@ -268,10 +268,7 @@ class PeerClaims(Component):
         )
 
     def on_hearsay(self, message: Hearsay, peer: Peer, now: float) -> None:
-        """Handle the third-party address block claims in a claim relay message (HEARSAY).
-
-        First-hand information takes precedence.
-        """
+        """Handle the third-party block claims in a HEARSAY message. First-hand claims take precedence."""
         for claim in message.claims:
             if not self._is_tracked(claim.index, peer) or not claim.closed_s:
                 self._context.count("swarm.drop.bad-index")
@@ -303,9 +300,9 @@ class PeerClaims(Component):
         elif block is not None and (block.was_free or block.owner_address != owner):
             self._on_relayed_claim(claim, now)  # otherwise the entry of the unreachable owner has yet to expire
 
-    def _enter(self, heard: HeardClaim, now: float) -> None:
-        """Record an address block claim that comes from a third node, the lease store or the etcd registry."""
-        closed_s = min(MAX_TIMEOUT_S, heard.closed_s)
-        owner = self._activity.on_indirect_claim(heard.owner, heard.owner_id, now + closed_s, now)
-        self._claimed(Claim(heard.index, closed_s), BlockEvent.CLAIMED_BY_STRONGER, owner, now, is_relayed=True)
+    def _enter(self, claim: HeardClaim, now: float) -> None:
+        """Record a block claim that comes from a third node, the lease store or the etcd registry."""
+        closed_s = min(MAX_TIMEOUT_S, claim.closed_s)
+        owner = self._activity.on_indirect_claim(claim.owner, claim.owner_id, now + closed_s, now)
+        self._claimed(Claim(claim.index, closed_s), BlockEvent.CLAIMED_BY_STRONGER, owner, now, is_relayed=True)
         self._context.count("swarm.hearsay_taken")

@@ -1,4 +1,4 @@
-"""Relay the claims of unreachable owners (HEARSAY), so that new nodes do not take their address blocks for free.
+"""Relay the claims of unreachable owners (HEARSAY), so that new nodes do not treat their blocks as free.
 
 For each block, only the first two live nodes on the hash ring reply.
 """

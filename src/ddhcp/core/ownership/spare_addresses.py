@@ -10,7 +10,7 @@ from ..state.demand import BurstDetector, DecayingCount
 from .claim_arbitration import is_late
 
 MAX_CLAIMING: Final = 255  # blocks inquired at a time for new clients: as many as one INQUIRE names
-FORECAST_SHARE: Final = 1 / 8  # of a scope at most, or one block, is claimed for clients that have yet to come
+FORECAST_SHARE: Final = 1 / 8  # the fraction of a scope (at least one block) that is claimed for forecast demand
 SECONDS_PER_MINUTE: Final = 60.0
 BATCH_S: Final = 0.05  # between two rounds of claims; clients that come within it share the inquiries
 RESCAN_AFTER_S: Final = 1.0  # between searches for free blocks that found too few
@@ -22,7 +22,7 @@ class SpareAddresses(Component):
     """Forecasts the address demand in one scope, and limits the rate of block claims.
 
     A claim takes up to the tentative timeout, so the forecast is the number of clients that came in about that time. It
-    decays, and blocks that stay unused are given up. ``retry_at``: when to call :meth:`missing_blocks` again, infinity
+    decays, and blocks that stay unused are released. ``retry_at``: when to call :meth:`missing_blocks` again, infinity
     if nothing was postponed.
     """
 
@@ -98,7 +98,7 @@ class SpareAddresses(Component):
         return int(self._tokens)
 
     def note_begun(self, blocks: int, wanted: int, waiting: int, now: float) -> None:
-        """Record how many of the wanted address block claims have begun, and back off if they are too few."""
+        """Record how many of the wanted block claims have begun, and back off if they are too few."""
         self._tokens -= blocks
         self._not_before = max(self._not_before, now + (BATCH_S if blocks == wanted else RESCAN_AFTER_S))
         if blocks < wanted:
@@ -110,7 +110,7 @@ class SpareAddresses(Component):
         return self._not_before if waiting else max(self._not_before, self._spares_not_before)
 
     def note_failed_claim(self, now: float) -> None:
-        """Back off exponentially after a failed or lost address block claim. Claims for waiting clients are exempt."""
+        """Back off exponentially after a failed or lost block claim. Claims for waiting clients are exempt."""
         if now == self._failed_at:
             return  # several blocks at once count as one
         self._failures = min(self._failures + 1, 16) if now - self._failed_at < BACKOFF_RESET_S else 0

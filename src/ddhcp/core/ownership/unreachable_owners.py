@@ -32,7 +32,7 @@ class UnreachableOwners(Component):
         owner = self._peers.get(block.owner_address)
         return owner is None or owner.claims_at <= block.announced_at + MISSING_AFTER * owner.expected_s
 
-    def is_given_up(self, block: Block) -> bool:
+    def is_released(self, block: Block) -> bool:
         """Return whether the owner no longer announces a block and no first-hand claim of it is still valid."""
         return (block.is_relayed or block.is_overdue) and not self.may_still_own(block)
 

@@ -38,7 +38,7 @@ class DataLoss(Component):
         self._has_written = True
 
     def sequence(self, now: float) -> int:
-        """Return the commit sequence number for a peer message that leaves after the next commit."""
+        """Return the commit sequence number for a peer message that is sent after the next commit."""
         if self._has_written and now >= self._advanced_at + ADVANCE_EVERY_S:
             self._sequence = min(MAX_UINT32, self._sequence + 1)
             self._has_written, self._advanced_at = False, now
@@ -58,7 +58,7 @@ class DataLoss(Component):
         return now < self._detected_at + RELEARNING_S
 
     def recover(self, now: float) -> None:
-        """Rejoin all replica sets as a member that has forgotten what it granted."""
+        """Rejoin all replica sets as a member that has lost its lease records."""
         if self.is_relearning(now):
             return
         self._detected_at = now

@@ -29,7 +29,7 @@ MAX_FIRST_RETRY_S: Final = 2.5  # with slow disks; a failed partner is still det
 RETRANSMITTED: Final = 8  # segments per attempt
 MESH_PROBE_S: Final = 30.0  # between probes of an unreachable peer that is no partner
 MAX_MESH_SILENCE_S: Final = 600.0  # such a peer is probed after a missed announcement, or after this long
-HEARD_PROBE_S: Final = 1.0  # at least, between probes of an unreachable peer that is heard
+MIN_PROBE_GAP_S: Final = 1.0  # minimum interval between probes of an unreachable peer that still sends
 MAX_CHANNELS: Final = 2048
 _MAX_NUMBER: Final = 1 << 62
 
@@ -134,12 +134,12 @@ class Channels(Component):
         if channel is not None and self._is_current(channel, peer.incarnation, now) and peer.has_left:
             self._set_unreachable(channel, now)
 
-    def on_heard(self, peer: Peer, now: float) -> None:
+    def on_peer_seen(self, peer: Peer, now: float) -> None:
         """Probe an unreachable peer from which a message has arrived."""
         self._schedule(self.to(peer, now), now)
 
     def reconnect(self, now: float) -> None:
-        """Give all peers the full time to acknowledge replication, as this node has been away."""
+        """Restart the replication timeouts of all peers after this node was paused or disconnected."""
         for channel in self._channels.values():
             if self._replica_sets.shared_with(channel.peer.address) and not channel.peer.has_left:
                 self._requeue(channel, now)
@@ -188,7 +188,7 @@ class Channels(Component):
             return []
         self._schedule(channel, now)
         if message.addressee != self._context.incarnation:
-            channel.owes_ack = True  # which tells the peer the right one
+            channel.owes_ack = True  # the acknowledgement carries the current incarnation
             return []
         channel.sequence = max(channel.sequence, message.sequence)
         self._data_loss.check(message.seen, now)
@@ -212,7 +212,7 @@ class Channels(Component):
     # --- sending ----------------------------------------------------------------------------------
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to send replication messages, infinity if never."""
+        """Return when :meth:`run` must next send replication messages, infinity if never."""
         return self._due.next_at()
 
     def _schedule(self, channel: Channel, at: float) -> None:
@@ -256,7 +256,7 @@ class Channels(Component):
                 delay_s = max(delay_s, min(MAX_FIRST_RETRY_S, 2 * channel.round_trip_s))
             return channel.sent_at + delay_s
         if peer.is_unreachable and peer.heard_at > channel.sent_at and not peer.has_left:
-            return channel.sent_at + HEARD_PROBE_S
+            return channel.sent_at + MIN_PROBE_GAP_S
         if peer.partner_address:
             return channel.sent_at + context.config.heartbeat_s
         if not self.is_watched(peer):

@@ -52,7 +52,7 @@ class ReplicaSelector(Component):
             self._add(replicas, rival)
 
     def adjust_members(self, replicas: ReplicaSet, now: float) -> float:
-        """Add and dismiss replica set members. Returns when to look again."""
+        """Add and dismiss replica set members. Returns when to recheck."""
         index = replicas.index
         is_needed = replicas.peers or self._peers.partners or self._leases.plan.reserved_in(index)
         if not is_needed and not self._leases.has_bindings(index):

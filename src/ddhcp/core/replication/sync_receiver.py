@@ -61,7 +61,7 @@ class SyncReceiver(Component):
                 self._channels.update(peer, index, now)  # it learns that it is down, and rejoins
 
     def _on_gone(self, index: int, epoch: int, peer: Peer, now: float) -> None:
-        """Handle a replica set member that has left, refuses to join, or has given the address block up."""
+        """Handle a replica that has left the replica set, refuses to join it, or has released the block."""
         replicas = self._replica_sets.get(index)
         if replicas is None or replicas.epoch != epoch or not replicas.has_live(peer.address):
             return

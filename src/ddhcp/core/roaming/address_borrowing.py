@@ -23,7 +23,7 @@ from .pending_requests import PendingRequests
 DELAYS_S = (0.08, 0.08, 0.08)  # timeout of each attempt; afterwards the client stays queued
 MAX_LOANS: Final = 1024  # pending requests
 LENDERS: Final = 2  # peers tried in turn for one client
-HAS_NONE_S: Final = 10.0  # how long a peer without free addresses is skipped
+EXHAUSTED_S: Final = 10.0  # how long a peer without free addresses is skipped
 
 
 @dataclass(slots=True)
@@ -45,16 +45,16 @@ class AddressBorrowing(Component):
         self._authority = authority
         self._granting = granting
         self.pending: PendingRequests[tuple[int, bytes], _Loan] = PendingRequests(
-            DELAYS_S, MAX_LOANS, ask=self._send, give_up=lambda loan, now: None
+            DELAYS_S, MAX_LOANS, send=self._send, on_timeout=lambda loan, now: None
         )
-        self._has_none_until: dict[bytes, float] = {}  # nodes that had no free address
+        self._exhausted_until: dict[bytes, float] = {}  # nodes that had no free address
 
     def borrow(self, request: Message, link: str, identity: bytes, scope: int, now: float) -> None:
         """Ask peers for a free address for the client of a DISCOVER."""
         key = (request.xid, request.chaddr)
         if key in self.pending or self.pending.is_full or not self._context.has_carrier or not self._context.can_commit:
             return
-        self._has_none_until = {address: until for address, until in self._has_none_until.items() if until > now}
+        self._exhausted_until = {address: until for address, until in self._exhausted_until.items() if until > now}
         owners = [
             address for address in {**self._table.claims_of, **self._peers.partners} if self._may_lend(address, now)
         ]
@@ -65,7 +65,7 @@ class AddressBorrowing(Component):
     def _may_lend(self, address: bytes, now: float) -> bool:
         peer = self._peers.get(address)
         is_alive = peer is not None and peer.can(CAN_KEEP) and not (peer.is_unreachable or Peers.is_missing(peer, now))
-        return is_alive and address not in self._has_none_until
+        return is_alive and address not in self._exhausted_until
 
     def locate(self, request: Message, identity: bytes, scope: int, *, wants_any: bool = False) -> Locate:
         """Build a peer query (LOCATE) for a client's existing address or, with ``wants_any``, for a free one."""
@@ -73,7 +73,7 @@ class AddressBorrowing(Component):
         return Locate((WantedClient(request.xid, request.chaddr, identity),), wants_any, near)
 
     def _send(self, loan: _Loan, attempt: int, now: float) -> None:
-        """Ask one peer to lend an address, and all candidates on a retry, so that usually only one sets one aside."""
+        """Request a free address from one peer, and from all candidates on a retry."""
         for lender in loan.lenders if attempt > 1 else loan.lenders[:1]:
             self._context.send_extension(lender, self.locate(loan.request, loan.identity, loan.scope, wants_any=True))
 
@@ -88,7 +88,7 @@ class AddressBorrowing(Component):
             located = ClientLocated(loan.request, loan.link, loan.identity, message.address, is_held=False)
             self._context.internal_events.append(located)
         elif not message.holds_it:
-            self._has_none_until[peer.address] = now + HAS_NONE_S
+            self._exhausted_until[peer.address] = now + EXHAUSTED_S
             loan.lenders.remove(peer.address)
             if loan.lenders:
                 self._send(loan, 1, now)

@@ -40,7 +40,7 @@ class ClientDirectory(Component):
         self._placement = placement
         # By scope and MAC: a client's address, and the first node that queried an unknown client.
         self._registry: OrderedDict[tuple[int, bytes], int] = OrderedDict()
-        self._asking: OrderedDict[tuple[int, bytes], bytes] = OrderedDict()
+        self._first_requesters: OrderedDict[tuple[int, bytes], bytes] = OrderedDict()
         # By MAC: the registrar that already knows from a query that this node serves the client.
         self._informed: OrderedDict[bytes, bytes] = OrderedDict()
         # By leased address: the version of the hash ring and of the record when it was registered, and how often.
@@ -60,12 +60,12 @@ class ClientDirectory(Component):
 
         def is_alive(address: bytes) -> bool:
             peer = self._peers.get(address)
-            is_one = peer is not None and peer.can(CAN_KEEP) and Peers.is_alive(peer, now)
-            return is_one or address == self._context.address
+            is_registrar = peer is not None and peer.can(CAN_KEEP) and Peers.is_alive(peer, now)
+            return is_registrar or address == self._context.address
 
         return self._placement.first_before(zlib.crc32(chaddr), REGISTRARS, is_alive, now)
 
-    def to_ask(self, registrars: Sequence[bytes], now: float) -> list[Peer]:
+    def to_query(self, registrars: Sequence[bytes], now: float) -> list[Peer]:
         """Choose the client directory nodes to query: one that has been up long enough, or all on a lossy link."""
         peers = [peer for address in registrars if (peer := self._peers.get(address)) is not None]
         # A change of the refresh interval looks like one loss.
@@ -80,12 +80,12 @@ class ClientDirectory(Component):
         """Return the client directory's address for a client in a scope, if any."""
         return self._registry.get((scope, chaddr))
 
-    def served_by(self, scope: int, chaddr: bytes, asking: bytes) -> bytes:
-        """Return the first node that looked up a client missing from the directory; if none did, record ``asking``."""
+    def served_by(self, scope: int, chaddr: bytes, requester: bytes) -> bytes:
+        """Return the first node that looked up an unregistered client; if none did, record ``requester``."""
         if not self._context.has(Safeguard.REGISTRARS):
-            return asking
-        server = self._asking.get((scope, chaddr), asking)
-        remember(self._asking, (scope, chaddr), server, MAX_REGISTERED)
+            return requester
+        server = self._first_requesters.get((scope, chaddr), requester)
+        remember(self._first_requesters, (scope, chaddr), server, MAX_REGISTERED)
         return server
 
     def note_informed(self, chaddr: bytes, registrar: bytes) -> None:
@@ -102,10 +102,10 @@ class ClientDirectory(Component):
         """Store a client's address in the directory."""
         key = self._leases.plan.scope_at(address) or 0, chaddr
         remember(self._registry, key, address, MAX_REGISTERED)
-        self._asking.pop(key, None)
+        self._first_requesters.pop(key, None)
 
     def note(self, effects: Sequence[Effect], now: float) -> None:
-        """Register in the client directory the leases that these I/O actions grant or renew."""
+        """Register the leases that these effects grant or renew in the client directory."""
         if not self.is_needed() or not self._context.has(Safeguard.REGISTRARS):
             return
         for effect in list(effects):
@@ -122,7 +122,7 @@ class ClientDirectory(Component):
             self._refill_at = min(self._refill_at, now + REFILL_GAP_S)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to register leases in the client directory, infinity if never."""
+        """Return when :meth:`run` must next register leases in the client directory, infinity if never."""
         return self._refill_at
 
     def run(self, now: float) -> None:

@@ -39,7 +39,7 @@ MULTICAST_BURST: Final = 20.0
 class _Query:
     """A DISCOVER that waits for the result of a lease lookup at peers.
 
-    ``asked``: the peers whose replies are accepted.
+    ``queried``: the peers whose replies are accepted.
     ``address``: the candidate that the first of them is to confirm; None while the directory is queried.
     ``was_redirected``: a registrar has named the node that probably serves the client.
     ``was_multicast``: any peer may report the lease, and the others stay silent.
@@ -49,7 +49,7 @@ class _Query:
     link: str
     identity: bytes
     scope: int
-    asked: tuple[bytes, ...] = ()
+    queried: tuple[bytes, ...] = ()
     address: int | None = None
     was_redirected: bool = False
     was_multicast: bool = False
@@ -77,7 +77,7 @@ class Lookup(Component):
         self._directory = directory
         self._borrowing = borrowing
         self.pending: PendingRequests[tuple[int, bytes], _Query] = PendingRequests(
-            DELAYS_S, MAX_LOOKUPS, ask=self._send, give_up=self._on_timeout
+            DELAYS_S, MAX_LOOKUPS, send=self._send, on_timeout=self._on_timeout
         )
         self._multicast_rate = RateLimiter(0, 1, MULTICASTS_PER_S, MULTICAST_BURST)
 
@@ -89,20 +89,20 @@ class Lookup(Component):
         found = [lease.address] if lease is not None and lease.state is not DECLINED else []
         return [*found, wanted] if wanted is not None and self._leases.plan.scope_at(wanted) == scope else found
 
-    def ask(self, request: Message, link: str, identity: bytes, scope: int, now: float) -> bool:
-        """Start looking for a client's lease at other nodes. Returns False if there is no peer to ask."""
+    def find_lease(self, request: Message, link: str, identity: bytes, scope: int, now: float) -> bool:
+        """Start a lookup of a client's lease at other nodes. Returns False if there is no peer to query."""
         if (request.xid, request.chaddr) in self.pending:
             return True
         query = _Query(request, link, identity, scope)
         known = self.known_addresses(request, identity, scope, now)
-        return any(self._ask_owner(query, address, now) for address in known) or self._ask_registrars(query, now)
+        return any(self._query_owner(query, address, now) for address in known) or self._query_registrars(query, now)
 
-    def ask_for(self, request: Message, link: str, identity: bytes, address: int, now: float) -> bool:
+    def confirm_address(self, request: Message, link: str, identity: bytes, address: int, now: float) -> bool:
         """Ask the owner of ``address`` whether a client may have it. Returns False if there is no peer to ask."""
         query = _Query(request, link, identity, self._leases.plan.scope_at(address) or 0)
-        return (request.xid, request.chaddr) in self.pending or self._ask_owner(query, address, now)
+        return (request.xid, request.chaddr) in self.pending or self._query_owner(query, address, now)
 
-    def _ask_owner(self, query: _Query, address: int, now: float) -> bool:
+    def _query_owner(self, query: _Query, address: int, now: float) -> bool:
         owner = self._authority.node_for(address, now)
         peer = self._peers.get(owner) if owner is not None else None
         if (
@@ -112,11 +112,11 @@ class Lookup(Component):
             or self.pending.is_full
         ):
             return False
-        query.address, query.asked = address, (peer.address,)
+        query.address, query.queried = address, (peer.address,)
         self.pending.put((query.request.xid, query.request.chaddr), query, now)
         return True
 
-    def _ask_registrars(self, query: _Query, now: float) -> bool:
+    def _query_registrars(self, query: _Query, now: float) -> bool:
         """Query the distributed directory of client addresses, locally if possible.
 
         Returns whether a request was sent.
@@ -128,18 +128,18 @@ class Lookup(Component):
         server = None
         if own_address in directory:
             address = self._directory.address_of(query.scope, chaddr)
-            if address is not None and self._ask_owner(query, address, now):
+            if address is not None and self._query_owner(query, address, now):
                 return True
             server = self._peers.get(self._directory.served_by(query.scope, chaddr, own_address))
         query.was_redirected = server is not None
-        peers = [server] if server is not None else self._directory.to_ask(directory, now)
+        peers = [server] if server is not None else self._directory.to_query(directory, now)
         older = self._peers.older
         is_starting = now < self._context.link_up_at + MAX_SPREAD_S  # the registrars may not be identified yet
         if (is_starting or older.need_multicast_lookups(now)) and self._multicast_rate.allows(b"", now):
             query.was_multicast = True
             self._context.multicast_extension(self._locate(query), for_ddhcp=not older.need_classic_group(now))
-        query.asked = tuple(peer.address for peer in peers)
-        is_sent = bool(query.asked) or query.was_multicast
+        query.queried = tuple(peer.address for peer in peers)
+        is_sent = bool(query.queried) or query.was_multicast
         if is_sent:
             self.pending.put((query.request.xid, chaddr), query, now)
         return is_sent
@@ -150,16 +150,16 @@ class Lookup(Component):
     def _send(self, query: _Query, attempt: int, now: float) -> None:
         request, address, is_first = query.request, query.address, attempt == 1
         if address is not None:
-            if len(query.asked) == 1:
-                query.asked += self._likely_replicas(address, query.asked[0], now, is_first=is_first)
+            if len(query.queried) == 1:
+                query.queried += self._likely_replicas(address, query.queried[0], now, is_first=is_first)
             message: Locate | LookupMessage = LookupMessage(address, request.xid, request.chaddr, query.identity)
         else:
             if not is_first:  # the first registrar may have failed
-                known = (*query.asked, self._context.address)
-                query.asked += tuple(x for x in self._directory.of(request.chaddr, now) if x not in known)
+                known = (*query.queried, self._context.address)
+                query.queried += tuple(x for x in self._directory.of(request.chaddr, now) if x not in known)
             message = self._locate(query)
-        for asked in query.asked:
-            self._context.send_extension(asked, message)
+        for queried in query.queried:
+            self._context.send_extension(queried, message)
 
     def _likely_replicas(self, address: int, owner: bytes, now: float, *, is_first: bool) -> tuple[bytes, ...]:
         """Return the replicas to ask when the owner of an address does not reply."""
@@ -177,7 +177,7 @@ class Lookup(Component):
         self._context.internal_events.append(ClientLocated(query.request, query.link, query.identity, address, is_held))
 
     def _on_timeout(self, query: _Query, now: float) -> None:
-        owner = self._peers.get(query.asked[0]) if query.address is not None else None
+        owner = self._peers.get(query.queried[0]) if query.address is not None else None
         if owner is not None and may_be_upgrading(owner, now) and query.request.message_type == DISCOVER:
             return  # the client retransmits, and so keeps its address
         self._resolve(query, None)
@@ -190,39 +190,36 @@ class Lookup(Component):
         query = self.pending.get((message.xid, message.chaddr))
         if query is None:
             self._borrowing.on_found(message, peer, now)
-        elif not (peer.address in query.asked or query.was_multicast) or query.address not in (None, message.address):
+        elif not (peer.address in query.queried or query.was_multicast) or query.address not in (None, message.address):
             self._context.count("swarm.drop.unasked-answer")
         elif message.holds_it:
             if self._leases.plan.scope_at(message.address) == query.scope:
                 self._resolve(query, message.address, is_held=message.remaining_s > 0)
             # An address in another subnet does not rule out one in this subnet.
         elif query.address is None:
-            query.asked = tuple(address for address in query.asked if address != peer.address)
-            if query.asked or query.was_multicast:
+            query.queried = tuple(address for address in query.queried if address != peer.address)
+            if query.queried or query.was_multicast:
                 return  # wait for the other peers
             if not query.was_redirected:
                 self._directory.note_informed(message.chaddr, peer.address)
             self._resolve(query, None)
-        elif peer.address == query.asked[0]:  # a negative reply counts only from the owner
+        elif peer.address == query.queried[0]:  # a negative reply counts only from the owner
             self._resolve(query, None)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
-        """Continue a lease lookup at the node that a peer referral (REDIRECT) names.
-
-        Returns False if no lookup matches.
-        """
+        """Continue a lease lookup at the node that a peer's REDIRECT names. Returns False if no lookup matches."""
         key = (message.xid, message.chaddr)
         query = self.pending.get(key)
-        if query is None or peer.address not in query.asked or query.address not in (None, message.address):
+        if query is None or peer.address not in query.queried or query.address not in (None, message.address):
             return False
         if not message.address and not query.was_redirected and self._peers.get(message.owner) is not None:
-            query.was_redirected, query.asked = True, (message.owner,)
+            query.was_redirected, query.queried = True, (message.owner,)
             self.pending.put(key, query, now)
         elif query.address is None:
             self.pending.take(key)
-            if not self._ask_owner(query, message.address, now):
+            if not self._query_owner(query, message.address, now):
                 self._resolve(query, None)
-        elif peer.address == query.asked[0]:  # no time is left for another round trip
+        elif peer.address == query.queried[0]:  # no time is left for another round trip
             self._resolve(query, None)
         return True
 

@@ -34,7 +34,7 @@ class ReleaseForwarding(Component):
         self._termination = termination
         self._forwarding = forwarding
         self.pending: PendingRequests[tuple[int, int, bytes], _Query] = PendingRequests(
-            DELAYS_S, MAX_SURRENDERS, ask=self._send, give_up=self._on_timeout
+            DELAYS_S, MAX_SURRENDERS, send=self._send, on_timeout=self._on_timeout
         )
 
     def release(self, request: Message, identity: bytes, owner: bytes, now: float) -> None:
@@ -71,7 +71,7 @@ class ReleaseForwarding(Component):
         self.pending.take(key)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
-        """Resend a forwarded RELEASE or DECLINE (SURRENDER) to the node that a peer referral (REDIRECT) names.
+        """Resend a forwarded RELEASE or DECLINE (SURRENDER) to the node that a peer's REDIRECT names.
 
         Returns False if none matches.
         """

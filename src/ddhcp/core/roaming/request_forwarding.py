@@ -16,7 +16,7 @@ from ...swarm import (
 )
 from ..compat.classic import approved_lease_s, encode_address, learn_byte_order
 from ..compat.older_versions import STORES_REPLICAS
-from ..membership.ring_placement import REPLICAS_ASKED, Placement
+from ..membership.ring_placement import REPLICAS_QUERIED, Placement
 from ..membership.startup_learning import Learning
 from ..ownership.grant_authority import Authority
 from ..peer import Peer
@@ -66,12 +66,14 @@ class Forwarding(Component):
         self._learning = learning
         self._authority = authority
         self.pending: PendingRequests[tuple[int, bytes], Forward] = PendingRequests(
-            RETRY_DELAYS_S, MAX_FORWARDS, ask=self._send, give_up=self._on_timeout
+            RETRY_DELAYS_S, MAX_FORWARDS, send=self._send, on_timeout=self._on_timeout
         )
 
     # --- requests ---------------------------------------------------------------------------------
 
-    def ask(self, request: Message, link: str, address: int, lease_s: int, owner: bytes, now: float) -> None:
+    def forward_request(
+        self, request: Message, link: str, address: int, lease_s: int, owner: bytes, now: float
+    ) -> None:
         """Ask ``owner`` whether a client may keep ``address``. A retransmission joins the pending request."""
         key = (request.xid, request.chaddr)
         forward = self.pending.get(key)
@@ -82,13 +84,13 @@ class Forwarding(Component):
         else:
             self.pending.put(key, Forward(request, link, address, lease_s, owner), now)
 
-    def ask_replicas(self, request: Message, link: str, address: int, lease_s: int, now: float) -> bool:
+    def forward_to_replicas(self, request: Message, link: str, address: int, lease_s: int, now: float) -> bool:
         """Forward a REQUEST to the likely replicas of an address block with no known owner. False if there are none."""
         if not self._context.is_replicated or not self._context.has(Safeguard.GUARDIAN) or self._learning.is_running:
             return False
         if not any(peer.can(STORES_REPLICAS) and not peer.has_left for peer in self._peers):
             return False
-        self.ask(request, link, address, lease_s, b"", now)
+        self.forward_request(request, link, address, lease_s, b"", now)
         return True
 
     def forward_release(self, request: Message, address: int, owner: bytes) -> None:
@@ -112,10 +114,10 @@ class Forwarding(Component):
             self._send_lease_message(RENEWLEASE, forward.owner, request, address, forward.lease_s, attempt)
         owner = self._peers.get(forward.owner)
         may_have_replicas = not forward.owner or (owner is not None and owner.is_ddhcp)
-        asks_others = is_silent if forward.owner else attempt <= UNKNOWN_OWNER_ATTEMPTS
-        if asks_others and may_have_replicas and self._context.is_replicated:
+        tries_replicas = is_silent if forward.owner else attempt <= UNKNOWN_OWNER_ATTEMPTS
+        if tries_replicas and may_have_replicas and self._context.is_replicated:
             # The actual replicas may lie further along the ring, so each attempt asks more nodes.
-            count = len(forward.likely_replicas) + REPLICAS_ASKED
+            count = len(forward.likely_replicas) + REPLICAS_QUERIED
             forward.likely_replicas = self._placement.likely_replicas(index, forward.owner, now, count)
             for replica in forward.likely_replicas:
                 self._send_lease_message(RENEWLEASE, replica, request, address, forward.lease_s)
@@ -148,7 +150,7 @@ class Forwarding(Component):
         self._answered(forward, lease_s if message.command == LEASEACK else 0)
 
     def on_redirect(self, message: Redirect, peer: Peer, now: float) -> bool:
-        """Resend a forwarded REQUEST to the node that a peer referral (REDIRECT) names. False if no request matches."""
+        """Resend a forwarded REQUEST to the node that a peer's REDIRECT names. False if no request matches."""
         key = (message.xid, message.chaddr)
         forward = self.pending.get(key)
         if forward is None or forward.address != message.address:

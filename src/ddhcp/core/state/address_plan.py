@@ -34,7 +34,7 @@ class Scope:
 
 
 class AddressPlan:
-    """Answers which scope an address is in and who may lease it.
+    """Maps each address to its scope, and to the clients that may lease it.
 
     Scopes are numbered: the policy's subnets from 1, then ``networks`` (of client links), then class ranges. Scope 0 is
     the rest of ``prefix``, which is the pool's home prefix unless a reload changed ``network``. A link network around
@@ -140,7 +140,7 @@ class AddressPlan:
         return subnet.network if subnet is not None else self.prefix
 
     def subnet_scopes(self) -> list[int]:
-        """Return the scopes that are subnets, and scope 0, the pool's rest, if not empty."""
+        """Return the scopes of all subnets, including scope 0 (the rest of the pool) unless it is empty."""
         return sorted({self.scopes[scope].network for _, _, scope in self._segments})
 
     def longest_lease_s(self, scope: int, default_s: int) -> int:
@@ -281,7 +281,7 @@ def _relays(policy: Policy) -> Iterator[int]:
 
 
 def _routers(policy: Policy) -> Iterator[int]:
-    """Return the routers that option 3 of some clients names."""
+    """Return the router addresses (option 3) of all subnets, classes and reservations."""
     for group in (policy.subnets, policy.classes, policy.reservations):
         for each in group:
             value = each.profile.options.get(OPT_ROUTER, b"")

@@ -52,7 +52,7 @@ class BlockEvent(enum.Enum):
     INQUIRED_BY_WEAKER = "INQUIRE from a weaker node"
     CLAIMED_BY_STRONGER = "UPDATECLAIM from a stronger node"
     CLAIMED_BY_WEAKER = "UPDATECLAIM from a weaker node"
-    GIVEN_UP = "UPDATECLAIM with timeout 0 from its owner"
+    RELEASED = "UPDATECLAIM with timeout 0 from its owner"
     TIMED_OUT = "its time ran out"
     LAPSED = "its time ran out, but leases in it may still run"
     WE_INQUIRE = "this node wants it"
@@ -60,7 +60,7 @@ class BlockEvent(enum.Enum):
     UNCONTESTED = "three inquiries, t passed, nobody objected"
     WE_RESUME = "restored from the store with a valid claim"
     WE_TAKE_OVER = "taken over from another member of its replica set"
-    WE_GIVE_UP = "this node gives it up or abandons the claim"
+    WE_RELEASE = "this node gives it up or abandons the claim"
 
 
 _F, _T, _D = BlockState.FREE, BlockState.TENTATIVE, BlockState.CLAIMED
@@ -74,7 +74,7 @@ TRANSITIONS: dict[tuple[BlockState, BlockEvent], BlockState] = {
     (_F, _E.INQUIRED_BY_WEAKER): _T,
     (_F, _E.CLAIMED_BY_STRONGER): _D,
     (_F, _E.CLAIMED_BY_WEAKER): _D,
-    (_F, _E.GIVEN_UP): _F,
+    (_F, _E.RELEASED): _F,
     (_F, _E.WE_INQUIRE): _C,
     (_F, _E.WE_RESUME): _O,
     (_F, _E.WE_TAKE_OVER): _O,
@@ -82,7 +82,7 @@ TRANSITIONS: dict[tuple[BlockState, BlockEvent], BlockState] = {
     (_T, _E.INQUIRED_BY_WEAKER): _T,
     (_T, _E.CLAIMED_BY_STRONGER): _D,
     (_T, _E.CLAIMED_BY_WEAKER): _D,
-    (_T, _E.GIVEN_UP): _F,
+    (_T, _E.RELEASED): _F,
     (_T, _E.TIMED_OUT): _F,
     (_T, _E.LAPSED): _X,  # an inquired orphan was not claimed
     (_T, _E.WE_TAKE_OVER): _O,
@@ -90,7 +90,7 @@ TRANSITIONS: dict[tuple[BlockState, BlockEvent], BlockState] = {
     (_D, _E.INQUIRED_BY_WEAKER): _D,
     (_D, _E.CLAIMED_BY_STRONGER): _D,
     (_D, _E.CLAIMED_BY_WEAKER): _D,
-    (_D, _E.GIVEN_UP): _F,
+    (_D, _E.RELEASED): _F,
     (_D, _E.TIMED_OUT): _F,
     (_D, _E.LAPSED): _X,
     (_D, _E.WE_ADOPT): _O,  # the owner is unreachable, and a classic node inquires the block
@@ -99,29 +99,29 @@ TRANSITIONS: dict[tuple[BlockState, BlockEvent], BlockState] = {
     (_C, _E.INQUIRED_BY_WEAKER): _C,
     (_C, _E.CLAIMED_BY_STRONGER): _D,
     (_C, _E.CLAIMED_BY_WEAKER): _D,
-    (_C, _E.GIVEN_UP): _C,
+    (_C, _E.RELEASED): _C,
     (_C, _E.UNCONTESTED): _O,
     (_C, _E.WE_ADOPT): _O,
     (_C, _E.WE_TAKE_OVER): _O,
-    (_C, _E.WE_GIVE_UP): _F,
+    (_C, _E.WE_RELEASE): _F,
     (_O, _E.INQUIRED_BY_STRONGER): _O,
     (_O, _E.INQUIRED_BY_WEAKER): _O,
     (_O, _E.CLAIMED_BY_STRONGER): _D,
     (_O, _E.CLAIMED_BY_WEAKER): _O,
-    (_O, _E.GIVEN_UP): _O,
+    (_O, _E.RELEASED): _O,
     (_O, _E.TIMED_OUT): _C,  # fencing: inquire again before serving
     (_O, _E.WE_TAKE_OVER): _O,
-    (_O, _E.WE_GIVE_UP): _F,
+    (_O, _E.WE_RELEASE): _F,
     (_B, _E.INQUIRED_BY_STRONGER): _B,
     (_B, _E.INQUIRED_BY_WEAKER): _B,
     (_B, _E.CLAIMED_BY_STRONGER): _B,
     (_B, _E.CLAIMED_BY_WEAKER): _B,
-    (_B, _E.GIVEN_UP): _B,
+    (_B, _E.RELEASED): _B,
     (_X, _E.INQUIRED_BY_STRONGER): _X,
     (_X, _E.INQUIRED_BY_WEAKER): _X,
     (_X, _E.CLAIMED_BY_STRONGER): _D,
     (_X, _E.CLAIMED_BY_WEAKER): _D,
-    (_X, _E.GIVEN_UP): _F,  # the owner has returned
+    (_X, _E.RELEASED): _F,  # the owner has returned
     (_X, _E.TIMED_OUT): _F,
     (_X, _E.WE_INQUIRE): _C,  # to adopt it
     (_X, _E.WE_ADOPT): _O,
@@ -329,7 +329,7 @@ class BlockTable:
     def enter_claim(
         self, block: Block, node_id: bytes, address: bytes, timeout_s: int, now: float, *, is_relayed: bool = False
     ) -> None:
-        """Record the owner and lifetime of a peer's address block claim. ``is_relayed``: it was relayed or restored."""
+        """Record the owner and lifetime of a peer's block claim. ``is_relayed``: it was relayed or restored."""
         self.set_owner(block, node_id, address)
         # A relayed time includes quarantine; the maximum timeout prevents adding it again.
         block.timeout_s = MAX_TIMEOUT_S if is_relayed else timeout_s
@@ -376,7 +376,7 @@ class BlockTable:
             at, index = self._timeouts[0]
             block = self.known.get(index)
             if block is None or block.state not in _LAPSING or self._queued_at.get(index) != at:
-                return  # left to pop_lapsed
+                return  # left to pop_timed_out
             if block.expires_at <= at:
                 return
             self._queued_at[index] = block.expires_at

@@ -48,7 +48,7 @@ def beyond_leases_s(context: Context, timeout_s: int) -> float:
 
 
 def longest_period_s(context: Context, timeout_s: int, *, is_classic: bool) -> float:
-    """Return the longest refresh interval of a node whose shortest address block claim lifetime is ``timeout_s``."""
+    """Return the longest refresh interval of a node whose shortest block claim lifetime is ``timeout_s``."""
     if is_classic:
         return classic_refresh_s(timeout_s)
     return beyond_leases_s(context, timeout_s) / (LOST_REFRESHES_TOLERATED + 1)

@@ -6,7 +6,7 @@ from typing import Final
 
 from .lease import ASSIGNED, HELD, OFFERED, Lease, belongs, duplicate_identity
 
-CROWD: Final = 8  # from this many bindings on one MAC, idle ones are reclaimed when the pool is full
+MANY_BINDINGS: Final = 8  # from this many bindings on one MAC, idle ones are reclaimed when the pool is full
 
 
 class ClientIndex:
@@ -16,7 +16,7 @@ class ClientIndex:
     messages. A client has one binding, except that it keeps its old one while another address is on offer.
     """
 
-    __slots__ = ("_by_chaddr", "_by_identity", "_crowded_macs", "_several", "_shared_macs")
+    __slots__ = ("_by_chaddr", "_by_identity", "_overused_macs", "_several", "_shared_macs")
 
     def __init__(self) -> None:
         self._by_identity: dict[bytes, Lease] = {}
@@ -25,7 +25,7 @@ class ClientIndex:
         self._several: dict[bytes, dict[int, Lease]] = {}
         # The current bindings of MACs that have several, least recently used first.
         self._shared_macs: dict[bytes, dict[int, Lease]] = {}
-        self._crowded_macs: dict[bytes, None] = {}
+        self._overused_macs: dict[bytes, None] = {}
 
     # --- queries ----------------------------------------------------------------------------------
 
@@ -58,18 +58,18 @@ class ClientIndex:
 
     def least_recently_used(self, chaddr: bytes) -> Lease | None:
         """Return the least recently renewed binding of a hardware address that has several."""
-        crowd = self._shared_macs.get(chaddr)
-        return next(iter(crowd.values())) if crowd is not None else None
+        bindings = self._shared_macs.get(chaddr)
+        return next(iter(bindings.values())) if bindings is not None else None
 
-    def crowded_mac(self) -> bytes | None:
-        """Return a hardware address with at least ``CROWD`` bindings, if there is one."""
-        return next(iter(self._crowded_macs), None)
+    def overused_mac(self) -> bytes | None:
+        """Return a hardware address with at least ``MANY_BINDINGS`` bindings, if there is one."""
+        return next(iter(self._overused_macs), None)
 
     def count(self, chaddr: bytes) -> int:
         """Return how many addresses are offered to, leased to or retained for clients with this hardware address."""
-        crowd = self._shared_macs.get(chaddr)
-        if crowd is not None:
-            return len(crowd)
+        bindings = self._shared_macs.get(chaddr)
+        if bindings is not None:
+            return len(bindings)
         lease = self._by_chaddr.get(chaddr)
         return 1 if lease is not None and lease.state in ASSIGNED else 0
 
@@ -97,11 +97,11 @@ class ClientIndex:
             self._by_chaddr[chaddr] = lease
         elif is_assigned:
             self._by_chaddr[chaddr] = lease
-            crowd = self._shared_macs.setdefault(chaddr, {latest.address: latest})
-            crowd.pop(lease.address, None)
-            crowd[lease.address] = lease
-            if len(crowd) == CROWD:
-                self._crowded_macs[chaddr] = None
+            bindings = self._shared_macs.setdefault(chaddr, {latest.address: latest})
+            bindings.pop(lease.address, None)
+            bindings[lease.address] = lease
+            if len(bindings) == MANY_BINDINGS:
+                self._overused_macs[chaddr] = None
 
     def restored(self, lease: Lease) -> bool:
         """Index a binding loaded in any order, preferring current ones. Returns False if its client has another."""
@@ -121,12 +121,12 @@ class ClientIndex:
                 self._by_identity[lease.identity] = next(reversed(several.values()))
             if len(several) == 1:
                 del self._several[lease.identity]
-        crowd = self._shared_macs.get(lease.chaddr)
-        if crowd is not None and crowd.pop(lease.address, None) is not None:
-            self._by_chaddr[lease.chaddr] = next(reversed(crowd.values()))
-            if len(crowd) < CROWD:
-                self._crowded_macs.pop(lease.chaddr, None)
-            if len(crowd) == 1:
+        bindings = self._shared_macs.get(lease.chaddr)
+        if bindings is not None and bindings.pop(lease.address, None) is not None:
+            self._by_chaddr[lease.chaddr] = next(reversed(bindings.values()))
+            if len(bindings) < MANY_BINDINGS:
+                self._overused_macs.pop(lease.chaddr, None)
+            if len(bindings) == 1:
                 del self._shared_macs[lease.chaddr]
 
     def forget(self, lease: Lease) -> None:

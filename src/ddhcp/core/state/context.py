@@ -1,4 +1,4 @@
-"""A node's identity, configuration, counters and outgoing effects (I/O actions)."""
+"""A node's identity, configuration, counters and outgoing effects."""
 
 from __future__ import annotations
 
@@ -36,27 +36,36 @@ class Tally:
     """The counters of the packet path, as attributes because dictionary updates are too slow there."""
 
     __slots__ = (
-        "acks", "claims_heard", "discovers", "heard", "heard_bytes", "offers", "received", "received_bytes", "requests",
-        "sent", "sent_bytes",
+        "acks",
+        "claims_received",
+        "discovers",
+        "multicast_bytes",
+        "multicasts",
+        "offers",
+        "received",
+        "received_bytes",
+        "requests",
+        "sent",
+        "sent_bytes",
     )  # fmt: skip
 
     def __init__(self) -> None:
         self.received = self.received_bytes = self.sent = self.sent_bytes = 0
         self.discovers = self.offers = self.requests = self.acks = 0
-        self.heard = self.heard_bytes = self.claims_heard = 0
+        self.multicasts = self.multicast_bytes = self.claims_received = 0
 
     def named(self) -> dict[str, int]:
         """Return the packet counters under the names that ddhcpd uses."""
         return {
             "dhcp.recv_pkg": self.received, "dhcp.recv_byte": self.received_bytes, "dhcp.send_pkg": self.sent,
             "dhcp.send_byte": self.sent_bytes, "dhcp.recv_discover": self.discovers, "dhcp.send_offer": self.offers,
-            "dhcp.recv_request": self.requests, "dhcp.send_ack": self.acks, "mcast.recv_pkg": self.heard,
-            "mcast.recv_byte": self.heard_bytes, "mcast.recv_updateclaim": self.claims_heard,
+            "dhcp.recv_request": self.requests, "dhcp.send_ack": self.acks, "mcast.recv_pkg": self.multicasts,
+            "mcast.recv_byte": self.multicast_bytes, "mcast.recv_updateclaim": self.claims_received,
         }  # fmt: skip
 
 
 class Context:
-    """Holds the node-wide values that all components use, and collects their effects (I/O actions).
+    """Holds the node-wide values that all components use, and collects their effects.
 
     ``address``: this node's 16-byte server link address. ``incarnation``: 8 random bytes that identify this run.
     ``link_up``, ``link_up_at``: whether and since when the server link counts as up.
@@ -118,7 +127,7 @@ class Context:
         self.is_replicated = config.replicas > 0 and self.has(Safeguard.REPLICATION)
 
     def identify(self, mac: bytes, address: bytes) -> None:
-        """Set this node's address and id from the inter-server link. The id is the MAC followed by two zero bytes."""
+        """Set this node's address and id from the server link. The id is the MAC followed by two zero bytes."""
         self.node_id = mac + b"\0\0"
         self.address = address
         self.codec = self._make_codec()
@@ -127,7 +136,7 @@ class Context:
         return SwarmCodec(self.node_id, self.pool.prefix, self.pool.prefix_len, self.pool.block_size)
 
     def take_effects(self) -> list[Effect]:
-        """Return the effects (I/O actions) collected since the last call, in order."""
+        """Return the effects collected since the last call, in order."""
         effects, self.effects = self.effects, []
         return effects
 
@@ -138,7 +147,7 @@ class Context:
 
     @property
     def claim_lifetime_s(self) -> int:
-        """The address block claim lifetime that covers the longest lease despite lost refreshes, in seconds."""
+        """The block claim lifetime that covers the longest lease despite lost refreshes, in seconds."""
         return 2 * self.longest_lease_s + CLAIM_SLACK_S
 
     @property
@@ -160,7 +169,7 @@ class Context:
 
     @property
     def claims_per_packet(self) -> int:
-        """The number of address block claims that fit into one packet, allowing for authentication."""
+        """The number of block claims that fit into one packet, allowing for authentication."""
         return SEALED_CLAIMS_PER_PACKET if self.authenticator.has_key else MAX_CLAIMS_PER_PACKET
 
     def down_after_s(self, lease_s: int) -> int:
@@ -174,7 +183,7 @@ class Context:
 
     @property
     def silence_s(self) -> int:
-        """For how long a silent peer may have leases in any subnet."""
+        """The seconds for which a silent peer may still have leases in any subnet."""
         return self.exclusion_s(self.longest_term_s)
 
     @property
@@ -183,7 +192,7 @@ class Context:
         return 4 * self.longest_term_s + 3600
 
     def cover_lease(self, lease_s: float) -> None:
-        """Raise the longest known lease time to ``lease_s``, so that address block claims cover it."""
+        """Raise the longest known lease time to ``lease_s``, so that block claims cover it."""
         if lease_s > self.longest_term_s:
             self.longest_term_s = min(math.ceil(lease_s), NEVER)
             self.longest_lease_s = min(math.ceil(lease_s), LONGEST_GRANT_S)
@@ -240,5 +249,5 @@ class Context:
         self.unicast(self.codec.write(message), destination, _KINDS[type(message)], durable)
 
     def multicast_extension(self, message: ExtensionMessage, *, for_ddhcp: bool) -> None:
-        """Multicast a ddhcp-only peer message. ``for_ddhcp``: use the group without classic and version 0.1 nodes."""
+        """Multicast an extension message. ``for_ddhcp``: use the group without classic and version 0.1 nodes."""
         self.multicast(self.codec.write(message), _KINDS[type(message)], for_ddhcp=for_ddhcp)

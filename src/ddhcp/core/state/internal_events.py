@@ -58,7 +58,7 @@ class RenewalAnswered:
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path
 class ClientLocated:
-    """The result of looking for a client's address at peers.
+    """The result of a lookup of a client's address at peers.
 
     ``address``: the confirmed address, or None. ``is_held``: it is currently leased to the client's host.
     """

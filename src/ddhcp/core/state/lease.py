@@ -89,7 +89,7 @@ class Lease:
         return self.state is not OFFERED and (self.since is None or self.renewed_at > self.since)
 
     def describe(self, hostname: bytes, relay_info: bytes, fqdn_flags: int, term_s: int) -> None:
-        """Update what is known about the client; empty values change nothing. A change must be stored again."""
+        """Update the lease's client details, and mark changes for persisting. Empty values are ignored."""
         if hostname and hostname != self.hostname:
             self.hostname, self.held_until = hostname, 0.0
         if relay_info and relay_info != self.relay_info:
@@ -119,7 +119,7 @@ class Lease:
 
 # Identities that no client sends; see ddhcp.dhcp.identity for the others.
 _DUPLICATE: Final = b"\2"
-_USER: Final = b"\3"
+_CONFLICT: Final = b"\3"
 _MAC_SIZE: Final = 6
 _MAX_IDENTITY: Final = 256
 
@@ -134,14 +134,14 @@ def has_duplicate_id(lease: Lease) -> bool:
     return lease.identity[:1] == _DUPLICATE
 
 
-def user_identity(mac: bytes) -> bytes:
+def conflict_identity(mac: bytes) -> bytes:
     """Return the identity under which a device that uses an address without a lease is recorded."""
-    return _USER + mac
+    return _CONFLICT + mac
 
 
 def is_used_by(lease: Lease | StoredLease, chaddr: bytes) -> bool:
     """Return whether a binding records that this hardware address uses the address without a lease."""
-    return lease.identity == _USER + chaddr[:_MAC_SIZE]
+    return lease.identity == _CONFLICT + chaddr[:_MAC_SIZE]
 
 
 def is_held_by(lease: Lease, identity: bytes, chaddr: bytes) -> bool:

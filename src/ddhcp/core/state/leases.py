@@ -46,7 +46,7 @@ class LeaseTable(FreeAddresses):
         super().__init__(plan)
         self._size = 0
         self.usage_version = 0  # changes whenever own_in_scope() may have
-        # MACs of established clients whose address was reassigned
+        # MACs of established clients whose address was reassigned.
         self._former: OrderedDict[bytes, None] = OrderedDict()
         self._displaced: dict[int, Lease] = {}  # by offered address: its last client
         self._expiries = ExpiryQueue(self.at)
@@ -196,10 +196,7 @@ class LeaseTable(FreeAddresses):
         return None if block is None else block.bindings[address - block.first]
 
     def binding(self, address: int) -> Lease | None:
-        """Return the binding of an address if it is leased, ended but not yet freed, or declined.
-
-        To other nodes an offered one is free.
-        """
+        """Return the binding of an address if it is leased, ended but not yet freed, or declined; never an offer."""
         lease = self.at(address)
         return lease if lease is not None and lease.state is not OFFERED and is_taken(lease.state) else None
 
@@ -311,8 +308,8 @@ class LeaseTable(FreeAddresses):
     def eviction_candidate(self, scope: int, chaddr: bytes = b"") -> Lease | None:
         """Return the least recently used binding of a MAC with several; without ``chaddr``, of any MAC with many."""
         clients = self._subnets[scope].clients
-        crowd = chaddr or clients.crowded_mac()
-        return clients.least_recently_used(crowd) if crowd is not None else None
+        mac = chaddr or clients.overused_mac()
+        return clients.least_recently_used(mac) if mac is not None else None
 
     def note_alive(self, lease: Lease) -> None:
         """Mark a lease as recently used, because its address answered a probe."""

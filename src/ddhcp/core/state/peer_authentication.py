@@ -86,7 +86,7 @@ class _Session:
         return True
 
     def begin(self, epoch: bytes, number: int, floor: int) -> None:
-        """Accept the peer's run id verified by message ``number``, and reject sequence numbers below ``floor``."""
+        """Accept the peer's epoch, verified by message ``number``, and reject sequence numbers below ``floor``."""
         if epoch != self.epoch:
             self.epoch, self.highest, self.seen = epoch, number, 0
         fresh = max(0, min(WINDOW, self.highest - floor))
@@ -133,13 +133,13 @@ class Authenticator:
         self._floor_at = 0.0
 
     def renew(self, ring: KeyRing) -> None:
-        """Switch to new peer authentication keys. Has no effect on a node that started without keys."""
+        """Switch to new swarm keys. Has no effect on a node that started without keys."""
         if self._sealer is not None:
             self._sealer.renew(ring)
             self.is_mixed = ring.is_mixed
 
     def is_trusted(self, address: bytes) -> bool:
-        """Return whether the node at ``address`` has proved that it holds the peer authentication key."""
+        """Return whether the node at ``address`` has proved that it holds the swarm key."""
         session = self._sessions.get(address)
         return session is not None and bool(session.epoch)
 
@@ -148,7 +148,7 @@ class Authenticator:
         return self.is_mixed and not self.is_trusted(address)
 
     def forget(self, address: bytes) -> None:
-        """Discard the anti-replay state of a peer that no longer uses the peer authentication key."""
+        """Discard the anti-replay state of a peer that no longer uses the swarm key."""
         self._sessions.pop(address, None)
 
     def catch_up(self, now: float) -> None:
@@ -257,7 +257,7 @@ class Authenticator:
         session.begin(opened.epoch, opened.number, floor)
         session.proved_at, session.ahead_s, session.nonce = now, now - opened.stamp, NO_NONCE
         held, session.held = session.held, []
-        heard = [
+        accepted = [
             (message.opened.data, message.is_multicast)
             for message in held
             if message.opened.epoch == opened.epoch
@@ -265,11 +265,11 @@ class Authenticator:
             and message.until > now
             and (not is_new or session.accept(message.opened.number))
         ]
-        if len(held) > len(heard):
+        if len(held) > len(accepted):
             self._count("swarm.drop.replayed")
         if is_new:
             self.on_trusted(source, now)
-        return heard
+        return accepted
 
     def _nonce(self, session: _Session, now: float) -> bytes:
         assert self._sealer is not None

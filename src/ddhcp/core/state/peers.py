@@ -181,7 +181,7 @@ class Peers:
         return iter(self._peers.values())
 
     def note_missing(self, address: bytes, node_id: bytes, until: float, now: float) -> Peer:
-        """Record a second-hand report that a peer has address block claims up to ``until``, and return its entry."""
+        """Record a second-hand report that a peer has block claims up to ``until``, and return its entry."""
         peer = self._entry(address, node_id)
         self.note_claim(peer, until)
         if address in self._peers:
@@ -205,7 +205,7 @@ class Peers:
         return peer
 
     def note_claim(self, peer: Peer, until: float) -> None:
-        """Extend a peer's address block claim expiry. Call this also when its refresh interval shrinks."""
+        """Extend a peer's block claim expiry. Call this also when its refresh interval shrinks."""
         peer.claimed_until = max(peer.claimed_until, until)
         since, before = self._none_missing
         self._none_missing = (since, min(before, self._missing_from(peer)))
@@ -225,7 +225,7 @@ class Peers:
 
     @staticmethod
     def _is_silent(peer: Peer, now: float) -> bool:
-        """Return whether a peer has been silent for well over its address block claim refresh interval."""
+        """Return whether a peer has been silent for well over its block claim refresh interval."""
         return now - peer.heard_at > MISSING_AFTER * peer.expected_s
 
     @staticmethod
@@ -259,7 +259,7 @@ class Peers:
         return self._ring_expiry(peer) > now
 
     def have_all_announced(self, now: float) -> bool:
-        """Return whether every active peer has announced its address block claims recently."""
+        """Return whether every active peer has announced its block claims recently."""
         return all(
             now - peer.claims_at <= MISSING_AFTER * peer.expected_s
             for peer in self._peers.values()
@@ -276,8 +276,8 @@ class Peers:
         if peer.heard_at == -math.inf and peer.awaited_until > -math.inf:
             return min(peer.awaited_until, peer.gone_at)
         has_left = peer.has_left and not peer.partner_address  # a partner may return beyond a partition
-        unheard_until = -math.inf if has_left else max(peer.awaited_until, peer.heard_at + claim_lifetime_s)
-        return min(max(peer.claimed_until, unheard_until), peer.gone_at)
+        silent_until = -math.inf if has_left else max(peer.awaited_until, peer.heard_at + claim_lifetime_s)
+        return min(max(peer.claimed_until, silent_until), peer.gone_at)
 
     @staticmethod
     def may_be_ddhcp(peer: Peer, now: float) -> bool:

@@ -110,7 +110,7 @@ class ReplicaSet:
 class ReplicaSets:
     """The replica sets that this node belongs to. It is their only writer, and persists every change.
 
-    Three queues of block indices tell the higher layers what follows: ``to_send`` (the members need the new version of
+    Three queues of block indices hold work for the higher layers: ``to_send`` (the members need the new version of
     the set), ``to_compare`` (a comparison has begun) and ``to_review`` (this node's duties may have changed).
     """
 

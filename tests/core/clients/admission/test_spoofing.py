@@ -7,7 +7,7 @@ from ddhcp.core import effects as f
 from ddhcp.core import events as e
 from ddhcp.core.bindings.granting import FIRST_LEASE_S
 from ddhcp.core.bindings.termination import DECLINED_WITHIN_S
-from ddhcp.core.clients.admission.rate_limits import INFORMS_AT_ONCE, INFORMS_PER_S
+from ddhcp.core.clients.admission.rate_limits import INFORM_BURST, INFORMS_PER_S
 from ddhcp.core.policy import Limits, Network, Policy
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
@@ -167,7 +167,7 @@ def test_inform_is_rate_limited_only_for_unknown_clients() -> None:
     segment = Segment()
     bound = segment.lease(1)
     answered = sum(bool(segment.send(message("inform", n, POOL.prefix + 9), wait_s=0)) for n in range(5000))
-    assert answered == INFORMS_AT_ONCE
+    assert answered == INFORM_BURST
     assert segment.ask(say(c.INFORM, 1, ciaddr=bound), source=bound).kind == c.ACK
     segment.pass_time(1)
     answered = sum(bool(segment.send(message("inform", n, POOL.prefix + 9), wait_s=0)) for n in range(5000, 9999))

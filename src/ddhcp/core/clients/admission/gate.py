@@ -97,7 +97,7 @@ class Admission(Component):
         return False
 
     def check_rate(self, exchange: Exchange, reason: str, now: float, address: int = 0) -> bool:
-        """Return whether a client is within the allocation rate limit. If not, record a drop, given a ``reason``."""
+        """Return whether a client is within the allocation rate limit. If not, log the drop under ``reason``."""
         is_allowed = self._rate_limits.admits_request(exchange, now)
         if reason and not is_allowed:
             self._replies.ignore(exchange.request, exchange.link, reason, now, address)

@@ -65,7 +65,7 @@ class LoadBalancer(Component):
     # --- servers on the link ----------------------------------------------------------------------
 
     def update_served(self) -> bool:
-        """Update the client links advertised in peer discovery messages (HELLO). Returns whether they changed."""
+        """Update the client links advertised in HELLO messages. Returns whether they changed."""
         before = self._context.served
         self._context.served = tuple(
             ServedLink(link.address, link.prefix_len, self._digest(link)) for link in self._policies.links.values()

@@ -10,7 +10,7 @@ from ..exchange import Exchange
 
 # For clients without a lease. Each reply may occupy one of the kernel's 1,024 neighbour entries for seconds.
 INFORMS_PER_S: Final = 50
-INFORMS_AT_ONCE: Final = 200
+INFORM_BURST: Final = 200
 
 
 class RateLimits(Component):
@@ -21,11 +21,11 @@ class RateLimits(Component):
         self.configure()
 
     def configure(self) -> None:
-        """Apply a changed policy."""
+        """Apply the configured DISCOVER and INFORM rate limits."""
         limits = self._context.config.policy.limits
         per_s, burst = limits.discover_per_s, limits.discover_burst
-        self._asking = RateLimiter(per_s, burst, limits.total_discover_per_s, limits.total_discover_burst)
-        self._informed = RateLimiter(per_s, burst, INFORMS_PER_S, INFORMS_AT_ONCE)
+        self._request_rate = RateLimiter(per_s, burst, limits.total_discover_per_s, limits.total_discover_burst)
+        self._inform_rate = RateLimiter(per_s, burst, INFORMS_PER_S, INFORM_BURST)
 
     def is_known(self, chaddr: bytes, scope: int) -> bool:
         """Return whether a hardware address has or had a lease in a scope."""
@@ -40,12 +40,12 @@ class RateLimits(Component):
 
     def admits_request(self, exchange: Exchange, now: float) -> bool:
         """Return whether to answer a DISCOVER, or a REQUEST for an address that the client does not hold."""
-        return self._asking.allows(
+        return self._request_rate.allows(
             exchange.chaddr, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.scope)
         )
 
     def admits_inform(self, exchange: Exchange, now: float) -> bool:
         """Return whether the rate limit admits an INFORM."""
-        return self._informed.allows(
+        return self._inform_rate.allows(
             exchange.chaddr, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.scope)
         )

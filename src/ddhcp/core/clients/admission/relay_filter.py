@@ -23,7 +23,7 @@ class RelayFilter(Component):
         self._dropped: OrderedDict[tuple[int, str], tuple[str, float]] = OrderedDict()
 
     def check(self, giaddr: int, link: ClientLink, is_astray: bool, now: float) -> str:
-        """Return why a relayed message is dropped, or "". ``is_astray``: no route to the relay uses this link."""
+        """Return why a relayed message is dropped, or "". ``is_astray``: it failed the reverse path check."""
         links = self._policies.links.values()
         if any(own.has(giaddr) for own in links):
             reason = "own-giaddr"

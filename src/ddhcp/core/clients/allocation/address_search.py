@@ -31,7 +31,7 @@ class AddressSearch(Component):
         self._conflicts = conflicts
 
     def find(self, exchange: Exchange, now: float, then: Callback) -> int | None:
-        """Return an address, None if there is none, or ``PROBE_PENDING`` if ``then`` will be called after a probe."""
+        """Return an address for a new client, None, or ``PROBE_PENDING`` if ``then`` will be called after a probe."""
         scope = exchange.policy.scope
         if self._granting.has_max_identities(exchange.chaddr, scope) and exchange.live_leases_seen < MAX_LIVE_PROBED:
             address = self._reclaim_idle(exchange, exchange.chaddr, now, then)
@@ -77,16 +77,16 @@ class AddressSearch(Component):
                 return None
             if lease.state is OFFERED:
                 return self._forget(lease) if self._is_stale(lease, now) else None
-            user = self._conflicts.responder(lease.address, now)
-            if user is None and self._conflicts.can_probe(exchange):
-                return self._ask(exchange, lease.address, now, then)
-            if user == NOBODY or (user is None and self._has_missed_renewal(lease, now)):
+            responder_mac = self._conflicts.responder(lease.address, now)
+            if responder_mac is None and self._conflicts.can_probe(exchange):
+                return self._probe(exchange, lease.address, now, then)
+            if responder_mac == NOBODY or (responder_mac is None and self._has_missed_renewal(lease, now)):
                 if lease.chaddr == exchange.chaddr:  # the same machine
                     return self._abandon(lease, now)
                 if not lease.place:  # otherwise it is on another node's link, out of reach of the probe
                     self._termination.release(lease.address, now)
                     return lease.address if self._leases.is_free(lease.address) else None
-            elif user is None:
+            elif responder_mac is None:
                 return None
             self._termination.note_alive(lease)
             exchange.live_leases_seen += 1
@@ -105,14 +105,14 @@ class AddressSearch(Component):
             lease = self._leases.oldest_quarantined(exchange.policy.scope, now)
             if lease is None:
                 return None
-            user = self._conflicts.responder(lease.address, now)
-            if user is None:
-                return self._ask(exchange, lease.address, now, then) if self._conflicts.can_probe(exchange) else None
-            if user in (NOBODY, exchange.mac):
+            responder_mac = self._conflicts.responder(lease.address, now)
+            if responder_mac is None:
+                return self._probe(exchange, lease.address, now, then) if self._conflicts.can_probe(exchange) else None
+            if responder_mac in (NOBODY, exchange.mac):
                 return self._abandon(lease, now)
             self._termination.postpone_reclaim(lease.address, now + REPROBE_S)
         return None
 
-    def _ask(self, exchange: Exchange, address: int, now: float, then: Callback) -> int:
+    def _probe(self, exchange: Exchange, address: int, now: float, then: Callback) -> int:
         self._conflicts.probe(exchange, address, now, then)
         return PROBE_PENDING

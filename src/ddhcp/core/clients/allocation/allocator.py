@@ -105,7 +105,7 @@ class Allocator(Component):
         return self._may_have(exchange, address) and self.can_lease(exchange, address, now)
 
     def can_lease(self, exchange: Exchange, address: int, now: float) -> bool:
-        """Return whether this node has the authority and a working store to lease ``address`` now."""
+        """Return whether this node has the authority and a writable store to lease ``address`` now."""
         shortest_s = min(exchange.policy.lease_s, SHORTEST_GRANT_S)
         return self._context.can_commit and self._authority.may_grant(address, shortest_s, now)
 

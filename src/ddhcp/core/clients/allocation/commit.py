@@ -15,7 +15,7 @@ from ..exchange import Exchange
 from ..replies import ReplySender
 from .allocator import Allocator
 
-MOVED_SOON_S: Final = 120  # lease time while the block of the client's reserved address is being claimed
+INTERIM_LEASE_S: Final = 120  # lease time while the block of the client's reserved address is being claimed
 
 
 class LeaseCommitter(Component):
@@ -102,5 +102,5 @@ class LeaseCommitter(Component):
         lease_s, reserved = exchange.policy.lease_time_s(exchange.request.lease_time_s), exchange.policy.reserved
         if reserved is None or reserved == address:
             return lease_s
-        is_to_come = self._table.state(self._context.pool.index_of(reserved)) is BlockState.CLAIMING
-        return min(lease_s, MOVED_SOON_S) if is_to_come else lease_s
+        is_being_claimed = self._table.state(self._context.pool.index_of(reserved)) is BlockState.CLAIMING
+        return min(lease_s, INTERIM_LEASE_S) if is_being_claimed else lease_s

@@ -58,7 +58,7 @@ class ReservationMoves(Component):
 
     def _seek(self, exchange: Exchange, address: int, now: float) -> bool:
         """Query the owner of a reserved address and return True, or else try to claim its block."""
-        if self._lookup.ask_for(exchange.request, exchange.link, exchange.key, address, now):
+        if self._lookup.confirm_address(exchange.request, exchange.link, exchange.key, address, now):
             return True
         self._claimer.want(self._context.pool.index_of(address), now)
         return False

@@ -39,7 +39,7 @@ class ReservedOffers(Component):
             if self._offers.offer_reserved(exchange, address, now):
                 return True
             reason = "in-use"
-        elif self._lookup.ask_for(exchange.request, exchange.link, exchange.key, address, now):
+        elif self._lookup.confirm_address(exchange.request, exchange.link, exchange.key, address, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "other-node", address)
             return True
         elif self._authority.is_serving(index, now) and self._replica_sets.at(address).epoch:  # else it is unclaimed

@@ -45,9 +45,8 @@ class WaitQueue(Component):
         self._borrowing = borrowing
         self._exchanges = exchanges
         self._replies = replies
-        self._queues: dict[
-            tuple[int, bool], dict[bytes, _Client]
-        ] = {}  # by scope and whether they are new; by identity
+        # By scope and whether they are new; by identity.
+        self._queues: dict[tuple[int, bool], dict[bytes, _Client]] = {}
         self._borrow_at = math.inf
         self._borrow_every_s = BORROW_EVERY_S
 
@@ -74,7 +73,7 @@ class WaitQueue(Component):
         return True
 
     def remove(self, exchange: Exchange) -> None:
-        """Remove a client that was answered or has left from the queue of those waiting for an address."""
+        """Remove a client from the queue for free addresses, because it was served or has timed out."""
         if not self._demand.total:
             return
         for is_new in (False, True):
@@ -117,7 +116,7 @@ class WaitQueue(Component):
         return reserved is not None and self._table.state(self._context.pool.index_of(reserved)) is BlockState.TENTATIVE
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when a queued client expires or addresses are next borrowed, infinity if never."""
         if not self._demand.total:
             return math.inf
         at = self._borrow_at

@@ -31,7 +31,7 @@ class Classifier:
         return sum(self._bits[name] for name in set(names))
 
     def memberships(self, request: Message, host: Reservation | None, relay: Mapping[int, bytes]) -> int:
-        """The classes of a client. ``host``: its reservation. ``relay``: the trusted sub-options of option 82."""
+        """Return a client's class bit mask. ``host``: its reservation. ``relay``: trusted option 82 sub-options."""
         found = self._known | self.of(host.classes) if host is not None else 0
         for bit, each, any_of, all_of, none_of in self._rules:
             if found & none_of or found & all_of != all_of or (any_of and not found & any_of):

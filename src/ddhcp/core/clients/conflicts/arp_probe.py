@@ -16,7 +16,7 @@ from ...state.limits import remember
 from ..exchange import Exchange
 from .proxy_arp import ProxyArpDetector
 
-MAX_CHECKS: Final = 8192  # under way at once; past that an address is offered unchecked rather than late
+MAX_PROBES: Final = 8192  # concurrent probes; beyond that, addresses are offered unprobed
 FRESH_S: Final = 10.0  # how long a result is valid
 NOBODY: Final = b""
 ROUTED: Final = ""  # in place of a link name: probe by ICMP echo
@@ -39,62 +39,62 @@ class ArpProbes(Component):
         super().__init__(state)
         self._proxy_arp = proxy_arp
         self._in_progress: OrderedDict[int, _Probe] = OrderedDict()
-        self._found: OrderedDict[int, tuple[float, bytes]] = OrderedDict()  # by address: when, and who uses it
+        self._results: OrderedDict[int, tuple[float, bytes]] = OrderedDict()  # by address: time and responder
         self.links: Mapping[int, tuple[str, ...]] = {}
         self.configure()
 
     def configure(self) -> None:
-        """Apply a changed policy."""
+        """Apply the configured conflict probe mode and timeout."""
         conflicts = self._context.config.policy.conflicts
-        self._is_on = conflicts.probe is not Probe.NEVER and self._context.has(Safeguard.PROBING)
+        self._is_enabled = conflicts.probe is not Probe.NEVER and self._context.has(Safeguard.PROBING)
         self._timeout_s = conflicts.probe_timeout_s
 
     def __len__(self) -> int:
         return len(self._in_progress)
 
     def can_probe_scope(self, scope: int) -> bool:
-        """Whether the addresses of a scope can be probed by ARP now."""
-        return self._is_on and bool(self.links.get(scope)) and len(self._in_progress) < MAX_CHECKS
+        """Return whether the addresses of a scope can be probed by ARP now."""
+        return self._is_enabled and bool(self.links.get(scope)) and len(self._in_progress) < MAX_PROBES
 
     def can_probe_offer(self, exchange: Exchange, address: int) -> bool:
-        """Whether ``address`` can be probed before it is offered to a client."""
+        """Return whether ``address`` can be probed for conflicts before it is offered to a client."""
         giaddr, policy = exchange.request.giaddr, exchange.policy
         if not giaddr:
             return self.can_probe_scope(policy.scope)
-        if not self._is_on or len(self._in_progress) >= MAX_CHECKS or self.links.get(policy.scope):
+        if not self._is_enabled or len(self._in_progress) >= MAX_PROBES or self.links.get(policy.scope):
             return False
         # An echo reply does not identify its sender, which could be the client itself.
         lease = self._leases.at(address)
         return address != policy.reserved and (lease is None or lease.chaddr != exchange.chaddr)
 
-    def user(self, address: int, now: float) -> bytes | None:
+    def responder(self, address: int, now: float) -> bytes | None:
         """Return the MAC address that answered a recent probe, ``NOBODY`` if none did, or None without a probe."""
-        found = self._found.get(address)
+        found = self._results.get(address)
         return found[1] if found is not None and now - found[0] <= FRESH_S else None
 
     def is_awaited(self, address: int) -> bool:
         """Return whether a client waits for the conflict probe of ``address``."""
-        check = self._in_progress.get(address)
-        return check is not None and any(check.then)
+        pending = self._in_progress.get(address)
+        return pending is not None and any(pending.then)
 
-    def ask(self, address: int, scope: int, now: float, then: Callback, client: bytes = b"") -> None:
+    def probe(self, address: int, scope: int, now: float, then: Callback, client: bytes = b"") -> None:
         """Probe ``address`` for a conflict, then call ``then``. Of several calls for one ``client`` the last counts."""
-        check = self._in_progress.get(address)
-        if check is None:
-            check = self._in_progress[address] = _Probe(now + self._timeout_s)
-            self._found.pop(address, None)
+        pending = self._in_progress.get(address)
+        if pending is None:
+            pending = self._in_progress[address] = _Probe(now + self._timeout_s)
+            self._results.pop(address, None)
             self._context.count("dhcp.probes")
             for link in self.links.get(scope) or (ROUTED,):
                 self._context.effects.append(ProbeAddress(link, address, self._timeout_s))
-        check.then[client] = then
+        pending.then[client] = then
 
-    def note(self, address: int, user: bytes, now: float) -> None:
+    def note(self, address: int, responder: bytes, now: float) -> None:
         """Cache which device uses ``address``, as the result of a conflict probe."""
-        remember(self._found, address, (now, user), MAX_CHECKS)
+        remember(self._results, address, (now, responder), MAX_PROBES)
 
     def forget(self, address: int) -> None:
         """Discard the cached conflict probe result of an address that is about to be used."""
-        self._found.pop(address, None)
+        self._results.pop(address, None)
 
     def probed(self, event: AddressProbed, now: float) -> None:
         """Handle the result of an address conflict probe."""
@@ -103,15 +103,15 @@ class ArpProbes(Component):
         if event.address in self._in_progress:
             self._finish(event.address, event.mac if event.in_use else NOBODY, now)
 
-    def _finish(self, address: int, user: bytes, now: float) -> None:
-        check = self._in_progress.pop(address)
-        self.note(address, user, now)
-        for then in list(check.then.values()):
+    def _finish(self, address: int, responder: bytes, now: float) -> None:
+        pending = self._in_progress.pop(address)
+        self.note(address, responder, now)
+        for then in list(pending.then.values()):
             then(now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
-        # All wait equally long, so the first is the first to end.
+        """Return when the next conflict probe or proxy ARP test times out, infinity if never."""
+        # All probes have the same timeout, so the oldest expires first.
         at = next(iter(self._in_progress.values())).until if self._in_progress else math.inf
         return min(at, self._proxy_arp.deadline())
 
@@ -119,7 +119,7 @@ class ArpProbes(Component):
         """Finish the conflict probes that have timed out."""
         self._proxy_arp.run(now)
         while self._in_progress:
-            address, check = next(iter(self._in_progress.items()))
-            if check.until > now:
+            address, pending = next(iter(self._in_progress.items()))
+            if pending.until > now:
                 return
             self._finish(address, NOBODY, now)

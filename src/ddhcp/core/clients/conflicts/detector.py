@@ -46,7 +46,7 @@ class ConflictDetector(Component):
 
     def needs_probe(self, exchange: Exchange, address: int, before: Lease | None, now: float) -> bool:
         """Return whether an offer of ``address``, whose latest binding is ``before``, must wait for a probe."""
-        if self._probes.user(address, now) != NOBODY and self._is_probe_required(exchange, address, before):
+        if self._probes.responder(address, now) != NOBODY and self._is_probe_required(exchange, address, before):
             return True
         return self._probes.is_awaited(address)
 
@@ -66,25 +66,27 @@ class ConflictDetector(Component):
 
     def probe(self, exchange: Exchange, address: int, now: float, then: Callback) -> None:
         """Probe an address for a client, and call ``then`` when the result is known."""
-        self._probes.ask(address, exchange.policy.scope, now, then, exchange.key)
+        self._probes.probe(address, exchange.policy.scope, now, then, exchange.key)
 
     def confirm_offer(self, exchange: Exchange, address: int, now: float) -> bool:
         """Return whether a probed address may be offered; quarantine it if another device answered."""
-        user = self._probes.user(address, now)
-        if user and not (user == exchange.mac and self._leases.taken_by(exchange.chaddr, exchange.policy.scope) <= 1):
-            self._termination.quarantine_conflict(address, user, now)
+        responder_mac = self._probes.responder(address, now)
+        if responder_mac and not (
+            responder_mac == exchange.mac and self._leases.taken_by(exchange.chaddr, exchange.policy.scope) <= 1
+        ):
+            self._termination.quarantine_conflict(address, responder_mac, now)
             return False
         self._termination.note_unused(address)
         return True
 
     def check_reserved(self, exchange: Exchange, address: int, now: float, then: Callback) -> bool | None:
         """Return whether a client's reserved address is unused. None: it is being probed, and ``then`` follows."""
-        user = self._probes.user(address, now)
-        if user is None and self.can_probe(exchange):
+        responder_mac = self._probes.responder(address, now)
+        if responder_mac is None and self.can_probe(exchange):
             self.probe(exchange, address, now, then)
             return None
-        if user and user != exchange.mac:
-            self._termination.quarantine_conflict(address, user, now)
+        if responder_mac and responder_mac != exchange.mac:
+            self._termination.quarantine_conflict(address, responder_mac, now)
             return False
         return True
 
@@ -100,7 +102,7 @@ class ConflictDetector(Component):
 
     def responder(self, address: int, now: float) -> bytes | None:
         """Return the MAC that answered a recent probe of ``address``, ``NOBODY``, or None without a recent probe."""
-        return self._probes.user(address, now)
+        return self._probes.responder(address, now)
 
     def is_awaited(self, address: int) -> bool:
         """Return whether a client is waiting for a conflict probe of ``address``."""
@@ -130,7 +132,7 @@ class ConflictDetector(Component):
         return None if exchange.request.giaddr else self._probed.take(exchange.key, exchange.policy.scope, now)
 
     def probe_ahead(self, scope: int, now: float) -> None:
-        """Probe free addresses of a scope in advance, if few are ready."""
+        """Probe free addresses of a scope for conflicts in advance, if few probed ones are left."""
         self._probed.fill(scope, now)
 
     def probe_all_ahead(self, now: float) -> None:
@@ -139,7 +141,7 @@ class ConflictDetector(Component):
             self._probed.fill(scope, now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to finish or repeat conflict probes, infinity if never."""
+        """Return when :meth:`run` must next finish or repeat conflict probes, infinity if never."""
         return min(self._probes.deadline(), self._probed.deadline())
 
     def run(self, now: float) -> None:

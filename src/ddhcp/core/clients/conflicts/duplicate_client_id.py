@@ -16,7 +16,7 @@ from .arp_probe import NOBODY, ArpProbes, Callback
 
 
 class DuplicateClientIds(Component):
-    """Probes the address of a doubtful lease. A client in DISCOVER does not use it, so a reply means another host."""
+    """Detects cloned machines by probing the leased address, which a client that sends DISCOVER is not using."""
 
     def __init__(self, state: State, arp_probes: ArpProbes) -> None:
         super().__init__(state)
@@ -34,22 +34,22 @@ class DuplicateClientIds(Component):
         """Return whether a probe has shown that ``lease`` belongs to another machine."""
         if self._is_certain(exchange, lease):
             return False
-        user = self._arp_probes.user(lease.address, now)
-        if lease.chaddr != exchange.chaddr and user == exchange.mac:
+        responder_mac = self._arp_probes.responder(lease.address, now)
+        if lease.chaddr != exchange.chaddr and responder_mac == exchange.mac:
             return False
-        return user is not None and user != NOBODY
+        return responder_mac is not None and responder_mac != NOBODY
 
     def probe_holder(self, exchange: Exchange, lease: Lease, now: float, then: Callback) -> bool:
         """Probe a lease that may be a cloned machine's, then call ``then``. Returns whether to wait for that."""
         if (
             self._is_certain(exchange, lease)
             or exchange.request.giaddr
-            or self._arp_probes.user(lease.address, now) is not None
+            or self._arp_probes.responder(lease.address, now) is not None
         ):
             return False
         if not self._arp_probes.can_probe_scope(exchange.policy.scope):
             return False
-        self._arp_probes.ask(lease.address, exchange.policy.scope, now, then, exchange.key)
+        self._arp_probes.probe(lease.address, exchange.policy.scope, now, then, exchange.key)
         return True
 
     def assign_own_identity(self, exchange: Exchange, lease: Lease) -> None:

@@ -18,8 +18,8 @@ from ...state.lease import ASSIGNED, DECLINED
 from ...state.timers import Timers
 from .arp_probe import FRESH_S, NOBODY, ArpProbes
 
-FEW: Final = 8  # addresses kept ready in each scope with a client link, unless more spare leases are configured
-CHECKED_AGAIN_S: Final = 600.0  # a ready address is probed again after this
+MIN_STOCK: Final = 8  # probed addresses per directly attached scope, unless more spares are configured
+REPROBE_S: Final = 600.0  # a ready address is probed again after this
 # Probes leave in paced batches that fit into a socket's send buffer: a dropped probe would pass for an unanswered one.
 BATCH: Final = 192
 BATCH_GAP_S: Final = 0.008
@@ -49,13 +49,13 @@ class ProbedAddresses(Component):
         self._termination = termination
         self._stocks: dict[int, _Stock] = {}
         self._next_batch: Timers[int] = Timers()
-        self._check_again_at = math.inf
+        self._reprobe_at = math.inf
 
     def configure(self) -> None:
         """Discard the pre-probed addresses, because the address ranges or the conflict policy may have changed."""
         self._stocks.clear()
-        self._check_again_at = math.inf
-        self._few = min(MAX_BURST, max(FEW, self._context.config.spare_leases))
+        self._reprobe_at = math.inf
+        self._min_stock = min(MAX_BURST, max(MIN_STOCK, self._context.config.spare_leases))
 
     def take(self, client: bytes, scope: int, now: float) -> int | None:
         """Return a probed address for a new client, None if none is ready.
@@ -68,13 +68,13 @@ class ProbedAddresses(Component):
         stock.burst.add(1, now)
         ready = stock.ready
         while ready:
-            address = list(ready)[_crc32(client) % len(ready)] if len(ready) <= FEW else next(iter(ready))
+            address = list(ready)[_crc32(client) % len(ready)] if len(ready) <= MIN_STOCK else next(iter(ready))
             probed_at = ready.pop(address)
             stock.known.discard(address)
             former = self._leases.at(address)  # a lease since the probe voids its result
             if self._leases.is_free(address) and (former is None or former.expires_at <= probed_at):
                 if now - probed_at > FRESH_S:  # the client gets it, and is moved if it turns out to be in use
-                    self._arp_probes.ask(address, scope, now, partial(self._on_probed_late, address))
+                    self._arp_probes.probe(address, scope, now, partial(self._on_probed_late, address))
                 self._arp_probes.note(address, NOBODY, now)
                 return address
         return None
@@ -86,51 +86,53 @@ class ProbedAddresses(Component):
         stock = self._stocks.get(scope)
         if stock is None:
             stock = self._stocks[scope] = _Stock()
-        wanted, known = max(self._few, stock.burst.expected(now)), len(stock.known)
+        wanted, known = max(self._min_stock, stock.burst.expected(now)), len(stock.known)
         count = min(BATCH, wanted - known)
         if count < min(BATCH, wanted // 2) or self._leases.free_in_scope(scope) <= known:
             return
         addresses = self._leases.some_free(scope, count, stock.known)
         stock.known.update(addresses)
         for address in addresses:
-            self._arp_probes.ask(address, scope, now, partial(self._on_probed, stock, scope, address))
+            self._arp_probes.probe(address, scope, now, partial(self._on_probed, stock, scope, address))
         if len(addresses) == BATCH:
             self._next_batch.set(scope, now + BATCH_GAP_S)
 
     def _on_probed(self, stock: _Stock, scope: int, address: int, now: float) -> None:
         if not self._leases.is_free(address):
             stock.known.discard(address)
-        elif user := self._arp_probes.user(address, now):
+        elif responder_mac := self._arp_probes.responder(address, now):
             stock.known.discard(address)
-            self._termination.quarantine_conflict(address, user, now)
+            self._termination.quarantine_conflict(address, responder_mac, now)
             self.fill(scope, now)
         else:
             stock.ready[address] = now
             self._termination.note_unused(address)
-            self._check_again_at = min(self._check_again_at, now + CHECKED_AGAIN_S)
+            self._reprobe_at = min(self._reprobe_at, now + REPROBE_S)
 
     def _on_probed_late(self, address: int, now: float) -> None:
         """Handle the probe result for an address that was offered meanwhile, for which its client may have answered."""
-        user, lease = self._arp_probes.user(address, now), self._leases.at(address)
-        is_its_own = lease is not None and lease.state in ASSIGNED and lease.chaddr[: len(user or b"")] == user
-        if user and not is_its_own and (lease is None or lease.state is not DECLINED):
-            self._termination.quarantine_conflict(address, user, now)
+        responder_mac, lease = self._arp_probes.responder(address, now), self._leases.at(address)
+        is_its_own = (
+            lease is not None and lease.state in ASSIGNED and lease.chaddr[: len(responder_mac or b"")] == responder_mac
+        )
+        if responder_mac and not is_its_own and (lease is None or lease.state is not DECLINED):
+            self._termination.quarantine_conflict(address, responder_mac, now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due to probe free addresses in advance, infinity if never."""
-        return min(self._check_again_at, self._next_batch.next_at())
+        """Return when :meth:`run` must next probe free addresses in advance, infinity if never."""
+        return min(self._reprobe_at, self._next_batch.next_at())
 
     def run(self, now: float) -> None:
         """Send the due batches of conflict probes, and replace addresses whose probe result is stale."""
         while (due := self._next_batch.pop(now)) is not None:
             self.fill(due, now)
-        if now < self._check_again_at:
+        if now < self._reprobe_at:
             return
-        self._check_again_at = math.inf
+        self._reprobe_at = math.inf
         for scope, stock in self._stocks.items():
             for address, probed_at in list(stock.ready.items()):
-                if probed_at + CHECKED_AGAIN_S > now:
-                    self._check_again_at = min(self._check_again_at, probed_at + CHECKED_AGAIN_S)
+                if probed_at + REPROBE_S > now:
+                    self._reprobe_at = min(self._reprobe_at, probed_at + REPROBE_S)
                     break
                 del stock.ready[address]
                 stock.known.discard(address)

@@ -18,7 +18,7 @@ from ..subnets.client_policy import PolicyResolver
 
 SUSPICIOUS: Final = 3  # addresses that one device answered for; a client has one
 SAMPLES: Final = 3  # scattered addresses with which a suspicious device is tested
-SAMPLE_WAIT_S: Final = 1.0  # for its answers
+SAMPLE_WAIT_S: Final = 1.0  # timeout of those probes
 MAX_DEVICES: Final = 1024
 MAX_ADDRESSES: Final = 1024  # per device
 _STRIDE: Final = 0x9E3779B1  # odd, so that its multiples pass through every address of a network
@@ -49,7 +49,7 @@ class ProxyArpDetector(Component):
         self._tested: dict[bytes, _Device] = {}
 
     def is_answer_void(self, event: AddressProbed, now: float) -> bool:
-        """Record an ARP reply, and return whether to ignore it as proxy ARP or as part of a check for that."""
+        """Record an ARP reply. Returns whether to ignore it, as proxy ARP or as the reply to a proxy ARP test."""
         mac = event.mac
         if mac in self._known:
             return True
@@ -104,7 +104,7 @@ class ProxyArpDetector(Component):
             self._termination.end_quarantine(address, mac, now)
 
     def deadline(self) -> float:
-        """Return when :meth:`run` is due, infinity if never."""
+        """Return when the next proxy ARP test times out, infinity if never."""
         return min((device.until for device in self._tested.values()), default=math.inf) if self._tested else math.inf
 
     def run(self, now: float) -> None:

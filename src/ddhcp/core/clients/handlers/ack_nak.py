@@ -85,7 +85,7 @@ class AckNakDecider(Component):
         )
 
     def decide(self, exchange: Exchange, address: int, holder: Lease | None, now: float, *, is_selecting: bool) -> None:
-        """Grant or refuse an address that this node decides about. ``holder`` is its latest binding."""
+        """ACK or NAK a REQUEST for an address under this node's authority. ``holder``: its latest binding."""
         if holder is not None and holder.state is OFFERED:
             if exchange.request.ciaddr and exchange.owns(self._leases.last_client(address)):
                 holder = self._committer.cancel_offer(holder)  # the last client still uses it: a forged RELEASE

@@ -52,16 +52,16 @@ class DiscoverHandler(Component):
         if lease is not None:
             lease = self._allocator.lease_of(exchange, now)
         if policy.reserved is not None:
-            has_it = lease is not None and lease.state in ASSIGNED and lease.address == policy.reserved
-            if not has_it and self._reserved.offer(exchange, policy.reserved, now):
+            has_reserved = lease is not None and lease.state in ASSIGNED and lease.address == policy.reserved
+            if not has_reserved and self._reserved.offer(exchange, policy.reserved, now):
                 return
-        has_one_here = lease is not None and lease.state in ASSIGNED
-        if not has_one_here and self._awaits_adoption(exchange, now):
+        has_local_lease = lease is not None and lease.state in ASSIGNED
+        if not has_local_lease and self._awaits_adoption(exchange, now):
             self._decisions.note(
                 exchange.chaddr, now, "DISCOVER", "asking", "owner-silent", exchange.request.requested_address or 0
             )
             return
-        if not has_one_here and self._lookup.ask(
+        if not has_local_lease and self._lookup.find_lease(
             exchange.request, exchange.link, exchange.key, exchange.policy.scope, now
         ):
             self._decisions.note(

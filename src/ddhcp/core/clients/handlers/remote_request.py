@@ -35,7 +35,7 @@ class RemoteRequests(Component):
         """Ask the peer ``owner`` whether the client may have ``address``."""
         if self._admission.check_rate(exchange, "request-rate", now, address):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", address)
-            self._forwarding.ask(
+            self._forwarding.forward_request(
                 exchange.request, exchange.link, address, self._committer.lease_time_s(exchange, address), owner, now
             )
 
@@ -47,7 +47,9 @@ class RemoteRequests(Component):
         )
         if is_selecting and not self._ownership.is_learning and not self._leases.has_block(index):
             self._replies.nak(exchange, "no-owner", address, now, b"address no longer available")
-        elif not is_selecting and self._forwarding.ask_replicas(exchange.request, exchange.link, address, lease_s, now):
+        elif not is_selecting and self._forwarding.forward_to_replicas(
+            exchange.request, exchange.link, address, lease_s, now
+        ):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "asking", "other-node", address)
         else:
             self._without_owner(exchange, address, now)

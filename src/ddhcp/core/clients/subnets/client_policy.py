@@ -70,7 +70,7 @@ class ClientPolicy:
     t2_s: int
 
     def lease_time_s(self, wanted: int | None) -> int:
-        """Return the lease time for a client that asks for ``wanted`` seconds."""
+        """Return the lease time for a client that requests ``wanted`` seconds."""
         return self.lease_s if wanted is None else max(self.min_s, min(wanted, self.max_s))
 
 

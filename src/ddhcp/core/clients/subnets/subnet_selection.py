@@ -106,7 +106,7 @@ class SubnetSelector(Component):
         return [scope for network in networks for scope in self._scopes[network]]
 
     def networks(self, request: Message, link: ClientLink) -> tuple[int, ...]:
-        """A client's possible subnets, by link selection (RFC 3527), subnet selection (RFC 3011), giaddr or link."""
+        """Return a client's candidate subnets, by link or subnet selection (RFC 3527, 3011), giaddr or interface."""
         plan = self._plan
         selected = request.subnet_selection if self._policy.subnet_selection else None
         if request.giaddr:
@@ -127,10 +127,7 @@ class SubnetSelector(Component):
         return self.on_links[link.name]
 
     def scope(self, request: Message, networks: Iterable[int], memberships: int, reserved: int | None) -> int | None:
-        """The scope that a client gets its address from; None if there is none.
-
-        ``reserved``: its reserved address.
-        """
+        """Return the scope to allocate a client's address from, or None. ``reserved``: its reserved address."""
         plan = self._plan
         scopes = [
             scope
@@ -142,10 +139,10 @@ class SubnetSelector(Component):
             scopes.insert(0, reserved_scope)
         if len(scopes) < 2:
             return scopes[0] if scopes else None
-        asked = request.requested_address or request.ciaddr
-        scope_asked = self._plan.scope_at(asked) if asked else None
-        if request.message_type != c.DISCOVER and scope_asked in scopes:
-            return scope_asked
+        requested = request.requested_address or request.ciaddr
+        requested_scope = self._plan.scope_at(requested) if requested else None
+        if request.message_type != c.DISCOVER and requested_scope in scopes:
+            return requested_scope
         if reserved is not None:
             return scopes[0]
         key = identity(request, ignore_client_id=self._policy.ignore_client_id)
@@ -153,8 +150,8 @@ class SubnetSelector(Component):
             lease = self._leases.in_scope(scope, key, request.chaddr)
             if lease is not None and lease.state in ASSIGNED:
                 return scope
-        if scope_asked in scopes:
-            scopes.insert(0, scope_asked)
+        if requested_scope in scopes:
+            scopes.insert(0, requested_scope)
         ready = (scope for scope in scopes if self._leases.free_in_scope(scope) or self._is_worth_waiting(scope))
         to_come = (scope for scope in scopes if scope not in self._demand.full)
         return next(ready, next(to_come, scopes[0]))
