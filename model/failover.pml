@@ -30,11 +30,11 @@
 #endif
 
 /* Each rule can be left out with -DWITHOUT=NAME. */
-#define ONE_ALLOCATOR 1           /* only its allocator binds or passes on a free address */
+#define ONE_ALLOCATOR 1           /* only its allocator binds or transfers a free address */
 #define LEAD_TIME 2               /* an unreplicated binding is granted for at most the lead time */
 #define ALL_AGREE 3               /* a binding ends only when all live members agree */
 #define AGREEMENT_BINDS 4         /* a member that has agreed does not renew */
-#define INHERIT_AGREEMENT 5       /* nor does one that learns the binding from it */
+#define INHERIT_AGREEMENT 5       /* a member that learns a binding from one that has agreed does not renew */
 #define RESTART_ROUNDS 6          /* a change of membership voids agreements and comparisons */
 #define END_WAITS_LEASE 7         /* a binding older than a loss ends a lease time after it at the earliest */
 #define REJOIN_WAITS 8            /* a member allocates only a lead time after its own loss */
@@ -43,11 +43,11 @@
 #define LOWEST_RANK 11            /* only the senior live member takes over */
 #define TWO_LOSSES 12             /* after two losses a takeover waits a lease time */
 #define JOIN_COMPARES_ALL 13      /* a member becomes active after comparing with all live members */
-#define JOIN_NEEDS_ACTIVE 14      /* if none of them is active, it waits a lease time */
-#define REJOIN_OUTWAITS_OTHERS 15 /* as it does if both it and another member were lost */
+#define JOIN_NEEDS_ACTIVE 14      /* without an active member, a joining one waits a lease time */
+#define REJOIN_OUTWAITS_OTHERS 15 /* a rejoining member waits a lease time if another was lost too */
 #define DROP_OLD_INCARNATION 16   /* records from or for an earlier incarnation are dropped */
 #define COVER_COMPARES 17         /* a loss stops counting only after a comparison with all live members */
-/* So can each assumption. */
+/* Assumptions, which can be left out in the same way. */
 #define MEMBERS_ARE_KNOWN 18      /* the other running members know each other when one is lost */
 #define RETURNS_CONNECTED 19      /* a server that was declared down reaches all members before it serves,
                                      and before one of them loses its disk */
@@ -236,7 +236,7 @@ inline fail(f) {
     server[f].compared_with = 0
 }
 
-/* What server i does on its own. */
+/* The local transitions of server i. */
 proctype local_steps(byte i) {
 end:
     do
@@ -312,7 +312,7 @@ end:
 #define can_send (is_member(i) && !is_stopped[j] && is_live(i, j))
 #define in_step (same_incarnation(i, j) && is_member(j))
 
-/* What server i does with server j. */
+/* The transitions of server i that involve server j. */
 proctype peer_steps(byte i, j) {
 end:
     do

@@ -1,4 +1,4 @@
-"""The checkers and the machinery around them, each on a case made for it."""
+"""Unit tests of the simulator's network, fault generator, invariant checkers and shrinker."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from ddhcp.core.events import SwarmReceived
 from ddhcp.sim.checks.addresses import CLAIMED_IN_USE, FORGOTTEN, LEFT_BEHIND, WRONG_CLIENT
 from ddhcp.sim.client_behaviour import Behaviour
 from ddhcp.sim.engine import Engine, Timer
-from ddhcp.sim.fault import ENDING, PERMANENT, RUSH, SILENCING, Fault
+from ddhcp.sim.fault import ISOLATING, PERMANENT, RUSH, STOPPING, Fault
 from ddhcp.sim.fault_injector import FaultInjector
 from ddhcp.sim.network import Impairment, Network
 from ddhcp.sim.random_faults import draw_faults
@@ -28,31 +28,31 @@ SETUP = Setup(
 )
 
 
-class Ear:
-    """A receiver that writes down when it heard what."""
+class RecordingReceiver:
+    """A network receiver that records the arrival time of each datagram."""
 
     def __init__(self, number: int, engine: Engine) -> None:
         self.number = number
         self.address = bytes(15) + bytes((number,))
         self.is_on_link = True
         self.joins_ddhcp_group = True
-        self.heard: list[float] = []
+        self.received_at: list[float] = []
         self._engine = engine
 
     def receive_swarm(self, event: SwarmReceived) -> None:
-        self.heard.append(self._engine.now)
+        self.received_at.append(self._engine.now)
 
 
-def ears(count: int) -> tuple[Engine, Network, list[Ear]]:
+def make_network(count: int) -> tuple[Engine, Network, list[RecordingReceiver]]:
     engine = Engine()
     network = Network(engine, random.Random(1))
-    listeners = [Ear(number, engine) for number in range(count)]
-    for ear in listeners:
-        network.attach(ear)
+    listeners = [RecordingReceiver(number, engine) for number in range(count)]
+    for listener in listeners:
+        network.attach(listener)
     return engine, network, listeners
 
 
-def test_time_passes_in_order_and_a_moved_timer_fires_once() -> None:
+def test_a_rescheduled_timer_fires_once() -> None:
     engine = Engine()
     fired: list[float] = []
     timer = Timer(engine, lambda: fired.append(engine.now))
@@ -65,48 +65,48 @@ def test_time_passes_in_order_and_a_moved_timer_fires_once() -> None:
 
 
 @pytest.mark.parametrize("loss", [0.0, 0.1, 0.4, 1.0])
-def test_each_receiver_loses_its_share(loss: float) -> None:
-    engine, network, listeners = ears(101)
+def test_multicast_loss_applies_to_each_receiver(loss: float) -> None:
+    engine, network, listeners = make_network(101)
     network.multicast_faults.loss = loss
     for _ in range(200):
         network.multicast(0, b"", bytes(16))
     engine.run_until(1.0)
-    shares = [1 - len(ear.heard) / 200 for ear in listeners[1:]]
+    shares = [1 - len(listener.received_at) / 200 for listener in listeners[1:]]
     assert sum(shares) / 100 == pytest.approx(loss, abs=0.02)
     assert max(shares) <= min(1.0, loss + 0.2)
 
 
-def test_a_cut_is_one_way_if_it_says_so() -> None:
-    engine, network, (first, second) = ears(2)
+def test_a_partition_can_be_one_way() -> None:
+    engine, network, (first, second) = make_network(2)
     network.cuts["x"] = lambda sender, receiver: (sender, receiver) == (0, 1)
     network.multicast(0, b"", bytes(16))
     network.multicast(1, b"", bytes(16))
     engine.run_until(1.0)
-    assert (len(first.heard), len(second.heard)) == (1, 0)
+    assert (len(first.received_at), len(second.received_at)) == (1, 0)
 
 
 def test_delay_reorders_and_duplication_doubles() -> None:
-    engine, network, (_, second) = ears(2)
+    engine, network, (_, second) = make_network(2)
     network.unicast_faults = Impairment(duplication=1.0, delay_s=5.0)
     for _ in range(20):
         network.unicast(0, b"", bytes(16), second.address)
     engine.run_until(10.0)
-    assert len(second.heard) == 40
-    assert max(second.heard) > 3.0
+    assert len(second.received_at) == 40
+    assert max(second.received_at) > 3.0
 
 
-def test_silences_keep_their_distance_and_end_in_time() -> None:
+def test_partitions_are_spaced_and_bounded() -> None:
     setup = Setup(nodes=5, safety_s=100000.0, fault_rate=100.0)
     faults = draw_faults(setup, random.Random(3))
-    assert {fault.kind for fault in faults} > SILENCING
+    assert {fault.kind for fault in faults} > ISOLATING
     assert all(fault.until <= setup.safety_s for fault in faults)
-    silences = [fault for fault in faults if fault.kind in SILENCING]
-    for before, after in itertools.pairwise(silences):
+    partitions = [fault for fault in faults if fault.kind in ISOLATING]
+    for before, after in itertools.pairwise(partitions):
         assert after.at >= before.until + 2 * setup.refresh_s
         assert after.until - after.at <= setup.longest_fault_s
 
 
-def test_a_machine_that_lost_its_disk_boots_among_others_that_can_tell_it() -> None:
+def test_a_disk_is_lost_only_while_a_peer_is_running() -> None:
     setup = Setup(nodes=3, safety_s=100000.0, fault_rate=20.0)
     found = 0
     for seed in range(10):
@@ -116,7 +116,7 @@ def test_a_machine_that_lost_its_disk_boots_among_others_that_can_tell_it() -> N
             down: set[int] = set()
             for fault in faults:
                 back_at = math.inf if fault.value == PERMANENT else fault.until
-                if fault.kind in ENDING and fault.at <= wipe.until and back_at >= wipe.at:
+                if fault.kind in STOPPING and fault.at <= wipe.until and back_at >= wipe.at:
                     down.update(fault.nodes)
             assert down < {0, 1, 2}, (seed, wipe)
     assert found > 20
@@ -138,7 +138,7 @@ def test_duplicates_are_counted_in_address_seconds() -> None:
 
 
 @pytest.mark.parametrize(
-    ("first", "second", "why", "cause"),
+    ("first", "second", "client_state", "cause"),
     [
         (1, 1, "renewing", WRONG_CLIENT),
         (0, 1, "rebooting", WRONG_CLIENT),
@@ -147,21 +147,21 @@ def test_duplicates_are_counted_in_address_seconds() -> None:
         (1, 0, "requesting", LEFT_BEHIND),
     ],
 )
-def test_what_a_classic_node_did_is_told(first: int, second: int, why: str, cause: str) -> None:
+def test_a_classic_nodes_duplicate_reports_its_cause(first: int, second: int, client_state: str, cause: str) -> None:
     simulation = Simulation(SETUP.replaced(nodes=2, classic=0.5, clients=0), 1)
     hosts = simulation.hosts
     assert (hosts[0].is_classic, hosts[1].is_classic) == (False, True)
     for number in (1, 2):
         simulation.add_client(number, random.Random(number), Behaviour())
     simulation.addresses.bound(1, 0x0A000005, 100.0, hosts[first], first, "requesting")
-    simulation.addresses.bound(2, 0x0A000005, 90.0, hosts[second], second, why)
-    simulation.addresses.bound(1, 0x0A000005, 200.0, hosts[0], 0, "renewing")  # what comes later is no cause
+    simulation.addresses.bound(2, 0x0A000005, 90.0, hosts[second], second, client_state)
+    simulation.addresses.bound(1, 0x0A000005, 200.0, hosts[0], 0, "renewing")  # does not change the cause
     (duplicate,) = simulation.report().as_dict()["duplicates"]  # type: ignore[misc]
     assert duplicate["cause"] == cause
     assert simulation.report().violations == []
 
 
-def test_no_duplicate_when_the_first_lease_has_ended_or_was_given_up() -> None:
+def test_no_duplicate_after_expiry_or_release() -> None:
     simulation = Simulation(SETUP.replaced(clients=0), 1)
     host = simulation.hosts[0]
     simulation.addresses.bound(1, 0x0A000005, 10.0, host, 0, "requesting")
@@ -175,7 +175,7 @@ def test_no_duplicate_when_the_first_lease_has_ended_or_was_given_up() -> None:
 
 
 @pytest.mark.parametrize("dies", [True, False])
-def test_what_follows_a_dead_owners_promise_is_no_idle_packet(dies: bool) -> None:
+def test_adoption_after_claim_expiry_is_not_idle_traffic(dies: bool) -> None:
     simulation = Simulation(SETUP.replaced(clients=0), 1)
     pool = simulation.setup.pool
     codec = SwarmCodec(bytes(8), pool.prefix, pool.prefix_len, pool.block_size)
@@ -191,8 +191,8 @@ def test_what_follows_a_dead_owners_promise_is_no_idle_packet(dies: bool) -> Non
 @pytest.mark.parametrize(
     ("is_new", "repetitions", "is_quiet"), [(True, 2, True), (True, 20, False), (False, 20, False)]
 )
-def test_claiming_a_block_in_quiet_time_may_take_a_few_packets(is_new: bool, repetitions: int, is_quiet: bool) -> None:
-    """A client came back whose lease had ended; one that is claimed already needs none of that."""
+def test_the_idle_check_allows_packets_for_a_new_claim(is_new: bool, repetitions: int, is_quiet: bool) -> None:
+    """A new claim gets a packet allowance; an existing claim does not."""
     simulation = Simulation(SETUP.replaced(clients=0), 1)
     pool = simulation.setup.pool
     codec = SwarmCodec(bytes(8), pool.prefix, pool.prefix_len, pool.block_size)
@@ -209,8 +209,8 @@ def test_claiming_a_block_in_quiet_time_may_take_a_few_packets(is_new: bool, rep
 
 
 @pytest.mark.parametrize("was_declined", [True, False])
-def test_a_lease_of_a_declined_address_may_be_refused(was_declined: bool) -> None:
-    """A peer that had not heard of it granted it from its replica."""
+def test_a_nak_for_a_declined_address_is_no_violation(was_declined: bool) -> None:
+    """A replica that missed the DECLINE may have granted the lease."""
     simulation = Simulation(SETUP.replaced(clients=0), 1)
     simulation.start_all()
     simulation.run_for(60)
@@ -225,8 +225,8 @@ def test_a_lease_of_a_declined_address_may_be_refused(was_declined: bool) -> Non
 
 
 @pytest.mark.parametrize("is_since", [True, False])
-def test_a_lease_may_be_refused_whose_block_a_classic_node_claimed_since(is_since: bool) -> None:
-    """It does not know the lease, and refuses the client; who asks it passes that on."""
+def test_a_nak_is_no_violation_after_a_classic_node_claimed_the_block(is_since: bool) -> None:
+    """The classic node does not know the lease, and its NAK is passed on to the client."""
     simulation = Simulation(SETUP.replaced(clients=0, classic=0.34), 1)
     (classic,) = [number for number, host in simulation.hosts.items() if host.is_classic]
     host = next(host for host in simulation.hosts.values() if not host.is_classic)
@@ -246,8 +246,8 @@ def test_a_lease_may_be_refused_whose_block_a_classic_node_claimed_since(is_sinc
     assert simulation.report().invariants() == ([] if is_since else ["I6"])
 
 
-def test_a_step_of_the_wall_clock_costs_nobody_an_address() -> None:
-    """M8. Invariant I9. Back it changes nothing; forward it may be that the machine stood still, so nodes ask first."""
+def test_clients_are_served_after_a_wall_clock_step() -> None:
+    """A backward step changes nothing. A forward step may indicate a VM pause, so nodes verify their claims."""
 
     def stepped(step_s: float) -> Report:
         simulation = Simulation(SETUP, 5)
@@ -261,8 +261,8 @@ def test_a_step_of_the_wall_clock_costs_nobody_an_address() -> None:
     assert forward.unserved == 0
 
 
-def test_garbage_is_survived() -> None:
-    """Invariant I10."""
+def test_malformed_datagrams_are_dropped() -> None:
+    """Malformed datagrams are counted and raise no exception (invariant I10)."""
     simulation = Simulation(SETUP, 6)
     for at in range(1, 400):
         simulation.engine.at(float(at), simulation.send_garbage, (0, 1, 2))
@@ -274,20 +274,20 @@ def test_garbage_is_survived() -> None:
         assert sum(count for name, count in statistics.items() if name.startswith("swarm.drop.")) > 100
 
 
-def test_while_a_disk_fails_nobody_new_is_acknowledged_and_nobody_loses_an_address() -> None:
+def test_a_failing_disk_blocks_new_leases_but_not_renewals() -> None:
     simulation = Simulation(SETUP.replaced(nodes=1, clients=0), 1)
     host = simulation.hosts[0]
     simulation.start_all()
     simulation.run_for(60)
 
-    def come(number: int) -> None:
+    def connect(number: int) -> None:
         simulation.add_client(number, random.Random(number), Behaviour()).join(host)
 
-    come(1)
+    connect(1)
     simulation.run_for(10)
     assert simulation.clients[1].holds_address
     host.disk_fails = True
-    come(2)
+    connect(2)
     simulation.run_for(100)
     assert not simulation.clients[2].holds_address
     assert simulation.clients[1].holds_address, "its renewals need no write"
@@ -303,8 +303,8 @@ def test_mixed_swarms_serve_their_clients() -> None:
     assert report.unserved == 0
 
 
-def test_the_shrinker_leaves_out_what_does_not_matter() -> None:
-    """Without a durable store a crash is enough; of the other faults and of most clients nothing is left."""
+def test_the_shrinker_removes_irrelevant_faults_and_clients() -> None:
+    """Without a durable store a crash suffices, so all other faults and some clients are removed."""
     setup = SETUP.replaced(
         nodes=1, clients=20, pool_prefix_len=28, acts_randomly=False, join_s=300.0,
         without=frozenset({"durable-store", "probing"}),
@@ -329,8 +329,8 @@ def test_trace_names_the_fault_and_the_violation() -> None:
     assert "### over: " in trace.getvalue()
 
 
-def test_whoever_waits_at_a_classic_node_whose_clock_was_set_back_is_not_counted() -> None:
-    """Such a node learns, and claims nothing, until its clock shows again what it did."""
+def test_the_offer_check_exempts_a_classic_node_whose_clock_was_set_back() -> None:
+    """Such a node stays in its learning phase until its clock has caught up."""
     reported = []
     for seconds in (600.0, -600.0):
         simulation = Simulation(dataclasses.replace(SETUP, nodes=1, clients=1, classic=1.0), 1)
@@ -344,8 +344,8 @@ def test_whoever_waits_at_a_classic_node_whose_clock_was_set_back_is_not_counted
     assert reported == [["I5"], []]
 
 
-def test_clients_of_a_rush_do_not_come_to_a_machine_that_is_gone_for_good() -> None:
-    """It was there as the rush began; nobody would ever answer them, and that was reported (I5)."""
+def test_a_client_burst_avoids_permanently_failed_nodes() -> None:
+    """The node fails after the burst has begun. Clients sent there would cause a false I5 violation."""
     faults = [Fault(RUSH, 100.0, 200.0, value=1.0), Fault("crash", 100.1, 400.0, (1,), PERMANENT)]
     setup = dataclasses.replace(SETUP, nodes=2, clients=20, acts_randomly=False)
     simulation = Simulation(setup, 3, faults=faults)

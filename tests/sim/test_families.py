@@ -1,4 +1,4 @@
-"""Families of runs: each brings about what it is for, and its seeds can be seen again."""
+"""Each scenario family produces the situation that it targets, reproducibly."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from ddhcp.sim.main import main
 from ddhcp.sim.simulation import Simulation, world_for
 
 
-def played(family: str, seed: int, until: float | None = None, **fixed: object) -> Simulation:
-    """A run up to an instant, by default to the end of the faults."""
+def simulate(family: str, seed: int, until: float | None = None, **fixed: object) -> Simulation:
+    """Run a simulation up to the virtual time ``until``, by default to the end of its faults."""
     simulation = Simulation(draw(family, seed, fixed), seed)
     simulation.start_all(simulation.setup.boot_spread_s)
     FaultInjector(simulation).schedule(simulation.faults)
@@ -25,8 +25,8 @@ def played(family: str, seed: int, until: float | None = None, **fixed: object) 
 
 
 @pytest.mark.parametrize("family", FAMILIES)
-def test_a_family_draws_runs_that_can_be_repeated(family: str) -> None:
-    """The faults are over when the first phase ends, and what the command line fixes is kept."""
+def test_family_setups_are_reproducible(family: str) -> None:
+    """Faults end within the safety phase, and command-line overrides apply."""
     is_lan = draw(family, 0, {}).lan is not None
     fixed = {"nodes": 7, "lease_s": 90, "classic": 0.0 if is_lan else 0.3, "without": frozenset({"sync"})}
     for seed in range(50):
@@ -40,46 +40,46 @@ def test_a_family_draws_runs_that_can_be_repeated(family: str) -> None:
         assert max(fault.until for fault in faults if fault.kind != RUSH) <= setup.safety_s
 
 
-def test_ordinary_runs_are_those_that_seeds_always_drew() -> None:
+def test_the_ordinary_family_uses_the_default_generator() -> None:
     assert [draw("ordinary", seed, {}) for seed in range(20)] == [draw_setup(seed, {}) for seed in range(20)]
 
 
 def test_in_a_full_pool_every_address_is_leased_before_all_clients_are_replaced() -> None:
     setup = draw("full", 3, {"nodes": 2})
     (rush,) = (fault for fault in setup.script or () if fault.kind == RUSH)
-    simulation = played("full", 3, rush.at - 1.0, nodes=2)
+    simulation = simulate("full", 3, rush.at - 1.0, nodes=2)
     assert sum(client.is_served for client in simulation.clients.values()) >= setup.clients - setup.nodes
     before = {client.chaddr for client in simulation.clients.values()}
     simulation.run_for(5.0)
     assert before.isdisjoint(client.chaddr for client in simulation.clients.values())
 
 
-def test_roaming_clients_come_to_few_nodes() -> None:
-    simulation = played("roam", 1, nodes=5, clients=20)
+def test_roaming_clients_move_to_three_nodes() -> None:
+    simulation = simulate("roam", 1, nodes=5, clients=20)
     assert {client.host.number for client in simulation.clients.values() if client.host is not None} == {0, 1, 2}
 
 
-def test_nodes_with_more_clients_than_addresses_borrow_others() -> None:
+def test_nodes_with_more_clients_than_addresses_borrow_from_peers() -> None:
     lent = 0
     for seed in range(5):
-        crowd = max(fault.at for fault in draw("lend", seed, {"nodes": 3}).script or () if fault.kind == MOVE)
-        simulation = played("lend", seed, crowd + 20.0, nodes=3)
+        burst_at = max(fault.at for fault in draw("lend", seed, {"nodes": 3}).script or () if fault.kind == MOVE)
+        simulation = simulate("lend", seed, burst_at + 20.0, nodes=3)
         statistics = [host.node.statistics() for host in simulation.ddhcp_hosts() if host.node is not None]
         lent += sum(found.get("dhcp.addresses_lent", 0) for found in statistics)
     assert lent > 10
 
 
-def test_at_an_update_every_node_is_down_once_and_most_clients_keep_their_addresses() -> None:
-    simulation = played("update", 2, nodes=4)
+def test_most_clients_keep_their_addresses_in_the_update_family() -> None:
+    simulation = simulate("update", 2, nodes=4)
     assert {host.incarnation > 0 for host in simulation.hosts.values()} == {True}
     figures = simulation.recorder.figures(simulation.clients.values())
     assert figures.kept > 0.8 * figures.moved > 0
 
 
-def test_a_frozen_machine_goes_on_with_a_boot_clock_that_stood_still() -> None:
+def test_a_freeze_stops_the_boot_clock_but_not_the_wall_clock() -> None:
     setup = draw("paused", 1, {})
     freeze = next(fault for fault in setup.script or () if fault.kind == FREEZE)
-    simulation = played("paused", 1, freeze.at)
+    simulation = simulate("paused", 1, freeze.at)
     clocks = [simulation.hosts[number].clock for number in freeze.nodes]
     before = [(clock.boot_time(freeze.at), clock.wall_time(freeze.at)) for clock in clocks]
     simulation.run_for(freeze.until - freeze.at)
@@ -89,29 +89,29 @@ def test_a_frozen_machine_goes_on_with_a_boot_clock_that_stood_still() -> None:
         assert wall_after - wall_before == pytest.approx(freeze.until - freeze.at)
 
 
-def test_an_owner_out_of_hearing_leases_the_address_that_a_former_client_wants() -> None:
-    """In most of the seeds; how the nodes choose addresses decides."""
+def test_a_partitioned_owner_reassigns_a_former_clients_address() -> None:
+    """This depends on address selection, so it need not happen for every seed."""
     taken = 0
     for seed in range(4):
         script = draw("adoption", seed, {"nodes": 3}).script or ()
         (left_at,) = (fault.at for fault in script if fault.kind == LEAVE)
         *_, comes_back = (fault for fault in script if fault.kind == MOVE)
-        simulation = played("adoption", seed, left_at - 1.0, nodes=3)
+        simulation = simulate("adoption", seed, left_at - 1.0, nodes=3)
         address = simulation.clients[0].address
         simulation.run_for(comes_back.at - simulation.now - 0.1)
         taken += any(binding.client for binding in simulation.addresses.holders(address))
     assert taken >= 2
 
 
-def test_the_command_tells_how_to_see_a_failure_again(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_failing_run_prints_the_command_that_reproduces_it(capsys: pytest.CaptureFixture[str]) -> None:
     arguments = "--family full --nodes 2 --without durable-store --without promise --seed 3 --json /dev/null --quiet"
     assert main(arguments.split()) == 1
-    told = capsys.readouterr().out
-    (line,) = (line for line in told.splitlines() if "to reproduce: " in line)
-    again = line.partition("to reproduce: ddhcp-sim ")[2]
-    assert again == "--family full --nodes 2 --without durable-store --without promise --seed 3 --trace -"
-    assert main(again.split()) == 1
-    violation = next(line for line in told.splitlines() if " I2 " in line)
+    output = capsys.readouterr().out
+    (line,) = (line for line in output.splitlines() if "to reproduce: " in line)
+    command = line.partition("to reproduce: ddhcp-sim ")[2]
+    assert command == "--family full --nodes 2 --without durable-store --without promise --seed 3 --trace -"
+    assert main(command.split()) == 1
+    violation = next(line for line in output.splitlines() if " I2 " in line)
     assert violation.partition(" I2 ")[2] in capsys.readouterr().out
 
 
@@ -122,9 +122,9 @@ def test_a_line_of_json_names_the_family(capsys: pytest.CaptureFixture[str]) -> 
     assert sorted((line["family"], line["seed"]) for line in lines) == [("crowd", 0), ("crowd", 1)]
 
 
-def test_what_a_family_decides_cannot_be_fixed(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_scripted_family_rejects_fault_options(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--family", "rush", "--hours", "1", "--faults", "none"]) == 2
-    assert "the family 'rush' decides what fails and when; leave out --hours and --faults" in capsys.readouterr().err
+    assert "the family 'rush' scripts its own faults; omit --hours and --faults" in capsys.readouterr().err
 
 
 REGRESSIONS = {

@@ -1,5 +1,7 @@
-"""A block that was announced as empty seems to have lapsed, while its owner beyond a cut leases from it. A client that
-had an address there long ago comes back on this side: it may not have that one, which is another's now."""
+"""A returning client must not get its former address if the owner has reassigned it beyond a partition.
+
+The block was last announced as empty, so its claim expires early on the client's side.
+"""
 
 import pytest
 
@@ -12,7 +14,7 @@ SETUP = TINY.replaced(
 
 
 @pytest.mark.parametrize("node", range(1, NODES))
-def test_a_former_client_does_not_get_an_address_that_is_leased_beyond_a_cut(node):
+def test_a_former_client_does_not_get_an_address_leased_beyond_a_partition(node):
     runner = ScenarioRunner(SETUP, 1, frozenset())
     runner.start(*range(NODES))
     for other in range(1, NODES):
@@ -22,7 +24,7 @@ def test_a_former_client_does_not_get_an_address_that_is_leased_beyond_a_cut(nod
     runner.run(10)
     address = former.address
     former.go_off()
-    runner.run(330)  # its lease, and the keeping of its address, are over
+    runner.run(330)  # its lease has expired and its address is free
     runner.split(0, *range(1, NODES))
     newcomers = runner.join(0, 4)
     runner.run(15)

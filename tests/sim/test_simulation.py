@@ -1,4 +1,4 @@
-"""The simulator itself: the same seed gives the same trace, and what it reports is what happened."""
+"""The simulator's determinism, reports and command line."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ for classic in (0.0, 0.5):
 
 
 def test_same_seed_same_trace_whatever_the_hash_seed() -> None:
-    """Invariant I11."""
+    """Runs are deterministic (invariant I11)."""
     digests = {
         subprocess.run(
             [sys.executable, "-c", PROGRAM],
@@ -41,8 +41,8 @@ def test_same_seed_same_trace_whatever_the_hash_seed() -> None:
     assert len(digests.pop().split()) == 2
 
 
-def test_clients_leave_a_machine_that_stops_for_good_while_the_faults_end() -> None:
-    """It still is up then, giving its blocks away; nobody could serve them there."""
+def test_clients_leave_a_node_that_stops_permanently_as_the_faults_end() -> None:
+    """The node is still handing over its blocks when the recovery phase begins."""
     stop = Fault("stop", SMALL.safety_s - 0.001, SMALL.safety_s, (2,), PERMANENT)
     simulation = Simulation(SMALL, 1, faults=[stop])
     report = run(simulation)
@@ -50,7 +50,7 @@ def test_clients_leave_a_machine_that_stops_for_good_while_the_faults_end() -> N
     assert not any(client.host is simulation.hosts[2] for client in simulation.clients.values())
 
 
-def test_other_seed_other_trace() -> None:
+def test_different_seeds_give_different_traces() -> None:
     assert run(Simulation(SMALL, 1)).digest != run(Simulation(SMALL, 2)).digest
 
 
@@ -64,7 +64,7 @@ def test_clients_of_an_undisturbed_swarm_are_served() -> None:
     assert report.converged_s is not None
 
 
-def test_the_trace_tells_what_happened() -> None:
+def test_the_trace_lists_messages_starts_and_phases() -> None:
     trace = io.StringIO()
     run(Simulation(SMALL.replaced(faults=()), 3, trace=trace))
     text = trace.getvalue()
@@ -89,7 +89,7 @@ def test_the_trace_tells_what_happened() -> None:
         ["--json", "/nonexistent/reports"],
     ],
 )
-def test_a_senseless_command_line_is_refused(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_arguments_are_rejected(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     try:
         status = main(arguments)
     except SystemExit as error:

@@ -28,10 +28,7 @@ class Campaign:
         return draw(self.family, seed, self.fixed)
 
     def run(self, seed: int, trace: Sink | None = None, progress: Progress | None = None) -> tuple[Report, bool]:
-        """Run the simulation of a seed.
-
-        Returns the report, and whether a second run gave the same trace (if there was one).
-        """
+        """Simulate one seed. Returns the report, and False if a repeated run gave a different trace."""
         report = self._run_once(seed, trace, progress)
         return report, not self.runs_twice or self._run_once(seed).digest == report.digest
 

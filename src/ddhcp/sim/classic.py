@@ -2,22 +2,21 @@
 
 Comments name these quirks by number:
 
- 1. It believes the timeout in a claim, whatever it is. With 0 the block is free at a later housekeeping only.
+ 1. It accepts any timeout in a claim. With 0 the block is free at a later housekeeping only.
  2. It does its housekeeping every t/2 and after every multicast that it receives, so its three inquiries may go out
     together.
  3. It tests the count of inquiries before the state: an objection after the third one is overridden. Alone it owns a
     block after 1.5 t.
- 4. It forgets a claim when somebody inquires the block. Renewals for it are dropped, or refused by the owner of
+ 4. It forgets a claim when any node inquires the block. Renewals for it are dropped, or refused by the owner of
     block 0.
  5. It keeps the lease table of a block that it lost, and frees the block when entries in it end.
- 6. It acknowledges any client any address of its blocks. A free one stays free.
+ 6. It acknowledges any client's forwarded renewal of any address of its blocks. A free one stays free.
  7. It frees its own blocks and leases when it cannot announce them for T.
  8. It uses the wall clock, in whole seconds.
- 9. Its node id may be zeros, as that of others.
-10. It sends one RENEWLEASE, never again.
+ 9. Its node id may be all zeros, and so not unique.
+10. It sends a RENEWLEASE once, without retransmission.
 11. It gives every DISCOVER a new address, the lowest of its earliest block. It ignores DECLINE and server identifiers.
-12. It refuses a REQUEST for an address outside the pool. It gives a needless block up without a word, and says nothing
-    at its end.
+12. It refuses a REQUEST for an address outside the pool. It announces neither a released block nor its shutdown.
 13. It seeds its choice of blocks with the second in which it starts.
 """
 
@@ -96,7 +95,7 @@ class _Memory:
     claiming: dict[int, int] = field(default_factory=dict)  # block to inquiries sent
     pending: dict[tuple[int, bytes], _Pending] = field(default_factory=dict)
     learning_until: int | None = None
-    nothing_ends_before: int = 0  # the earliest expiry of a block or lease
+    next_expiry: int = 0  # the earliest expiry of a block or lease
 
 
 class ClassicHost(Host):
@@ -152,7 +151,7 @@ class ClassicHost(Host):
         super().step_wall_clock(seconds)  # noticed at the next housekeeping (8)
 
     def _now(self) -> int:
-        """Whole seconds of wall-clock time, as ddhcpd uses (quirk 8)."""
+        """Return the wall-clock time in whole seconds, as ddhcpd uses it (quirk 8)."""
         return int(self.clock.wall_time(self.engine.now))
 
     def _on_timer(self) -> None:
@@ -174,36 +173,36 @@ class ClassicHost(Host):
                 return
             memory.learning_until = None
         self._advance_claims(now)
-        spares = self._count_free_and_give_up(now)
+        spares = self._count_free_and_release(now)
         self._claim_more(spares)
         self._refresh(now)
 
     def _time_out(self, now: int) -> None:
         memory = self._memory
-        if now <= memory.nothing_ends_before:
+        if now <= memory.next_expiry:
             return
-        memory.nothing_ends_before = now + 3600
+        memory.next_expiry = now + 3600
         for block in list(memory.blocks.values()):
             if block.leases:
                 ended = [offset for offset, entry in block.leases.items() if entry.until < now]
                 for offset in ended:
                     del block.leases[offset]
                 if ended and block.state == CLAIMED:
-                    block.state = FREE  # though its owner claims it still (5)
+                    block.state = FREE  # although its owner still claims it (5)
             if block.state in (TENTATIVE, CLAIMED, OURS) and block.until < now:
                 if block.state == OURS:  # own blocks expire too, with their leases (7)
                     memory.ours.remove(block)
                     block.leases = None
                 block.state = FREE
             if block.state in (TENTATIVE, CLAIMED, OURS):
-                self._ends_at(block.until)
+                self._note_expiry(block.until)
             for entry in (block.leases or {}).values():
-                self._ends_at(entry.until)
+                self._note_expiry(entry.until)
 
-    def _ends_at(self, until: int) -> None:
-        """Note an expiry for the simulated ddhcpd's periodic cleanup."""
+    def _note_expiry(self, until: int) -> None:
+        """Record an expiry time for the simulated ddhcpd's periodic cleanup."""
         memory = self._memory
-        memory.nothing_ends_before = min(memory.nothing_ends_before, until)
+        memory.next_expiry = min(memory.next_expiry, until)
 
     def _advance_claims(self, now: int) -> None:
         memory = self._memory
@@ -231,12 +230,12 @@ class ClassicHost(Host):
         if block.leases is None:
             block.leases = {}
         block.until = now + self.setup.block_timeout_s
-        self._ends_at(block.until)
+        self._note_expiry(block.until)
         block.needless_since = None
         block.owner = self.address
 
     def _usable(self, block: ClassicBlock) -> list[int]:
-        """Free offsets of an address block, lowest first."""
+        """Return the free offsets of an address block, lowest first."""
         first = self._pool.first_address(block.index)
         taken = block.leases or {}
         return [
@@ -245,7 +244,7 @@ class ClassicHost(Host):
             if offset not in taken and first + offset not in self._reserved
         ]
 
-    def _count_free_and_give_up(self, now: int) -> int:
+    def _count_free_and_release(self, now: int) -> int:
         """Count the free leases, and silently drop address blocks that have long been unneeded."""
         spares = 0
         for block in list(self._memory.ours):
@@ -350,7 +349,7 @@ class ClassicHost(Host):
                 self._memory.ours.remove(block)  # its lease table stays allocated (5)
             block.state, block.owner = CLAIMED, source
             block.until = now + claim.timeout_s  # with 0 it is free at a later housekeeping
-            self._ends_at(block.until)
+            self._note_expiry(block.until)
         if kept:
             self._announce(kept)
 
@@ -364,9 +363,9 @@ class ClassicHost(Host):
                 block.until = now + self.setup.block_timeout_s
                 self._announce([index])
             elif block.state != CLAIMING or node_id > self.node_id:
-                block.state = TENTATIVE  # a claim that was heard is forgotten (4)
+                block.state = TENTATIVE  # a known claim is discarded (4)
                 block.until = now + self.setup.tentative_timeout_s
-                self._ends_at(block.until)
+                self._note_expiry(block.until)
 
     def _on_lease_message(self, message: LeaseMessage, source: bytes) -> None:
         if message.command == RENEWLEASE:
@@ -400,13 +399,13 @@ class ClassicHost(Host):
             self.unicast(answer, source)
 
     def _cache(self, address: int, chaddr: bytes) -> None:
-        """A renewal that was merely forwarded leaves an entry in a foreign address block (ddhcpd quirk 5)."""
+        """Record a forwarded renewal in the lease table of a peer's block (ddhcpd quirk 5)."""
         block = self._block(self._pool.index_of(address))
         if block.leases is None:
             block.leases = {}
         until = self._now() + self.setup.lease_s + LEASE_GRACE_S
         block.leases[address - self._pool.first_address(block.index)] = Entry(chaddr, until, True)
-        self._ends_at(until)
+        self._note_expiry(until)
 
     # --- from clients ---------------------------------------------------------------------------
 
@@ -439,7 +438,7 @@ class ClassicHost(Host):
             if not free or block.leases is None:
                 continue
             block.leases[free[0]] = Entry(request.chaddr, self._now() + OFFER_S, False)
-            self._ends_at(self._now() + OFFER_S)
+            self._note_expiry(self._now() + OFFER_S)
             self._answer(request, c.OFFER, self._pool.first_address(block.index) + free[0])
             self._housekeeping()
             return
@@ -462,7 +461,7 @@ class ClassicHost(Host):
             self._answer(request, c.ACK, address)
         elif block.state == CLAIMED:
             self._forward(request, block.owner, address)
-        elif self._state(0) == OURS:  # "do I own a block" looks at block 0 only (4)
+        elif self._state(0) == OURS:  # the ownership test checks only block 0 (4)
             self._answer(request, c.NAK, 0)
 
     def _forward(self, request: Message, owner: bytes, address: int) -> None:

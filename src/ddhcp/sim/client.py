@@ -29,7 +29,7 @@ class World(Protocol):
     gone: set[int]
 
     def random_host(self, rng: random.Random, other_than: Host | None) -> Host:
-        """Choose a realm (one node's client network) for a simulated client to roam to."""
+        """Choose the node to whose client network a simulated client roams."""
 
     def rename(self, client: Client, chaddr: bytes) -> None:
         """Change a simulated client's hardware address."""
@@ -49,13 +49,13 @@ class World(Protocol):
     def offered(self, client: Client) -> None:
         """Record an OFFER for the simulation's checks."""
 
-    def acknowledged(self, client: Client, host: Host, granter: int, why: str) -> None:
-        """Record an ACK that ``host`` sent and ``granter`` approved. ``why`` is the client's previous state."""
+    def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
+        """Record an ACK that ``host`` sent and ``granter`` approved. ``client_state``: before the ACK."""
 
     def refused(self, client: Client, address: int, host: Host, is_valid: bool) -> None:
         """Record a NAK for the simulation's checks. ``is_valid`` is true if the lease had not expired."""
 
-    def gave_up(self, client: Client) -> None:
+    def address_dropped(self, client: Client) -> None:
         """Record that a simulated client stopped using its address."""
 
     def declined(self, client: Client) -> None:
@@ -66,7 +66,7 @@ Answer = tuple[Host, int]  # the sender of a reply, and the node that approved i
 
 
 class Client(LeaseClient[Answer]):
-    """A simulated client in the realm (one node's client network) of ``host``.
+    """A simulated client on the client network of ``host``.
 
     ``waiting_since`` is when it began to need an ACK, ``discovered_at`` when it began to wait for an OFFER.
     """
@@ -95,7 +95,7 @@ class Client(LeaseClient[Answer]):
     # --- arrival and departure --------------------------------------------------------------------
 
     def join(self, host: Host) -> None:
-        """Connect the client in the realm (one node's client network) of ``host``, with INIT-REBOOT or DISCOVER."""
+        """Connect the client to the client network of ``host``, starting with INIT-REBOOT or DISCOVER."""
         now = self.engine.now
         if self.host is not None and self.host is not host and self.holds_address:
             self.world.moved(self)
@@ -125,7 +125,7 @@ class Client(LeaseClient[Answer]):
             self.discover(self.engine.now)
 
     def replace_device(self, host: Host) -> None:
-        """Become a new device in the realm (one node's client network) of ``host``, without releasing the lease."""
+        """Become a new device on the client network of ``host``, without releasing the lease."""
         self._change_mac()
         self.old_address = 0
         self.join(host)
@@ -137,7 +137,7 @@ class Client(LeaseClient[Answer]):
 
     def drop(self) -> None:
         if self.address:
-            self.world.gave_up(self)
+            self.world.address_dropped(self)
         super().drop()
 
     # --- requests ---------------------------------------------------------------------------------
@@ -150,12 +150,12 @@ class Client(LeaseClient[Answer]):
         if self.state is ClientState.SELECTING and self.discovered_at is None:
             self.discovered_at = now
         super().ask(now)
-        if self.behaviour.asks_twice and self.state is ClientState.SELECTING and self.attempts == 1:
+        if self.behaviour.sends_two_discovers and self.state is ClientState.SELECTING and self.attempts == 1:
             self._other_xid = self.rng.getrandbits(32)
             self.send(self.message(c.DISCOVER, now, xid=self._other_xid), is_unicast=False)
 
     def preferred_address(self) -> int:
-        return super().preferred_address() if self.behaviour.asks_for_old else 0
+        return super().preferred_address() if self.behaviour.requests_old_address else 0
 
     def waited_s(self, now: float) -> int:
         return int(now - self.waiting_since) & 0xFFFF if self.waiting_since is not None else 0

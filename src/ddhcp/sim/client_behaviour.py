@@ -13,9 +13,9 @@ class Behaviour:
 
     ``roam_s``, ``sleep_s``, ``leave_s``, ``release_s``, ``forget_s``: the intervals between those actions.
     ``asleep_s``, ``away_s``: how long it then stays offline. ``restart_share``: how often it sends DISCOVER instead of
-    INIT-REBOOT. ``asks_for_old``: that DISCOVER has option 50. ``decline_share``: how often it declines an ACK.
-    ``asks_twice``: it sends two DISCOVERs at once. ``new_mac``: it changes its hardware address when it forgets.
-    ``counts_from_request``: its lease starts with the REQUEST rather than the ACK.
+    INIT-REBOOT. ``requests_old_address``: that DISCOVER has option 50. ``decline_share``: how often it declines an ACK.
+    ``sends_two_discovers``: it sends two DISCOVERs at once. ``new_mac``: it changes its hardware address when it
+    forgets. ``counts_from_request``: its lease starts with the REQUEST rather than the ACK.
     """
 
     roam_s: float = math.inf
@@ -26,16 +26,16 @@ class Behaviour:
     release_s: float = math.inf
     forget_s: float = math.inf
     restart_share: float = 0.0
-    asks_for_old: bool = True
+    requests_old_address: bool = True
     decline_share: float = 0.0
-    asks_twice: bool = False
+    sends_two_discovers: bool = False
     new_mac: bool = False
     counts_from_request: bool = True
 
 
 ORDERLY = Behaviour()  # stays in place and renews
 # Always starts with a DISCOVER without option 50.
-FORGETFUL = Behaviour(restart_share=1.0, asks_for_old=False)
+FORGETFUL = Behaviour(restart_share=1.0, requests_old_address=False)
 
 
 def draw_behaviour(rng: random.Random, lease_s: float) -> Behaviour:
@@ -53,9 +53,9 @@ def draw_behaviour(rng: random.Random, lease_s: float) -> Behaviour:
         release_s=mean(0.2, 5.0),
         forget_s=mean(0.2, 6.0),
         restart_share=rng.choice((0.0, 0.3, 1.0)),
-        asks_for_old=rng.random() < 0.7,
+        requests_old_address=rng.random() < 0.7,
         decline_share=0.05 if rng.random() < 0.1 else 0.0,
-        asks_twice=rng.random() < 0.15,
+        sends_two_discovers=rng.random() < 0.15,
         new_mac=rng.random() < 0.1,
         counts_from_request=rng.random() < 0.5,
     )

@@ -1,4 +1,4 @@
-"""The kinds of faults, and the value that describes one."""
+"""The kinds of simulated faults, and the record that describes one."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ PEER_DOWN = "peer-down"  # the operator declares a node down
 UPGRADE = "upgrade"  # a machine runs the current release from its next start
 
 # Faults that make a running node unreachable.
-SILENCING = frozenset(
+ISOLATING = frozenset(
     ("partition", "one-way", "flapping", "link-by-link", "pause", "suspend", "send-errors", "link-down", "burst")
 )
 
-ENDING = frozenset(("crash", "stop", "wipe", "reboot-all"))  # a machine is down
+STOPPING = frozenset(("crash", "stop", "wipe", "reboot-all"))  # a machine is down
 STOP_S = 6.0  # the longest that a clean stop takes
 
 PERMANENT = 1.0  # the value of a crash, stop or wipe after which the machine stays down

@@ -50,9 +50,9 @@ class FaultInjector:
         self._appliers[fault.kind](fault, number)
         simulation.connectivity_changed()
         if fault.until > fault.at:
-            simulation.engine.at(fault.until, self._over, fault, number)
+            simulation.engine.at(fault.until, self._end, fault, number)
 
-    def _over(self, fault: Fault, number: int) -> None:
+    def _end(self, fault: Fault, number: int) -> None:
         self._simulation.observer.active_faults.pop(number, None)
         self._simulation.observer.trace.log(f"### over: {fault}")
         self._simulation.connectivity_changed()
@@ -170,13 +170,13 @@ class FaultInjector:
     def _pause(self, fault: Fault, number: int) -> None:
         for node in fault.nodes:
             host = self._simulation.hosts[node]
-            host.pause(hears=fault.kind == "pause")
+            host.pause(keeps_receiving=fault.kind == "pause")
             self._simulation.engine.at(fault.until, host.resume)
 
     def _freeze(self, fault: Fault, number: int) -> None:
         for node in fault.nodes:
             host = self._simulation.hosts[node]
-            host.pause(hears=False)
+            host.pause(keeps_receiving=False)
             self._simulation.engine.at(fault.until, self._simulation.thaw, node, fault.until - fault.at)
 
     def _step_clock(self, fault: Fault, number: int) -> None:
@@ -215,7 +215,7 @@ class FaultInjector:
 
     def _replace(self, client: Client, host: Host) -> None:
         """Replace one client with a new device."""
-        client.replace_device(self._still_there(host))
+        client.replace_device(self._surviving(host))
 
     def _move(self, fault: Fault, number: int) -> None:
         """Move each simulated client to one of the named nodes, or else to any."""
@@ -224,7 +224,7 @@ class FaultInjector:
             self._simulation.engine.after(delay_s, self._join, client, self._realm(fault))
 
     def _join(self, client: Client, host: Host) -> None:
-        client.join(self._still_there(host))
+        client.join(self._surviving(host))
 
     def _leave(self, fault: Fault, number: int) -> None:
         for client in self._clients(fault):
@@ -241,7 +241,7 @@ class FaultInjector:
             simulation.hosts[self._rng.choice(fault.nodes)] if fault.nodes else simulation.random_host(self._rng, None)
         )
 
-    def _still_there(self, host: Host) -> Host:
+    def _surviving(self, host: Host) -> Host:
         """Return the simulated host, or another one if it has failed permanently."""
         simulation = self._simulation
         return simulation.random_host(self._rng, None) if host.number in simulation.gone else host

@@ -184,7 +184,7 @@ class DdhcpHost(Host):
         self.defer(lambda: self.feed(read(self.engine.now - came_at)))
 
     def feed(self, event: e.Event) -> None:
-        """Pass an event to the node, preceded by any clock jump, then run its I/O actions and set the timer."""
+        """Pass an event to the node, preceded by any clock jump, then run its effects and set the timer."""
         ahead_s, self._step_s = self.clock.step_s - self._step_s, self.clock.step_s
         if ahead_s > MIN_CLOCK_JUMP_S:
             self._feed(e.ClockStoodStill(ahead_s))
@@ -318,7 +318,7 @@ class DdhcpHost(Host):
             self.feed(e.StoreHealth(self._is_writable))
         self._commit(incarnation)
 
-    def _claims_unsent(self, event: e.SendFailed = e.SendFailed()) -> None:  # noqa: B008 - it is a value
+    def _claims_unsent(self, event: e.SendFailed = e.SendFailed()) -> None:  # noqa: B008 - it is immutable
         """Report a failed multicast to the node."""
         if self._outbox is not None:
             self._outbox.claims_unsent()
@@ -357,6 +357,6 @@ class DdhcpHost(Host):
                 self.unicast_to_all(effect.data, effect.destinations)
         elif isinstance(effect, f.AskRegistry):
             if self.registry is not None:
-                self.registry.ask(self, effect)
+                self.registry.submit(self, effect)
         elif isinstance(effect, f.SendUnicast) and self.can_send():
             self.unicast(effect.data, effect.destination)

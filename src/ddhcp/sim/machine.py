@@ -1,4 +1,4 @@
-"""The base class of simulated machines: clock, inter-server link and failure state."""
+"""The base class of simulated machines: clock, server link and failure state."""
 
 from __future__ import annotations
 
@@ -81,11 +81,11 @@ class Host:
         """Stop the simulated node cleanly, if it supports that."""
         self.crash()
 
-    def pause(self, *, hears: bool) -> None:
-        """Pause the simulated process. Datagrams are queued if ``hears`` is true, and otherwise lost."""
+    def pause(self, *, keeps_receiving: bool) -> None:
+        """Pause the simulated process. Arriving datagrams are queued if it ``keeps_receiving``, else lost."""
         if self.is_up:
             self.is_paused = True
-            self.is_on_link = hears and self.link_is_up
+            self.is_on_link = keeps_receiving and self.link_is_up
 
     def resume(self) -> None:
         """Resume the simulated process and deliver the queued datagrams."""
@@ -108,7 +108,7 @@ class Host:
         """Run the timers that expired during a pause."""
 
     def set_link(self, up: bool) -> None:
-        """Set the carrier state of the inter-server link."""
+        """Set the carrier state of the server link."""
         self.link_is_up = up
         self.is_on_link = self.is_up and up
 
@@ -121,7 +121,7 @@ class Host:
         self.clock.step(seconds)
 
     def receive_swarm(self, event: e.SwarmReceived) -> None:
-        """Receive a datagram on the inter-server link."""
+        """Receive a datagram on the server link."""
         raise NotImplementedError
 
     def receive_dhcp(self, data: bytes, source: int, destination: int) -> None:
@@ -140,7 +140,7 @@ class Host:
             self._queue.append(action)
 
     def can_send(self) -> bool:
-        """Return whether sending on the inter-server link succeeds."""
+        """Return whether sending on the server link succeeds."""
         return self.link_is_up and not self.sends_fail
 
     def multicast(self, data: bytes, *, for_ddhcp: bool = False) -> None:
@@ -149,7 +149,7 @@ class Host:
         self.network.multicast(self.number, data, self.address, for_ddhcp=for_ddhcp)
 
     def unicast_to_all(self, data: bytes, destinations: Iterable[bytes]) -> None:
-        """Emulate a multicast with unicasts."""
+        """Emulate a multicast to peers with one unicast per destination."""
         self.observer.swarm_sent(self.number, data, None, self.clock.rate)
         for destination in sorted(destinations):
             self.network.unicast(self.number, data, self.address, destination, is_to_all=True)

@@ -23,9 +23,9 @@ from .options import (
     EXIT_SERVICE,
     EXIT_TRACE,
     EXIT_USAGE,
-    again,
     build_parser,
     fixed_by,
+    reproduce_command,
 )
 from .scenarios import SCENARIOS
 from .shrink import Shrinker, describe
@@ -57,7 +57,7 @@ def _run(arguments: Sequence[str] | None) -> int:
     parser = build_parser()
     options = parser.parse_args(arguments)
     if options.scenario is not None:
-        return _play(options.scenario)
+        return _run_scenarios(options.scenario)
     try:
         campaign = Campaign(options.family, fixed_by(options), options.twice)
         campaign.setup(options.seed).node_config()
@@ -85,20 +85,22 @@ def _open(stack: contextlib.ExitStack, path: str | None) -> TextIO | None:
     return sys.stdout if path == "-" else stack.enter_context(open(path, "w"))
 
 
-def _play(name: str) -> int:
+def _run_scenarios(name: str) -> int:
     """Run scripted scenarios with and without their safety mechanisms, and print the outcomes."""
     chosen = [scenario for scenario in SCENARIOS if name in ("all", scenario.name)]
     if not chosen:
         names = ", ".join(dict.fromkeys(scenario.name for scenario in SCENARIOS))
-        print(f"ddhcp-sim: there is no scenario {name!r}; there are {names}", file=sys.stderr)
+        print(f"ddhcp-sim: there is no scenario {name!r}; choose from {names}", file=sys.stderr)
         return EXIT_USAGE
     is_good = True
     for scenario in chosen:
         results = [scenario.fails(has_remedy=has_remedy) for has_remedy in (True, False)]
         is_good = is_good and results == [False, True]
-        told = ["fails" if failed else "holds" for failed in results]
-        aside = f" (without {', '.join(remedy.value for remedy in scenario.aside)})" if scenario.aside else ""
-        print(f"{scenario.name}: {told[0]} with {scenario.remedy}, {told[1]} without{aside}", flush=True)
+        outcomes = ["fails" if failed else "holds" for failed in results]
+        also_without = (
+            f" (without {', '.join(remedy.value for remedy in scenario.also_without)})" if scenario.also_without else ""
+        )
+        print(f"{scenario.name}: {outcomes[0]} with {scenario.remedy}, {outcomes[1]} without{also_without}", flush=True)
     return EXIT_GOOD if is_good else EXIT_SAFETY
 
 
@@ -137,13 +139,13 @@ class _Runner:
                 self._lines.flush()
             if not same:
                 is_same = False
-                self._say(f"seed {report.seed}: two runs gave different traces (I11)")
+                self._print(f"seed {report.seed}: two runs gave different traces (I11)")
             if not report.is_good:
                 self._describe(report)
             rate = totals.runs / (time.monotonic() - self._began_at)
             failed = totals.violations.total()
             self._progress.update(f"{totals.runs} of {options.seeds} seeds, {rate:.1f} a second, {failed} violations")
-        self._sum_up()
+        self._print_summary()
         if totals.violations:
             return next((status for names, status in _EXITS if totals.violations.keys() & set(names)), EXIT_SERVICE)
         return EXIT_GOOD if is_same else EXIT_TRACE
@@ -157,13 +159,13 @@ class _Runner:
         for seed in seeds:
             began_at = time.monotonic()
 
-            def tell(phase: str, now: float, end: float, seed: int = seed, began_at: float = began_at) -> None:
+            def show_progress(phase: str, now: float, end: float, seed: int = seed, began_at: float = began_at) -> None:
                 speed = now / max(time.monotonic() - began_at, 1e-9)
                 self._progress.update(f"seed {seed}: {phase} phase, {now:.0f} of {end:.0f} s, {speed:.0f} x real time")
 
-            yield self._campaign.run(seed, self._trace, tell)
+            yield self._campaign.run(seed, self._trace, show_progress)
 
-    def _say(self, *lines: str) -> None:
+    def _print(self, *lines: str) -> None:
         self._progress.clear()
         print("\n".join(lines), file=self._out, flush=True)
 
@@ -184,18 +186,18 @@ class _Runner:
         if self._trace is None:
             address = report.violations[0].address
             only = f" --address {dotted(address)}" if address is not None else ""
-            lines.append(f"  to reproduce: {again(self._options, report.seed)}{only}")
-        self._say(*lines)
+            lines.append(f"  to reproduce: {reproduce_command(self._options, report.seed)}{only}")
+        self._print(*lines)
         if self._options.shrink:
             shrunk = Shrinker(setup, report.seed, report.violations[0].invariant, self._progress.update).shrink()
             if shrunk is not None:
-                self._say(*describe(shrunk))
+                self._print(*describe(shrunk))
 
-    def _sum_up(self) -> None:
+    def _print_summary(self) -> None:
         totals = self._totals
         took_s = time.monotonic() - self._began_at
         by_classic = f", by classic nodes: {totals.duplicate_by_classic_s:.1f}" if totals.duplicate_by_classic_s else ""
-        self._say(
+        self._print(
             f"{totals.runs} seeds in {took_s:.1f} s; violations: {totals.violated()}; "
             f"duplicate address-seconds: {totals.duplicate_s:.1f}{by_classic}",
             *(table({"": totals}) if self._comparison is None else self._comparison.lines()),

@@ -1,4 +1,4 @@
-"""Model the inter-server link, with loss, delay, duplication and partitions.
+"""Model the server link, with loss, delay, duplication and partitions.
 
 Multicast and unicast are impaired separately, and each receiver of a multicast independently.
 """
@@ -18,7 +18,7 @@ LINK_DELAY_S = 0.001
 
 
 class Receiver(Protocol):
-    """An interface on the inter-server link."""
+    """An interface on the server link."""
 
     number: int
     address: bytes
@@ -26,7 +26,7 @@ class Receiver(Protocol):
     joins_ddhcp_group: bool
 
     def receive_swarm(self, event: SwarmReceived) -> None:
-        """Receive a datagram from the simulated inter-server link."""
+        """Receive a datagram from the simulated server link."""
 
 
 @dataclass(slots=True)
@@ -42,10 +42,10 @@ Cut = Callable[[int, int], bool]
 
 
 class Network:
-    """The inter-server link.
+    """The server link.
 
     ``cuts``: named predicates that block (sender, receiver) pairs. ``burst``: the probability that a multicast starts a
-    loss burst at a receiver, and its mean length. ``deaf_until``: when each receiver's burst ends.
+    loss burst at a receiver, and its mean length. ``burst_until``: when each receiver's burst ends.
     """
 
     def __init__(self, engine: Engine, rng: random.Random) -> None:
@@ -58,7 +58,7 @@ class Network:
         self.unicast_faults = Impairment()
         self.burst: tuple[float, float] = (0.0, 0.0)
         self.cuts: dict[object, Cut] = {}
-        self.deaf_until: dict[int, float] = {}
+        self.burst_until: dict[int, float] = {}
         self.multicasts = 0
         self.unicasts = 0
         self.deliveries = 0
@@ -130,13 +130,13 @@ class Network:
 
     def _outside_bursts(self, receivers: list[Receiver]) -> list[Receiver]:
         probability, mean_s = self.burst
-        now, rng, deaf_until = self._engine.now, self._rng, self.deaf_until
+        now, rng, burst_until = self._engine.now, self._rng, self.burst_until
         kept = []
         for receiver in receivers:
-            if deaf_until.get(receiver.number, 0.0) > now:
+            if burst_until.get(receiver.number, 0.0) > now:
                 continue
             if rng.random() < probability:
-                deaf_until[receiver.number] = now + rng.expovariate(1 / mean_s)
+                burst_until[receiver.number] = now + rng.expovariate(1 / mean_s)
                 continue
             kept.append(receiver)
         return kept

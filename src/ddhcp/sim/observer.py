@@ -91,7 +91,7 @@ class Observer:
         self.violations: list[Violation] = []
         self.blocks: dict[int, BlockHistory] = {}
         self.sent: dict[str, int] = {}
-        self.multicasts = 0  # of our swarm
+        self.multicasts = 0  # excluding those of foreign swarms
         self.discovers = 0
         self.on_unicast: list[Callable[[int, bytes], None]] = []
         self.on_inquire: list[Callable[[int, list[int]], None]] = []
@@ -151,9 +151,9 @@ class Observer:
     def swarm_lost(self, number: int, data: bytes, rate: float) -> None:
         """Record a multicast that could not be sent. It counts as lost, and cannot shorten earlier claims."""
         if data[8:14] == self._swarm and data[14] == UPDATECLAIM:
-            self._claims(number, list(_read_claims(data)), rate, has_left=False)
+            self._claims(number, list(_read_claims(data)), rate, was_sent=False)
 
-    def _claims(self, number: int, claims: list[tuple[int, int]], rate: float, *, has_left: bool = True) -> None:
+    def _claims(self, number: int, claims: list[tuple[int, int]], rate: float, *, was_sent: bool = True) -> None:
         now = self.engine.now
         for index, timeout_s in claims:
             record = self.block(index)
@@ -162,7 +162,7 @@ class Observer:
                 record.claims.pop(number, None)
                 continue
             until = now + timeout_s / rate
-            if not has_left and number in record.claims:
+            if not was_sent and number in record.claims:
                 until = max(until, record.claims[number][1])
             record.claims[number] = (now, until)  # the latest announcement counts
             record.last_until = max(record.last_until or 0.0, until)
@@ -219,8 +219,8 @@ class Observer:
         self.discovers += kind == c.DISCOVER
         self.trace.add(client, bytes((kind,)) + message.chaddr)
         if self.trace.is_text:
-            asked = message.requested_address or message.ciaddr
-            where = dotted(asked) if asked else ""
+            requested = message.requested_address or message.ciaddr
+            where = dotted(requested) if requested else ""
             to = ",".join(f"n{host}" for host in hosts) or "nobody"
             self.trace.log(f"c{client} > {to} {_DHCP_NAMES.get(kind, '?')} {where} xid {message.xid:x}")
 

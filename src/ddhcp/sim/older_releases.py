@@ -72,7 +72,7 @@ class OlderRelease:
         self.joins_ddhcp_group = hasattr(self._api.classes["SendMulticast"](b""), "for_ddhcp")
 
     def node(self, config: NodeConfig, rng: random.Random) -> Any:
-        """Create a node of this release that takes current events and returns current effects (I/O actions)."""
+        """Create a node of this release that takes current events and returns current effects."""
         return _OlderNode(self._api.classes["Node"](self._api.convert(config), rng), self._api, self._current)
 
 
@@ -100,4 +100,4 @@ def _package_in(directory: Path) -> Path:
     for package in (directory / "src" / "ddhcp", directory / "ddhcp", directory):
         if (package / "core" / "__init__.py").is_file():
             return package.resolve()
-    raise ValueError(f"{directory} holds no ddhcp; name a directory with a checkout of it")
+    raise ValueError(f"{directory} contains no ddhcp package; give the path of a checkout")

@@ -17,8 +17,8 @@ from .setup import REMEDY_NAMES
 
 EXIT_GOOD, EXIT_SAFETY, EXIT_USAGE, EXIT_SERVICE, EXIT_EXCEPTION, EXIT_TRACE = 0, 1, 2, 3, 4, 5
 _DESCRIPTION = """\
-Simulate swarms of nodes in virtual time. Machines and links fail; no address
-may ever have two clients. Family and seed determine a run."""
+Simulate DHCP servers and clients in virtual time, inject faults, and check
+invariants such as address uniqueness. Family and seed determine a run."""
 _FAMILY_COLUMN = 2 + max(map(len, FAMILIES)) + 2  # where the families' descriptions begin
 
 
@@ -36,9 +36,9 @@ def _described(name: str, summary: str) -> str:
 _FAMILIES = "\n".join(_described(family.name, family.summary) for family in FAMILIES.values())
 
 _EPILOG = f"""examples:
-  ddhcp-sim --seeds 1000 --jobs 4             look for failures
-  ddhcp-sim --family rush --seeds 500         aim at one kind of weakness
-  ddhcp-sim --family rush --seed 17 --trace - see one run, message by message
+  ddhcp-sim --seeds 1000 --jobs 4             search for violations
+  ddhcp-sim --family rush --seeds 500         run one scenario family
+  ddhcp-sim --family rush --seed 17 --trace - trace every message of one run
   ddhcp-sim --seed 17 --shrink                find the smallest run that fails
   ddhcp-sim --older ../ddhcp-0.1              mix with nodes of another version
 
@@ -56,7 +56,7 @@ exit status:
 {_wrapped("remedies", REMEDY_NAMES)}
 {_wrapped("faults", FAULT_KINDS)}
 
-What is not given on the command line is drawn from the family and the seed."""
+Parameters that no option sets are drawn from the family and the seed."""
 
 
 def build_parser() -> argparse.ArgumentParser:
@@ -66,23 +66,23 @@ def build_parser() -> argparse.ArgumentParser:
     )
     add = parser.add_argument
     add("--family", choices=FAMILIES, default=ORDINARY, metavar="NAME",
-        help="the kind of run; see below (default ordinary)")  # fmt: skip
+        help="scenario family; see below (default ordinary)")  # fmt: skip
     add("--seed", type=int, default=0, metavar="N", help="the first seed (default 0)")
-    add("--seeds", type=_positive, default=1, metavar="N", help="how many seeds to run, one after the other")
-    add("--jobs", type=_positive, default=1, metavar="N", help="how many to run at a time")
-    add("--nodes", type=_positive, metavar="N", help="nodes in the swarm (else 2 to 100)")
-    add("--clients", type=_natural, metavar="N", help="clients")
-    add("--classic", type=float, default=0.0, metavar="SHARE", help="share of classic nodes, 0 to 1 (default 0)")
+    add("--seeds", type=_positive, default=1, metavar="N", help="number of consecutive seeds to run (default 1)")
+    add("--jobs", type=_positive, default=1, metavar="N", help="number of parallel processes (default 1)")
+    add("--nodes", type=_positive, metavar="N", help="number of servers (default: random, 2 to 100)")
+    add("--clients", type=_natural, metavar="N", help="number of DHCP clients (default: random)")
+    add("--classic", type=float, default=0.0, metavar="SHARE", help="share of ddhcpd nodes, 0 to 1 (default 0)")
     add("--older", metavar="DIR", help="include nodes of the older release checked out in DIR")
     add("--older-share", type=float, metavar="SHARE",
         help="share of older nodes among those that are not classic (default 0.5; 1 on a LAN)")  # fmt: skip
     add("--hours", type=float, metavar="H", help="virtual time with faults, in hours")
     add("--lease", type=_positive, metavar="S", help="lease time, in seconds")
-    add("--faults", metavar="KINDS", help="which kinds of faults happen, with commas; 'none' for none")
+    add("--faults", metavar="KINDS", help="comma-separated kinds of faults to inject, or 'none'")
     add("--fault-length", type=float, metavar="F",
-        help="the longest partition, as a share of what a claim survives")  # fmt: skip
+        help="the longest partition, as a share of the longest that a block claim survives")  # fmt: skip
     add("--without", action="append", default=[], metavar="REMEDY", help="disable a safety mechanism (repeatable)")
-    add("--trace", metavar="FILE", help="write what happens to FILE ('-' for standard output); with one seed")
+    add("--trace", metavar="FILE", help="write one seed's packets and events to FILE ('-' for standard output)")
     add("--address", type=ipaddress.IPv4Address, metavar="IP", help="trace only this address, faults and peer events")
     add("--json", metavar="FILE", help="write a line of JSON for each seed to FILE ('-' for standard output)")
     add("--compare", metavar="FILE",
@@ -90,7 +90,7 @@ def build_parser() -> argparse.ArgumentParser:
     add("--shrink", action="store_true", help="minimise the faults and clients of a failing run")
     add("--twice", action="store_true", help="run every seed twice and compare the traces (I11)")
     add("--scenario", metavar="NAME",
-        help="play the scripted failures of that name ('all': all) with and without their remedy")  # fmt: skip
+        help="run a scripted failure, or 'all', with and without its remedy")  # fmt: skip
     add("--quiet", action="store_true", help="show no progress")
     return parser
 
@@ -135,7 +135,7 @@ def fixed_by(options: argparse.Namespace) -> dict[str, object]:
     return fixed
 
 
-def again(options: argparse.Namespace, seed: int) -> str:
+def reproduce_command(options: argparse.Namespace, seed: int) -> str:
     """Return the command that traces one seed of a batch of simulations."""
     words = ["ddhcp-sim"]
     for name in ("family", "nodes", "clients", "classic", "hours", "lease", "faults", "fault_length"):

@@ -1,4 +1,4 @@
-"""Order the effects (I/O actions) of a simulated node.
+"""Order the effects of a simulated node.
 
 This module is always compiled with the core, because an interpreted class cannot derive from a compiled one.
 """
@@ -11,8 +11,8 @@ from ..core import effects as f
 from ..core.outbox import Outbox
 
 
-class Carrier(Protocol):
-    """The simulated host's methods through which a node's I/O actions are performed."""
+class EffectTarget(Protocol):
+    """The simulated host's methods through which a node's effects are performed."""
 
     incarnation: int
 
@@ -31,9 +31,9 @@ class Carrier(Protocol):
 
 
 class HostOutbox(Outbox):
-    """Runs the effects (I/O actions) of one process of a simulated node, and drops them once it has crashed."""
+    """Runs the effects of one process of a simulated node, and drops them once it has crashed."""
 
-    def __init__(self, host: Carrier) -> None:
+    def __init__(self, host: EffectTarget) -> None:
         super().__init__(True)
         self._host = host
         self._incarnation = host.incarnation

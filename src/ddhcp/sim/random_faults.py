@@ -9,12 +9,12 @@ import math
 import random
 from dataclasses import replace
 
-from .fault import ENDING, PERMANENT, RUSH, SILENCING, STOP_S, Fault
+from .fault import ISOLATING, PERMANENT, RUSH, STOP_S, STOPPING, Fault
 from .setup import Setup
 
 
 def draw_faults(setup: Setup, rng: random.Random, classic: frozenset[int] = frozenset()) -> list[Fault]:
-    """Randomly generate the faults of a run, sorted by start time. ``classic`` nodes cannot help a peer to recover."""
+    """Generate the faults of a run, sorted by start time. ``classic`` nodes cannot help a peer to recover."""
     if not setup.faults or setup.safety_s <= 0:
         return []
     count = max(1, round(setup.fault_rate * setup.safety_s / 3600 * rng.uniform(0.5, 1.5)))
@@ -27,9 +27,9 @@ def draw_faults(setup: Setup, rng: random.Random, classic: frozenset[int] = froz
 
 
 def _rushes(faults: list[Fault], setup: Setup, rng: random.Random) -> list[Fault]:
-    """Draw client bursts at the start or end of partitions, when conflicting address block claims are most likely."""
-    silences = [fault for fault in faults if fault.kind in SILENCING and rng.random() < setup.rushes]
-    return [_draw_rush(rng.choice((fault.at, fault.until)), setup, rng) for fault in silences]
+    """Draw client bursts at the start or end of partitions, when conflicting block claims are most likely."""
+    partitions = [fault for fault in faults if fault.kind in ISOLATING and rng.random() < setup.rushes]
+    return [_draw_rush(rng.choice((fault.at, fault.until)), setup, rng) for fault in partitions]
 
 
 def _draw_rush(near: float, setup: Setup, rng: random.Random) -> Fault:
@@ -56,7 +56,7 @@ def _spaced(faults: list[Fault], pause_s: float) -> list[Fault]:
     kept = []
     silent_until = -pause_s
     for fault in faults:
-        if fault.kind in SILENCING or _is_disk_loss(fault):
+        if fault.kind in ISOLATING or _is_disk_loss(fault):
             if fault.at < silent_until + pause_s:
                 continue
             silent_until = fault.until
@@ -74,21 +74,21 @@ def _with_recoverable_disks(faults: list[Fault], setup: Setup, classic: frozense
     kept = list(faults)
     for wipe in filter(_is_disk_loss, faults):
         away = {*wipe.nodes, *classic}
-        is_told_late = False
+        is_recovery_delayed = False
         for fault in kept:
             if fault.at >= wipe.until + pause_s or _back_at(fault) + pause_s <= wipe.at:
                 continue
-            if fault.kind in ENDING:
+            if fault.kind in STOPPING:
                 away.update(fault.nodes)
-            is_told_late |= fault.kind == "delay" and fault.value >= setup.tentative_timeout_s
-        if (is_told_late or len(away) == setup.nodes) and not classic.issuperset(wipe.nodes):
+            is_recovery_delayed |= fault.kind == "delay" and fault.value >= setup.tentative_timeout_s
+        if (is_recovery_delayed or len(away) == setup.nodes) and not classic.issuperset(wipe.nodes):
             kept.remove(wipe)
     return kept
 
 
 def _back_at(fault: Fault) -> float:
     """Return when a simulated fault is over and all its machines are up again."""
-    if fault.kind not in ENDING:
+    if fault.kind not in STOPPING:
         return fault.until
     if fault.kind == "reboot-all":
         return fault.until + fault.value
@@ -99,8 +99,8 @@ def _draw(setup: Setup, rng: random.Random, at: float) -> Fault:
     kind = rng.choice(setup.faults)
     longest_s = setup.longest_fault_s
     duration_s = rng.choice((longest_s * rng.random(), longest_s * 0.1 * rng.random(), longest_s))
-    everybody = range(setup.nodes)
-    some = tuple(sorted(rng.sample(everybody, rng.randint(1, max(1, setup.nodes // 2)))))
+    all_nodes = range(setup.nodes)
+    some = tuple(sorted(rng.sample(all_nodes, rng.randint(1, max(1, setup.nodes // 2)))))
     one = (rng.randrange(setup.nodes),)
     until = min(setup.safety_s, at + duration_s)
     if kind in ("loss", "unicast-loss"):
@@ -125,7 +125,7 @@ def _draw(setup: Setup, rng: random.Random, at: float) -> Fault:
             PERMANENT if is_permanent else rng.randrange(0, 3) / 4,
         )
     if kind == "reboot-all":
-        return Fault(kind, at, min(setup.safety_s, at + rng.uniform(1, 30)), tuple(everybody), rng.choice((0.0, 20.0)))
+        return Fault(kind, at, min(setup.safety_s, at + rng.uniform(1, 30)), tuple(all_nodes), rng.choice((0.0, 20.0)))
     if kind == "clock-step":
         return Fault(kind, at, at, one, rng.choice((-86400.0, -600.0, 600.0, 86400.0)))
     if kind == "garbage":

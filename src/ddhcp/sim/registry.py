@@ -16,8 +16,8 @@ from .engine import Engine
 from .network import Network
 
 NUMBER: Final = -1  # the registry's node number in partitions
-GIVE_UP_S: Final = 10.0  # the request timeout
-QUICKEST_S, USUAL_S = 0.002, 0.05
+TIMEOUT_S: Final = 10.0  # the request timeout
+MIN_DELAY_S, MAX_DELAY_S = 0.002, 0.05
 
 
 class Requester(Protocol):
@@ -55,40 +55,40 @@ class Registry:
         self._entries: dict[int, _Session] = {}
         self._sessions: dict[tuple[int, int], _Session] = {}  # by host and incarnation
 
-    def ask(self, host: Requester, question: AskRegistry) -> None:
+    def submit(self, host: Requester, request: AskRegistry) -> None:
         """Send a node's request to the etcd registry."""
         incarnation = host.incarnation
-        failure = RegistryAnswered(question.number, "no answer in time")
-        self._engine.after(GIVE_UP_S, self._answer, host, incarnation, failure)
+        failure = RegistryAnswered(request.number, "no answer in time")
+        self._engine.after(TIMEOUT_S, self._answer, host, incarnation, failure)
         if self._arrives(host.number, NUMBER):
-            self._engine.after(self._delay_s(), self._serve, host, incarnation, question)
+            self._engine.after(self._delay_s(), self._serve, host, incarnation, request)
 
     def _arrives(self, sender: int, receiver: int) -> bool:
         return not self._network.is_cut(sender, receiver) and self._rng.random() >= self._network.unicast_faults.loss
 
     def _delay_s(self) -> float:
-        return self._rng.uniform(QUICKEST_S, USUAL_S) + self._rng.random() * self._network.unicast_faults.delay_s
+        return self._rng.uniform(MIN_DELAY_S, MAX_DELAY_S) + self._rng.random() * self._network.unicast_faults.delay_s
 
-    def _serve(self, host: Requester, incarnation: int, question: AskRegistry) -> None:
+    def _serve(self, host: Requester, incarnation: int, request: AskRegistry) -> None:
         now = self._engine.now
         self._sessions = {run: session for run, session in self._sessions.items() if session.ends_at > now}
         self._entries = {index: session for index, session in self._entries.items() if session.ends_at > now}
-        asking = self._sessions.setdefault((host.number, incarnation), _Session(host.mac_in_id + b"\0\0", host.address))
-        asking.ends_at = now + question.ttl_s
+        own = self._sessions.setdefault((host.number, incarnation), _Session(host.mac_in_id + b"\0\0", host.address))
+        own.ends_at = now + request.ttl_s
         refused = []
-        for index, giver in question.wanted:
-            session = self._entries.get(index, asking)
-            if session is asking or session.address == giver:
-                self._entries[index] = asking
+        for index, previous_owner in request.wanted:
+            session = self._entries.get(index, own)
+            if session is own or session.address == previous_owner:
+                self._entries[index] = own
             else:
                 refused.append((index, session.node_id, session.address))
-        for index in question.unwanted:
-            if self._entries.get(index) is asking:
+        for index in request.unwanted:
+            if self._entries.get(index) is own:
                 del self._entries[index]
         if self._arrives(NUMBER, host.number):
-            standing = tuple(index for index, session in self._entries.items() if session is asking)
+            standing = tuple(index for index, session in self._entries.items() if session is own)
             nodes = tuple(session.address for session in self._sessions.values())
-            answer = RegistryAnswered(question.number, "", question.ttl_s, standing, tuple(refused), nodes)
+            answer = RegistryAnswered(request.number, "", request.ttl_s, standing, tuple(refused), nodes)
             self._engine.after(self._delay_s(), self._answer, host, incarnation, answer)
 
     @staticmethod

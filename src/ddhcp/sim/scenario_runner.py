@@ -17,7 +17,7 @@ class ScenarioRunner:
         self._joined = 0
 
     def start(self, *numbers: int) -> None:
-        """Boot these nodes a second apart, and wait for their first address block claims."""
+        """Boot these nodes a second apart, and wait for their first block claims."""
         for number in numbers:
             self.simulation.hosts[number].start()
             self.run(1.0)
@@ -42,7 +42,7 @@ class ScenarioRunner:
         return clients
 
     def move(self, client: Client, host: int) -> None:
-        """Move a simulated client to another realm (one node's client network)."""
+        """Move a simulated client to the client network of node ``host``."""
         client.join(self.simulation.hosts[host])
 
     def crash_owner_of(self, count: int) -> tuple[list[Client], list[int]]:

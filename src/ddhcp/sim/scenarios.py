@@ -1,6 +1,6 @@
 """Scripted failures of the classic (ddhcpd) protocol, each with the safety mechanism that prevents it.
 
-Remedies overlap, so a scenario disables the others that would help (``aside``) and runs with and without its own.
+Remedies overlap, so a scenario disables the redundant ones (``also_without``) and runs with and without its own.
 """
 
 from __future__ import annotations
@@ -30,37 +30,37 @@ SURVIVORS = (Safeguard.QUARANTINE, Safeguard.GUARDIAN, Safeguard.MISSING_PEERS, 
 
 @dataclass(frozen=True)
 class Scenario:
-    """A simulation script whose ``play`` returns whether the failure occurred."""
+    """A scripted failure and its remedy. ``script`` returns whether the failure occurred."""
 
     name: str
     remedy: str
     setup: Setup
-    aside: tuple[Safeguard, ...]
-    play: Callable[[ScenarioRunner], bool]
+    also_without: tuple[Safeguard, ...]
+    script: Callable[[ScenarioRunner], bool]
 
     def fails(self, *, has_remedy: bool, seed: int = 1) -> bool:
         """Run the script with or without the safety mechanism, and return whether the failure occurred."""
-        without = {remedy.value for remedy in self.aside}
+        without = {remedy.value for remedy in self.also_without}
         if not has_remedy:
             without.add(self.remedy)
-        return self.play(ScenarioRunner(self.setup, seed, frozenset(without)))
+        return self.script(ScenarioRunner(self.setup, seed, frozenset(without)))
 
 
 SCENARIOS: list[Scenario] = []
 
 
 def _scenario(
-    name: str, remedy: Safeguard | str, setup: Setup = TINY, aside: tuple[Safeguard, ...] = ()
+    name: str, remedy: Safeguard | str, setup: Setup = TINY, also_without: tuple[Safeguard, ...] = ()
 ) -> Callable[[Callable[[ScenarioRunner], bool]], Callable[[ScenarioRunner], bool]]:
-    def add(play: Callable[[ScenarioRunner], bool]) -> Callable[[ScenarioRunner], bool]:
+    def add(script: Callable[[ScenarioRunner], bool]) -> Callable[[ScenarioRunner], bool]:
         value = remedy.value if isinstance(remedy, Safeguard) else remedy
-        SCENARIOS.append(Scenario(name, value, setup, aside, play))
-        return play
+        SCENARIOS.append(Scenario(name, value, setup, also_without, script))
+        return script
 
     return add
 
 
-@_scenario("S1", Safeguard.PROMISE, aside=SURVIVORS)
+@_scenario("S1", Safeguard.PROMISE, also_without=SURVIVORS)
 def owner_dies(runner: ScenarioRunner) -> bool:
     """An owner dies; others take its address block while its clients' leases run."""
     runner.start(0, 1)
@@ -72,9 +72,11 @@ def owner_dies(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S1", Safeguard.QUARANTINE, TINY.replaced(classic=0.5), aside=(Safeguard.GUARDIAN, Safeguard.MISSING_PEERS))
+@_scenario(
+    "S1", Safeguard.QUARANTINE, TINY.replaced(classic=0.5), also_without=(Safeguard.GUARDIAN, Safeguard.MISSING_PEERS)
+)
 def classic_owner_dies(runner: ScenarioRunner) -> bool:
-    """A classic (ddhcpd) owner, whose address block claims are shorter than its leases, dies."""
+    """A classic (ddhcpd) owner, whose block claims are shorter than its leases, dies."""
     (classic,) = (number for number in (0, 1) if runner.simulation.is_classic(number))
     runner.start(classic, 1 - classic)
     runner.join(classic, 2)
@@ -85,8 +87,8 @@ def classic_owner_dies(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S2", DURABLE_STORE, TINY, aside=(Safeguard.REPLICATION, Safeguard.PROBING))
-def owner_reboots_without_memory(runner: ScenarioRunner) -> bool:
+@_scenario("S2", DURABLE_STORE, TINY, also_without=(Safeguard.REPLICATION, Safeguard.PROBING))
+def owner_reboots_without_store(runner: ScenarioRunner) -> bool:
     """An address block's owner restarts and has forgotten its leases while their clients stay."""
     runner.start(0)
     runner.join(0, 3)
@@ -99,7 +101,7 @@ def owner_reboots_without_memory(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S3", Safeguard.PROMISE, aside=SURVIVORS)
+@_scenario("S3", Safeguard.PROMISE, also_without=SURVIVORS)
 def partition(runner: ScenarioRunner) -> bool:
     """A partition outlasts the block timeout, and the far side takes the address block."""
     runner.start(0, 1)
@@ -113,7 +115,7 @@ def partition(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S3", Safeguard.MISSING_PEERS, aside=(Safeguard.BLOCK_CHOICE,))
+@_scenario("S3", Safeguard.MISSING_PEERS, also_without=(Safeguard.BLOCK_CHOICE,))
 def partition_under_pressure(runner: ScenarioRunner) -> bool:
     """Both sides of a partition need more addresses, and take the same free blocks."""
     runner.start(0, 1)
@@ -141,7 +143,9 @@ def rush_in_a_partition(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("death in a partition", Safeguard.MISSING_PEERS, TINY.replaced(nodes=3), aside=(Safeguard.REPLICATION,))
+@_scenario(
+    "death in a partition", Safeguard.MISSING_PEERS, TINY.replaced(nodes=3), also_without=(Safeguard.REPLICATION,)
+)
 def death_in_a_partition(runner: ScenarioRunner) -> bool:
     """A dead owner's claim expires while the survivors are partitioned, and both sides adopt its address block."""
     runner.crash_owner_of(2)
@@ -153,9 +157,9 @@ def death_in_a_partition(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("restart in a partition", Safeguard.CLAIM_MEMORY, aside=(Safeguard.REPLICATION,))
+@_scenario("restart in a partition", Safeguard.CLAIM_MEMORY, also_without=(Safeguard.REPLICATION,))
 def restart_in_a_partition(runner: ScenarioRunner) -> bool:
-    """A node restarts in a partition and does not know the other nodes' address block claims."""
+    """A node restarts in a partition and does not know the other nodes' block claims."""
     runner.start(0, 1)
     runner.join(0, 2)
     runner.run(30)
@@ -168,9 +172,9 @@ def restart_in_a_partition(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S4", Safeguard.DISPUTES, ONE_BLOCK, aside=(Safeguard.PROMISE, *SURVIVORS))
+@_scenario("S4", Safeguard.DISPUTES, ONE_BLOCK, also_without=(Safeguard.PROMISE, *SURVIVORS))
 def dispute_after_a_heal(runner: ScenarioRunner) -> bool:
-    """Two owners of a block meet. The winner does not know the loser's leases and gives their addresses to others."""
+    """A partition between two owners of a block heals, and the winner reassigns the loser's leased addresses."""
     runner.start(0)
     runner.join(0, 2)
     runner.run(5)
@@ -187,8 +191,8 @@ def dispute_after_a_heal(runner: ScenarioRunner) -> bool:
     return any(duplicate.began_at > healed_at for duplicate in runner.simulation.addresses.duplicates)
 
 
-@_scenario("S5", Safeguard.CORRECT_OWNER, ROOMY, aside=(Safeguard.REPLICATION,))
-def renewal_by_anybody(runner: ScenarioRunner) -> bool:
+@_scenario("S5", Safeguard.CORRECT_OWNER, ROOMY, also_without=(Safeguard.REPLICATION,))
+def renewal_by_another_client(runner: ScenarioRunner) -> bool:
     """A simulated client requests another client's address through a peer, and the owner acknowledges it."""
     runner.start(0, 1)
     (holder,) = runner.join(0)
@@ -211,7 +215,7 @@ def simultaneous_claimants(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S7", Safeguard.STICKY_CLAIMS, TINY.replaced(nodes=4), aside=SURVIVORS)
+@_scenario("S7", Safeguard.STICKY_CLAIMS, TINY.replaced(nodes=4), also_without=SURVIVORS)
 def inquiry_weakens_a_claim(runner: ScenarioRunner) -> bool:
     """A newcomer's intent to claim an address block makes a third node forget the claim of an unreachable owner."""
     simulation = runner.simulation
@@ -232,7 +236,7 @@ def inquiry_weakens_a_claim(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S8", Safeguard.FENCING, aside=SURVIVORS)
+@_scenario("S8", Safeguard.FENCING, also_without=SURVIVORS)
 def owner_without_link(runner: ScenarioRunner) -> bool:
     """An owner's link is down beyond claim expiry, and it keeps serving address blocks that others have taken."""
     runner.start(0, 1)
@@ -247,7 +251,7 @@ def owner_without_link(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S9", MONOTONIC_TIME, TINY, aside=(Safeguard.REPLICATION, Safeguard.PROBING))
+@_scenario("S9", MONOTONIC_TIME, TINY, also_without=(Safeguard.REPLICATION, Safeguard.PROBING))
 def clock_step(runner: ScenarioRunner) -> bool:
     """The wall clock steps forward by a day."""
     runner.start(0)
@@ -260,7 +264,7 @@ def clock_step(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S10", Safeguard.PROMISE, aside=SURVIVORS)
+@_scenario("S10", Safeguard.PROMISE, also_without=SURVIVORS)
 def one_way_link(runner: ScenarioRunner) -> bool:
     """A node receives but cannot send, and its peer takes its address block."""
     runner.start(0, 1)
@@ -274,7 +278,7 @@ def one_way_link(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S11", Safeguard.TIE_BREAK, ONE_BLOCK.replaced(same_ids=True), aside=(Safeguard.MISSING_PEERS,))
+@_scenario("S11", Safeguard.TIE_BREAK, ONE_BLOCK.replaced(same_ids=True), also_without=(Safeguard.MISSING_PEERS,))
 def equal_ids(runner: ScenarioRunner) -> bool:
     """Two nodes with the same id try to claim the same address block, and neither yields."""
     runner.simulation.start_all()
@@ -286,7 +290,7 @@ def equal_ids(runner: ScenarioRunner) -> bool:
 
 @_scenario(
     "S12", Safeguard.GUARDIAN, TINY.replaced(nodes=3, learning=True),
-    aside=(Safeguard.SYNC, Safeguard.MISSING_PEERS, Safeguard.REPLICATION),
+    also_without=(Safeguard.SYNC, Safeguard.MISSING_PEERS, Safeguard.REPLICATION),
 )  # fmt: skip
 def newcomer_after_a_death(runner: ScenarioRunner) -> bool:
     """A new node claims a dead owner's address block because no survivor objects."""
@@ -302,14 +306,14 @@ def newcomer_after_a_death(runner: ScenarioRunner) -> bool:
     return runner.duplicate_seconds() > 0
 
 
-@_scenario("S13", Safeguard.FENCING, aside=SURVIVORS)
+@_scenario("S13", Safeguard.FENCING, also_without=SURVIVORS)
 def paused_owner(runner: ScenarioRunner) -> bool:
-    """An owner is suspended beyond address block claim expiry, and serves before it receives any message."""
+    """An owner is suspended beyond block claim expiry, and serves before it receives any message."""
     runner.start(0, 1)
     runner.join(0, 2)
     runner.run(5)
     host = runner.simulation.hosts[0]
-    host.pause(hears=False)
+    host.pause(keeps_receiving=False)
     runner.run(runner.simulation.setup.claim_lifetime_s + 60)
     runner.join(1, 12)
     runner.run(60)
@@ -324,7 +328,7 @@ def paused_owner(runner: ScenarioRunner) -> bool:
 
 @_scenario("S14", Safeguard.ONE_ADDRESS, ROOMY)
 def one_client_two_addresses(runner: ScenarioRunner) -> bool:
-    """A simulated client that has lost its memory asks again and gets a second address."""
+    """A client that has forgotten its lease sends another DISCOVER and gets a second address."""
     runner.start(0)
     (client,) = runner.join(0)
     runner.run(5)
@@ -336,7 +340,7 @@ def one_client_two_addresses(runner: ScenarioRunner) -> bool:
 
 @_scenario("simultaneous start", Safeguard.BLOCK_CHOICE, ROOMY.replaced(nodes=8, block_bits=1))
 def same_choice(runner: ScenarioRunner) -> bool:
-    """Nodes that start in one second want the same address blocks."""
+    """Nodes that start within one second try to claim the same address blocks."""
     simulation = runner.simulation
     wanted: dict[int, set[int]] = {}
 
@@ -351,7 +355,7 @@ def same_choice(runner: ScenarioRunner) -> bool:
     return sum(len(nodes) - 1 for nodes in wanted.values()) >= simulation.setup.nodes // 2
 
 
-@_scenario("owner's death", Safeguard.REPLICATION, ROOMY.replaced(nodes=3), aside=())
+@_scenario("owner's death", Safeguard.REPLICATION, ROOMY.replaced(nodes=3), also_without=())
 def clients_of_a_dead_owner(runner: ScenarioRunner) -> bool:
     """An address block's owner fails permanently, and its client renews at another node."""
     (client,), (address,) = runner.crash_owner_of(1)
@@ -361,9 +365,9 @@ def clients_of_a_dead_owner(runner: ScenarioRunner) -> bool:
     return not (client.is_served and client.address == address)
 
 
-@_scenario("dead owner from afar", Safeguard.REPLICATION, ROOMY.replaced(nodes=8), aside=())
-def clients_of_a_dead_owner_afar(runner: ScenarioRunner) -> bool:
-    """A dead address block owner's clients roam to nodes that must first find a replica."""
+@_scenario("dead owner from afar", Safeguard.REPLICATION, ROOMY.replaced(nodes=8), also_without=())
+def clients_roam_to_non_replicas(runner: ScenarioRunner) -> bool:
+    """The clients of a failed block owner roam to nodes that must first find a replica."""
     clients, addresses = runner.crash_owner_of(2)
     failed = False
     for host in range(1, 8):
@@ -374,8 +378,8 @@ def clients_of_a_dead_owner_afar(runner: ScenarioRunner) -> bool:
     return failed or [client.address for client in clients] != addresses
 
 
-@_scenario("lost track", Safeguard.REGISTRARS, ROOMY.replaced(nodes=8), aside=(Safeguard.REPLICATION,))
-def clients_that_say_nothing(runner: ScenarioRunner) -> bool:
+@_scenario("lost track", Safeguard.REGISTRARS, ROOMY.replaced(nodes=8), also_without=(Safeguard.REPLICATION,))
+def clients_without_requested_address(runner: ScenarioRunner) -> bool:
     """Clients roam and send DISCOVERs without option 50."""
     runner.start(*range(8))
     clients = runner.join(0, 7, behaviour=FORGETFUL)
@@ -388,7 +392,7 @@ def clients_that_say_nothing(runner: ScenarioRunner) -> bool:
 
 
 @_scenario("prolonged elsewhere", Safeguard.ENDED_LEASES, TINY.replaced(nodes=3))
-def lease_that_a_replica_prolonged(runner: ScenarioRunner) -> bool:
+def lease_renewed_by_a_replica(runner: ScenarioRunner) -> bool:
     """A replica renews a lease during a partition; the owner's record expires while clients wait."""
     runner.start(0, 1, 2)
     (client,) = runner.join(0)
@@ -403,8 +407,8 @@ def lease_that_a_replica_prolonged(runner: ScenarioRunner) -> bool:
 
 
 @_scenario("long after a death", Safeguard.GUARDIAN, ROOMY.replaced(nodes=8))
-def clients_of_a_dead_owner_for_long(runner: ScenarioRunner) -> bool:
-    """A dead owner's clients keep renewing long after its address block claim has expired."""
+def renewals_after_claim_expiry(runner: ScenarioRunner) -> bool:
+    """A dead owner's clients keep renewing long after its block claim has expired."""
     clients, addresses = runner.crash_owner_of(2)
     for client, host in zip(clients, (1, 5), strict=True):
         runner.move(client, host)
@@ -415,21 +419,21 @@ def clients_of_a_dead_owner_for_long(runner: ScenarioRunner) -> bool:
 
 @_scenario("a squatter", Safeguard.PROBING, ONE_BLOCK.replaced(nodes=1))
 def address_in_use(runner: ScenarioRunner) -> bool:
-    """A simulated client goes on using its address after its lease has ended, when all others are taken."""
+    """A client keeps using its address after its lease has expired, while the pool is otherwise full."""
     simulation = runner.simulation
     runner.start(0)
     (squatter,) = runner.join(0)
     runner.run(5)
     address = squatter.address
     squatter.go_off()
-    simulation.who_has = lambda host, asked: squatter.chaddr[:6] if asked == address else None  # type: ignore
+    simulation.who_has = lambda host, probed: squatter.chaddr[:6] if probed == address else None  # type: ignore
     runner.run(LEASE_S + 20)
     clients = runner.join(0, 6)
     runner.run(60)
     return any(client.address == address for client in clients)
 
 
-@_scenario("graceful stop", Safeguard.HANDOVER, ROOMY.replaced(nodes=3), aside=(Safeguard.REPLICATION,))
+@_scenario("graceful stop", Safeguard.HANDOVER, ROOMY.replaced(nodes=3), also_without=(Safeguard.REPLICATION,))
 def clients_of_a_stopped_owner(runner: ScenarioRunner) -> bool:
     """An address block's owner stops cleanly, and its client renews at another node."""
     runner.start(0, 1, 2)
@@ -447,9 +451,9 @@ def clients_of_a_stopped_owner(runner: ScenarioRunner) -> bool:
     "newcomer",
     Safeguard.SYNC,
     ROOMY.replaced(nodes=5, learning=True),
-    aside=(Safeguard.MISSING_PEERS, Safeguard.BLOCK_CHOICE),
+    also_without=(Safeguard.MISSING_PEERS, Safeguard.BLOCK_CHOICE),
 )
-def ignorant_newcomer(runner: ScenarioRunner) -> bool:
+def newcomer_without_known_claims(runner: ScenarioRunner) -> bool:
     """A node boots into a swarm whose next refresh is minutes away, and tries to claim blocks that are owned."""
     runner.start(0, 1, 2, 3)
     runner.run(40)

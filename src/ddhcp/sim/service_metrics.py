@@ -56,7 +56,7 @@ class Recorder:
     def _count_messages(self) -> None:
         self._figures.messages = self._network.multicasts + self._network.unicasts - self._messages_before
 
-    def came(self, client: int, address: int) -> None:
+    def roamed(self, client: int, address: int) -> None:
         """Record that a simulated client roamed with a lease."""
         if self._final is None and self._from <= self._engine.now <= self._until:
             self._held[client] = address

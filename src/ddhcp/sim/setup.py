@@ -78,9 +78,9 @@ class Setup:
 
     def __post_init__(self) -> None:
         if unknown := sorted(self.without.difference(REMEDY_NAMES)):
-            raise ValueError(f"no such remedy: {', '.join(unknown)}; known are {', '.join(REMEDY_NAMES)}")
+            raise ValueError(f"no such remedy: {', '.join(unknown)}; choose from {', '.join(REMEDY_NAMES)}")
         if unknown := sorted(set(self.faults).difference(FAULT_KINDS)):
-            raise ValueError(f"no such fault: {', '.join(unknown)}; known are {', '.join(FAULT_KINDS)}")
+            raise ValueError(f"no such fault: {', '.join(unknown)}; choose from {', '.join(FAULT_KINDS)}")
         if not 0 <= self.classic <= 1:
             raise ValueError(f"the classic share {self.classic} is not between 0 and 1")
         if not 0 <= self.older_share <= 1:
@@ -93,7 +93,7 @@ class Setup:
 
     @property
     def classic_count(self) -> int:
-        """How many nodes are classic (ddhcpd) ones."""
+        """The number of classic (ddhcpd) nodes in the simulation."""
         return round(self.nodes * self.classic)
 
     @property
@@ -103,7 +103,7 @@ class Setup:
 
     @property
     def settled_s(self) -> float:
-        """The time by which all nodes have booted and announced their first address block claims."""
+        """The time by which all nodes have booted and announced their first block claims."""
         learning_s = self.block_timeout_s if self.learning else 0
         return self.boot_spread_s + learning_s + 2 * self.tentative_timeout_s + self.block_timeout_s / 2
 

@@ -27,12 +27,12 @@ class Shrunk:
 
 
 class Shrinker:
-    """Minimises a simulation that violates ``invariant``. ``tell`` receives progress messages."""
+    """Minimises a simulation that violates ``invariant``. ``on_progress`` receives progress messages."""
 
-    def __init__(self, setup: Setup, seed: int, invariant: str, tell: Callable[[str], None]) -> None:
+    def __init__(self, setup: Setup, seed: int, invariant: str, on_progress: Callable[[str], None]) -> None:
         self._seed = seed
         self._invariant = invariant
-        self._tell = tell
+        self._on_progress = on_progress
         self._runs = 0
         simulation = world_for(setup)(setup, seed)
         self._best = Shrunk(setup, simulation.faults, sorted(simulation.clients), simulation.report(), 0)
@@ -43,9 +43,9 @@ class Shrinker:
         if not self._try(best.setup, best.faults, best.clients):
             return None
         self._shorten()
-        self._best.faults = self._thin("faults", self._best.faults, self._with_faults)
-        self._best.clients = self._thin("clients", self._best.clients, self._with_clients)
-        self._best.faults = self._thin("faults", self._best.faults, self._with_faults)
+        self._best.faults = self._minimise("faults", self._best.faults, self._with_faults)
+        self._best.clients = self._minimise("clients", self._best.clients, self._with_clients)
+        self._best.faults = self._minimise("faults", self._best.faults, self._with_faults)
         self._best.runs = self._runs
         return self._best
 
@@ -74,8 +74,8 @@ class Shrinker:
         if len(earlier) < len(self._best.faults):
             self._try(self._best.setup, earlier, self._best.clients)
 
-    def _thin(self, what: str, items: list[T], still_fails: Callable[[list[T]], bool]) -> list[T]:
-        """Leave out ever smaller parts of a list (delta debugging)."""
+    def _minimise(self, what: str, items: list[T], still_fails: Callable[[list[T]], bool]) -> list[T]:
+        """Minimise a list of faults or clients by removing ever smaller parts (delta debugging)."""
         parts = 2
         while items and self._runs < MAX_RUNS:
             size = max(1, len(items) // parts)
@@ -83,7 +83,7 @@ class Shrinker:
                 rest = items[:start] + items[start + size :]
                 if still_fails(rest):
                     items = rest
-                    self._tell(f"{len(items)} {what} left after {self._runs} runs")
+                    self._on_progress(f"{len(items)} {what} left after {self._runs} runs")
                     break
             else:
                 if size == 1:

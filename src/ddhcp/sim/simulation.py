@@ -31,7 +31,7 @@ Progress = Callable[[str, float, float], None]
 
 
 class Simulation(World):
-    """A mesh: every node has its own realm, and a simulated client reaches only the node of the realm that it is in."""
+    """Simulates a mesh, in which each node has its own client network and a client reaches only one node."""
 
     def __init__(
         self,
@@ -158,7 +158,7 @@ class Liveness:
         simulation.observer.active_faults.clear()
         network = simulation.network
         network.cuts.clear()
-        network.deaf_until.clear()
+        network.burst_until.clear()
         waiting = 0
         for host in simulation.hosts.values():
             host.sends_fail = False
@@ -185,10 +185,8 @@ class Liveness:
         """Poll until every running client has an address and no block has two claimants."""
         simulation = self._simulation
         now = simulation.now
-        everybody_served = all(
-            client.is_served or client.state is ClientState.OFF for client in simulation.clients.values()
-        )
-        if everybody_served and not self._disputed(began_at):
+        all_served = all(client.is_served or client.state is ClientState.OFF for client in simulation.clients.values())
+        if all_served and not self._disputed(began_at):
             simulation.converged_s = now - began_at
             return
         simulation.engine.after(max(1.0, (now - began_at) / 100), self._watch_convergence, began_at)

@@ -15,7 +15,7 @@ _SAME = ("family", "seed", "nodes", "clients", "classic", "lease_s")  # must mat
 
 @dataclass
 class Totals:
-    """The sums over some simulation runs."""
+    """The violations and service metrics of several simulation runs, summed."""
 
     runs: int = 0
     violations: Counter[str] = field(default_factory=Counter)  # failing runs per invariant
@@ -92,7 +92,7 @@ class Comparison:
                 Totals().add(row)
                 self._earlier[_key(row)] = row
             except (ValueError, TypeError, KeyError, AttributeError):
-                raise ValueError(f"{path}, line {number}, is not what ddhcp-sim --json writes") from None
+                raise ValueError(f"{path}, line {number}, is not output of ddhcp-sim --json") from None
 
     def add(self, row: Row) -> None:
         """Add a simulation run to the comparison, if there is an earlier one with its seed."""

@@ -49,7 +49,7 @@ class Trace:
 
 
 class AddressFilter:
-    """Passes the lines about one address, and those about faults, restarts and peers."""
+    """Filters a trace down to the lines about one address, faults, restarts and peers."""
 
     def __init__(self, sink: Sink, address: str) -> None:
         self._sink = sink

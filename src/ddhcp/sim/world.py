@@ -1,4 +1,4 @@
-"""The machines, clients and inter-server link of a simulation run, whatever its topology."""
+"""The machines, clients and server link of a simulation run, whatever its topology."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from .service_metrics import Recorder
 from .setup import Setup
 from .trace import Sink
 
-FOREIGN_BLOCK_BITS = 3  # of the other swarm on the link, unless ours has that
+FOREIGN_BLOCK_BITS = 3  # of the foreign swarm on the link; one more if the simulated swarm has the same
 
 
 Advance = Callable[[str, float], bool]  # runs a named phase up to an instant; false if the run is to stop
@@ -127,9 +127,9 @@ class World:
                     number, self.engine, self.network, self.observer, self, setup, node_id=node_id, order=order
                 )
             else:
-                its = foreign if is_foreign else setup
-                its_config = foreign.node_config() if is_foreign else config
-                host = DdhcpHost(number, self.engine, self.network, self.observer, self, its, its_config, rng)
+                host_setup = foreign if is_foreign else setup
+                host_config = foreign.node_config() if is_foreign else config
+                host = DdhcpHost(number, self.engine, self.network, self.observer, self, host_setup, host_config, rng)
                 host.registry = registry
                 if number in self.older and setup.older is not None:
                     host.installed = older_release(setup.older)
@@ -201,20 +201,20 @@ class World:
 
     def moved(self, client: Client) -> None:
         """Record that a simulated client with a lease roamed."""
-        self.recorder.came(client.number, client.address)
+        self.recorder.roamed(client.number, client.address)
 
     def offered(self, client: Client) -> None:
         """Record an OFFER for the simulation's checks."""
 
-    def acknowledged(self, client: Client, host: Host, granter: int, why: str) -> None:
-        """Record an ACK that ``host`` sent and ``granter`` approved. ``why`` is the client's previous state."""
-        self.addresses.bound(client.number, client.address, client.lease_ends_at, host, granter, why)
+    def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
+        """Record an ACK that ``host`` sent and ``granter`` approved. ``client_state``: before the ACK."""
+        self.addresses.bound(client.number, client.address, client.lease_ends_at, host, granter, client_state)
         if client.waiting_since is not None:
             self.allocations += 1
             self.latencies_s.append(self.engine.now - client.waiting_since)
             self.recorder.served(client, client.waiting_since)
 
-    def gave_up(self, client: Client) -> None:
+    def address_dropped(self, client: Client) -> None:
         """Record that a simulated client stopped using its address."""
         self.addresses.unbound(client.number, client.address)
 

@@ -17,7 +17,7 @@ LEFT_BEHIND = "left a lease behind that nobody else knew"
 
 @dataclass(slots=True)
 class Binding:
-    """A lease as its client sees it. ``host`` sent the ACK, ``granter`` approved it, ``why`` is the client state."""
+    """A lease as its client sees it. ``host`` sent the ACK, ``granter`` approved it."""
 
     client: int
     address: int
@@ -26,13 +26,13 @@ class Binding:
     host: int
     granter: int
     is_by_classic: bool
-    why: str
+    client_state: str
 
     def text(self) -> str:
         """Format the lease for a violation report."""
         by = f"n{self.host}" if self.host == self.granter else f"n{self.host} approved by n{self.granter}"
         kind = "classic " if self.is_by_classic else ""
-        return f"c{self.client} ({self.why}) by {kind}{by} at {self.since:.1f}, until {self.until:.1f}"
+        return f"c{self.client} ({self.client_state}) by {kind}{by} at {self.since:.1f}, until {self.until:.1f}"
 
 
 @dataclass(slots=True)
@@ -62,7 +62,7 @@ class Duplicate:
         first, second = self.first_then, self.second_then
         if not second.is_by_classic:
             return LEFT_BEHIND if first.is_by_classic else ""
-        if second.why != "requesting":
+        if second.client_state != "requesting":
             return WRONG_CLIENT
         return FORGOTTEN if first.granter == second.granter else CLAIMED_IN_USE
 
@@ -96,7 +96,7 @@ class AddressChecker:
         now = self._observer.engine.now
         return [binding for binding in self._holders.get(address, {}).values() if binding.until > now]
 
-    def bound(self, client: int, address: int, until: float, host: Host, granter: int, why: str) -> None:
+    def bound(self, client: int, address: int, until: float, host: Host, granter: int, client_state: str) -> None:
         """Record that a simulated client accepted an ACK."""
         observer = self._observer
         now = observer.engine.now
@@ -106,10 +106,15 @@ class AddressChecker:
         is_by_classic = host.realm.is_classic(granter)
         binding = holders.get(client)
         if binding is not None and binding.until > now:
-            binding.until, binding.host, binding.granter, binding.why = until, host.number, granter, why
+            binding.until, binding.host, binding.granter, binding.client_state = (
+                until,
+                host.number,
+                granter,
+                client_state,
+            )
             binding.is_by_classic = is_by_classic
             return
-        binding = Binding(client, address, now, until, host.number, granter, is_by_classic, why)
+        binding = Binding(client, address, now, until, host.number, granter, is_by_classic, client_state)
         for other in [other for other in holders.values() if other.until <= now]:
             del holders[other.client]
         for other in holders.values():
@@ -138,7 +143,7 @@ class AddressChecker:
         self._open.setdefault(duplicate.address, []).append(duplicate)
         text = f"{dotted(duplicate.address)} is held by c{duplicate.first.client} and c{duplicate.second.client}"
         if duplicate.is_by_classic:
-            observer.trace.log(f"!!! (a classic node's doing) {text}")
+            observer.trace.log(f"!!! (caused by a classic node) {text}")
         else:
             observer.violation("I1", text, duplicate.context, address=duplicate.address)
 

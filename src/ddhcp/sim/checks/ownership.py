@@ -110,7 +110,7 @@ class IdleTraffic:
 
 
 class IdleChecker:
-    """Checks that idle nodes only refresh their address block claims (invariant I8).
+    """Checks that idle nodes only refresh their block claims (invariant I8).
 
     A node announces all its blocks in one packet, as rarely as its shortest claim allows; one without blocks sends
     three packets per claim lifetime. Extra packets are allowed for adopted blocks, new claims and client lookups.

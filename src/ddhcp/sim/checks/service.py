@@ -11,7 +11,7 @@ from ..network import Network
 from ..observer import Observer
 from .addresses import AddressChecker
 
-PLENTY = 8  # free blocks per node, so that no node's share is empty
+MIN_FREE_BLOCKS = 8  # free blocks per node, so that no node's share is empty
 
 
 class OfferChecker:
@@ -27,7 +27,7 @@ class OfferChecker:
         self.stable_at: float | None = None
         self.latencies: list[float] = []
 
-    def has_plenty(self) -> bool:
+    def has_enough_free_blocks(self) -> bool:
         """Return whether enough address blocks are free that no client should wait."""
         now = self._observer.engine.now
         closed_s = self._observer.setup.claim_lifetime_s  # the quarantine of an orphaned block
@@ -36,7 +36,7 @@ class OfferChecker:
             any(until + closed_s > now for _, until in record.claims.values())
             for record in self._observer.blocks.values()
         )
-        return pool.block_count - taken >= PLENTY * self._nodes
+        return pool.block_count - taken >= MIN_FREE_BLOCKS * self._nodes
 
     def offered(self, client: Client) -> None:
         """Check how long a simulated client waited for its OFFER."""
@@ -51,7 +51,7 @@ class OfferChecker:
         if stable_at is None or since is None:
             return
         waited_s = self._observer.engine.now - max(since, stable_at)
-        if waited_s <= self.bound_s or not self.has_plenty():
+        if waited_s <= self.bound_s or not self.has_enough_free_blocks():
             return
         host = client.host
         if host is not None and host.is_classic and host.clock.was_set_back:

@@ -47,11 +47,11 @@ FAMILIES = {
             has_drawn_faults=True,
         ),
         Family("rush", "all clients are replaced as a partition begins, and the pool is tight", draw_rush),
-        Family("crowd", "a few nodes get more clients than their shares hold", draw_crowd),
+        Family("crowd", "a few nodes get more clients than their share of the pool holds", draw_crowd),
         Family("full", "the pool is full; then all clients are replaced at once", draw_full),
-        Family("lend", "one node has more clients than addresses, and borrows those of others, which fail", draw_lend),
-        Family("roam", "all clients move to a few nodes at once and name no address", draw_roam),
-        Family("update", "the nodes are restarted one after the other, and clients move meanwhile", draw_update),
+        Family("lend", "busy nodes borrow addresses during a crash or partition", draw_lend),
+        Family("roam", "all clients roam to a few nodes at once, without option 50", draw_roam),
+        Family("update", "a rolling restart or upgrade while clients roam", draw_update),
         Family("paused", "virtual machines are frozen and resumed", draw_paused),
         Family(
             "adoption", "a client requests its old address while the owner is partitioned", draw_adoption,
@@ -62,5 +62,5 @@ FAMILIES = {
 
 
 def draw(name: str, seed: int, fixed: Fixed) -> Setup:
-    """Randomly generate the setup of a scenario family and seed. ``fixed`` overrides fields. Raises ValueError."""
+    """Generate the setup of a scenario family and seed. ``fixed`` overrides fields. Raises ValueError."""
     return FAMILIES[name].setup_of(seed, fixed)

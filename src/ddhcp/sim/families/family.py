@@ -28,17 +28,17 @@ class Family:
     has_drawn_faults: bool = False
 
     def setup_of(self, seed: int, fixed: Fixed) -> Setup:
-        """Randomly generate the setup of a seed. Raises ValueError if ``fixed`` overrides what the family scripts."""
+        """Generate the setup of a seed. Raises ValueError if ``fixed`` overrides what the family scripts."""
         if not self.has_drawn_faults and (
             taken := [_OF_DRAWN_FAULTS[name] for name in fixed if name in _OF_DRAWN_FAULTS]
         ):
-            raise ValueError(f"the family {self.name!r} decides what fails and when; leave out {' and '.join(taken)}")
+            raise ValueError(f"the family {self.name!r} scripts its own faults; omit {' and '.join(taken)}")
         nodes = {name: fixed[name] for name in _OF_EVERY_FAMILY if name in fixed}
         return self.draw(seed, fixed).replaced(family=self.name, **nodes)
 
 
 def chosen(fixed: Fixed, name: str, drawn: T) -> T:
-    """Return the user's override of a simulation parameter, or else the randomly drawn value."""
+    """Return the command line's override of a simulation parameter, or else the randomly drawn value."""
     value = fixed.get(name, drawn)
     assert isinstance(value, type(drawn))
     return value

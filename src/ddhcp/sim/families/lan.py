@@ -30,7 +30,7 @@ ANY = (*MAINTENANCE, *DISKS, *PARTITIONS, Script.peer_down)
 
 @dataclass(frozen=True)
 class LanFamily:
-    """Draws simulation setups with one outage out of each of ``steps``. The shares are probabilities per run."""
+    """Generates LAN setups with one outage from each of ``steps``. Each ``_share`` is a probability per run."""
 
     name: str
     steps: tuple[tuple[Outage, ...], ...]
@@ -42,7 +42,7 @@ class LanFamily:
     between: Outage = Script.calm
 
     def __call__(self, seed: int, fixed: Fixed) -> Setup:
-        """Randomly generate the simulation setup of a seed. Raises ValueError."""
+        """Generate the simulation setup of a seed. Raises ValueError."""
         rng = random.Random(f"{seed}/{self.name}")
         script = Script(self._draw_site(rng, fixed), rng)
         for outages in self.steps:
@@ -79,7 +79,7 @@ class LanFamily:
             release_s=20.0 * lease_s,
             away_s=0.5 * lease_s,
             restart_share=rng.choice((0.0, 0.3)),
-            asks_for_old=rng.random() < 0.7,
+            requests_old_address=rng.random() < 0.7,
         )
         return Setup(
             nodes=nodes,

@@ -9,13 +9,13 @@ from ..setup import Setup
 from .family import Fixed, chosen, prefix_len_for
 from .ordinary import draw_setup
 
-SILENCES = 3  # in a run of the family "rush"
+PARTITIONS = 3  # in a run of the family "rush"
 
 
 def draw_cuts(seed: int, fixed: Fixed) -> Setup:
-    """Randomly generate frequent link faults in a swarm with a tight pool."""
+    """Generate frequent link faults in a swarm with a tight pool."""
     rng = random.Random(f"{seed}/cuts")
-    aimed: dict[str, object] = {
+    defaults: dict[str, object] = {
         "rushes": 1.0,
         "faults": (
             "partition", "partition", "one-way", "one-way", "link-by-link", "flapping", "crash", "reboot-all", "pause",
@@ -25,7 +25,7 @@ def draw_cuts(seed: int, fixed: Fixed) -> Setup:
         "lease_s": rng.choice((20, 60, 60, 120)),
         "looks_for_leaks": False,
     }  # fmt: skip
-    setup = draw_setup(seed, {**aimed, **fixed})
+    setup = draw_setup(seed, {**defaults, **fixed})
     block_bits = rng.choice((2, 2, 3))
     addresses = setup.clients * rng.choice((1.0, 1.3, 2.0)) + 4
     return setup.replaced(
@@ -39,13 +39,13 @@ def draw_cuts(seed: int, fixed: Fixed) -> Setup:
 def draw_sites(seed: int, fixed: Fixed) -> Setup:
     """Generate faults for nodes that claim address blocks in an etcd registry. Partitions may outlast every claim."""
     rng = random.Random(f"{seed}/sites")
-    aimed: dict[str, object] = {"fault_length": rng.choice((0.75, 3.0, 10.0)), "faults": FAULT_KINDS}
-    setup = draw_cuts(seed, {**aimed, **fixed})
+    defaults: dict[str, object] = {"fault_length": rng.choice((0.75, 3.0, 10.0)), "faults": FAULT_KINDS}
+    setup = draw_cuts(seed, {**defaults, **fixed})
     return setup.replaced(has_registry=True, foreign_nodes=0)
 
 
 def draw_rush(seed: int, fixed: Fixed) -> Setup:
-    """Randomly generate three partitions, each beginning with the replacement of half or all clients."""
+    """Generate three partitions, each beginning with the replacement of half or all clients."""
     rng = random.Random(f"{seed}/rush")
     nodes = chosen(fixed, "nodes", rng.choice((3, 4, 4, 5, 6, 8)))
     clients = chosen(fixed, "clients", nodes * rng.choice((2, 3, 4)))
@@ -70,20 +70,20 @@ def draw_rush(seed: int, fixed: Fixed) -> Setup:
     )
     at = setup.settled_s + 40.0
     script: list[Fault] = []
-    for _ in range(SILENCES):
-        silence_s = setup.longest_fault_s * rng.choice((1.0, 1.0, rng.random()))
-        script += _silence(setup, at, silence_s, rng)
-        at += silence_s + 2 * setup.refresh_s + rng.uniform(0, 30)
+    for _ in range(PARTITIONS):
+        partition_s = setup.longest_fault_s * rng.choice((1.0, 1.0, rng.random()))
+        script += _partition(setup, at, partition_s, rng)
+        at += partition_s + 2 * setup.refresh_s + rng.uniform(0, 30)
     return setup.replaced(safety_s=at, script=tuple(sorted(script, key=lambda fault: fault.at)))
 
 
-def _silence(setup: Setup, at: float, silence_s: float, rng: random.Random) -> list[Fault]:
-    """Randomly generate one partition with client bursts and crashes during it."""
-    everybody = range(setup.nodes)
+def _partition(setup: Setup, at: float, partition_s: float, rng: random.Random) -> list[Fault]:
+    """Generate one partition with client bursts and crashes during it."""
+    all_nodes = range(setup.nodes)
     kind = rng.choice(("partition", "partition", "one-way", "link-by-link", "flapping"))
-    some = tuple(sorted(rng.sample(everybody, rng.randint(1, max(1, setup.nodes // 2)))))
+    some = tuple(sorted(rng.sample(all_nodes, rng.randint(1, max(1, setup.nodes // 2)))))
     value = {"flapping": rng.choice((5.0, 20.0)), "link-by-link": rng.choice((0.2, 0.5))}.get(kind, 0.0)
-    faults = [Fault(kind, at, at + silence_s, some, value)]
+    faults = [Fault(kind, at, at + partition_s, some, value)]
 
     inquiring_s = setup.tentative_timeout_s
     rush_at = max(1.0, at + inquiring_s * rng.uniform(-2, 1))
@@ -91,14 +91,14 @@ def _silence(setup: Setup, at: float, silence_s: float, rng: random.Random) -> l
         Fault(RUSH, rush_at, max(rush_at, at + inquiring_s * rng.uniform(1, 2)), value=rng.choice((0.5, 1.0)))
     )
     if rng.random() < 0.5:
-        rush_at = at + silence_s * rng.random()
+        rush_at = at + partition_s * rng.random()
         faults.append(Fault(RUSH, rush_at, rush_at + inquiring_s, value=rng.choice((0.3, 1.0))))
     if rng.random() < 0.5:
-        crash_at = at + silence_s * rng.random() * 0.8
+        crash_at = at + partition_s * rng.random() * 0.8
         node = rng.randrange(setup.nodes)
         faults.append(Fault("crash", crash_at, crash_at + rng.uniform(1, 30), (node,), rng.choice((0.0, 0.25, 0.5))))
     if rng.random() < 0.15:
-        reboot_at = at + silence_s * rng.random() * 0.8
+        reboot_at = at + partition_s * rng.random() * 0.8
         spread_s = rng.choice((0.0, 5.0))
-        faults.append(Fault("reboot-all", reboot_at, reboot_at + rng.uniform(1, 10), tuple(everybody), spread_s))
+        faults.append(Fault("reboot-all", reboot_at, reboot_at + rng.uniform(1, 10), tuple(all_nodes), spread_s))
     return faults

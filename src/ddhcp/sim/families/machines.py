@@ -13,7 +13,7 @@ FREEZES = 2  # in a run of the family "paused"
 
 
 def draw_paused(seed: int, fixed: Fixed) -> Setup:
-    """Generate machines that are frozen, mostly beyond address block claim expiry, and resume as new clients arrive."""
+    """Generate machines that are frozen, mostly beyond block claim expiry, and resume as new clients arrive."""
     rng = random.Random(f"{seed}/paused")
     nodes = chosen(fixed, "nodes", rng.choice((2, 3, 3, 4, 6)))
     clients = chosen(fixed, "clients", nodes * rng.choice((2, 4, 6)))
@@ -89,21 +89,21 @@ def draw_adoption(seed: int, fixed: Fixed) -> Setup:
         needless_timeout_s=3600, spare_leases=1, lease_s=chosen(fixed, "lease_s", rng.choice((60, 60, 120))),
         learning=False, staggered=False, join_s=float("inf"), acts_randomly=False, looks_for_leaks=False,
     )  # fmt: skip
-    lonely, *rest = rng.sample(range(nodes), nodes)
+    isolated, *rest = rng.sample(range(nodes), nodes)
     at = setup.settled_s
     first = 1 + len(newcomers)
     script = [
         Fault(MOVE, at, at + 5.0, (node,), clients=tuple(range(first + place, setup.clients, len(rest))))
         for place, node in enumerate(rest)
     ]
-    script.append(Fault(MOVE, at + 25.0, at + 25.0, (lonely,), clients=(0,)))
+    script.append(Fault(MOVE, at + 25.0, at + 25.0, (isolated,), clients=(0,)))
     script.append(Fault(LEAVE, at + 35.0, at + 35.0, clients=(0,)))
     cut_at = at + 35.0 + 2.5 * setup.lease_s + 180.0  # the address is no longer held for its client
     back_at = cut_at + block_timeout_s * rng.uniform(0.4, 1.6)
     healed_at = cut_at + setup.longest_fault_s
     script += [
-        Fault("partition", cut_at, healed_at, (lonely,)),
-        Fault(MOVE, cut_at, cut_at + 1.0, (lonely,), clients=newcomers),
+        Fault("partition", cut_at, healed_at, (isolated,)),
+        Fault(MOVE, cut_at, cut_at + 1.0, (isolated,), clients=newcomers),
         Fault(MOVE, back_at, back_at, (rng.choice(rest),), clients=(0,)),
     ]
     return setup.replaced(safety_s=healed_at + 2 * setup.refresh_s, script=tuple(script))

@@ -15,7 +15,7 @@ SIZE_WEIGHTS = (900, 80, 17, 3)  # of swarms of 2 to 5, 6 to 10, 11 to 30, and m
 
 
 def draw_setup(seed: int, fixed: Mapping[str, object]) -> Setup:
-    """Randomly generate the simulation setup of a seed. ``fixed`` overrides fields."""
+    """Generate the simulation setup of a seed. ``fixed`` overrides fields."""
     rng = random.Random(f"{seed}/setup")
     # Mostly small swarms: they fail in the same ways, and faster.
     sizes = (rng.randint(2, 5), rng.randint(6, 10), rng.randint(11, 30), rng.randint(31, LARGEST))
@@ -29,8 +29,8 @@ def draw_setup(seed: int, fixed: Mapping[str, object]) -> Setup:
     block_bits = rng.choice((2, 3, 4, 5))
     tentative_timeout_s = rng.choice((2, 3, 6, 12))
     # Pool size as a multiple of all clients plus one block per node.
-    roominess = rng.choice((1.0, 1.0, 2.0, 4.0, 16.0))
-    addresses = roominess * (clients + nodes * (1 << block_bits)) + 8
+    pool_factor = rng.choice((1.0, 1.0, 2.0, 4.0, 16.0))
+    addresses = pool_factor * (clients + nodes * (1 << block_bits)) + 8
     drawn: dict[str, Any] = {
         "nodes": nodes,
         "clients": clients,
@@ -53,9 +53,9 @@ def draw_setup(seed: int, fixed: Mapping[str, object]) -> Setup:
         "same_ids": rng.random() < 0.1,
         "looks_for_leaks": rng.random() < 0.25,
     }
-    crowd = random.Random(f"{seed}/crowd")
-    if crowd.random() < 0.3:  # clients arrive as partitions begin and end, and the pool is tight
-        drawn["rushes"] = crowd.choice((0.5, 1.0))
+    burst_rng = random.Random(f"{seed}/crowd")
+    if burst_rng.random() < 0.3:  # clients arrive as partitions begin and end, and the pool is tight
+        drawn["rushes"] = burst_rng.choice((0.5, 1.0))
         longest = max(12, 30 - block_bits)  # at least four blocks
-        drawn["pool_prefix_len"] = min(longest, drawn["pool_prefix_len"] + crowd.randint(0, 2))
+        drawn["pool_prefix_len"] = min(longest, drawn["pool_prefix_len"] + burst_rng.randint(0, 2))
     return Setup(**{**drawn, **fixed})

@@ -41,70 +41,70 @@ class Script:
         )
 
     def calm(self) -> None:
-        """Nothing fails for at least as long as the servers need to synchronise."""
+        """Add a period without faults that is long enough for the servers to synchronise."""
         self.at += self._calm_s + self._rng.choice((0.0, 900.0, self._setup.lease_s * self._rng.uniform(0.1, 0.6)))
 
     def brief_calm(self) -> None:
-        """The next simulated outage follows before the servers may have synchronised."""
+        """Add a gap between outages that may be too short for the servers to synchronise."""
         self.at += self._rng.choice((0.01, 0.5, 3.0, 12.0, 40.0))
 
     def restart(self) -> None:
-        """A simulated server is stopped cleanly and started again."""
+        """Schedule a clean stop and restart of one server."""
         self._outage("stop", self._server(), self._length())
         self.at += STOP_S
 
     def power_loss(self) -> None:
-        """A simulated server loses power. Another one may restart while it is down."""
+        """Schedule a power loss of one server, during which another may restart."""
         self._power_off(self._server(), self._length())
 
     def pause(self) -> None:
-        """A simulated server's process or virtual machine is paused, and later resumes."""
+        """Schedule a pause of one server's process or virtual machine."""
         self._outage(self._rng.choice(("pause", "suspend", FREEZE)), self._server(), self._length())
 
     def clock_step(self) -> None:
-        """A simulated server's wall clock is stepped forward, as by NTP, while another server is off."""
+        """Schedule a forward step of one server's wall clock, as by NTP, while another server is down."""
         server, length_s = self._server(), self._length()
         at, step_s = self.at + length_s * self._rng.random(), self._setup.lease_s * self._rng.choice((0.1, 1.5, 100))
         self._faults.append(Fault("clock-step", at, at, ((server + 1) % self._setup.nodes,), step_s))
         self._outage("crash", server, length_s)
 
     def blackout(self) -> None:
-        """All servers lose power at once."""
+        """Schedule a power loss of all servers at once."""
         until = self.at + self._length(BELOW_TIMER)
         self._faults.append(Fault("reboot-all", self.at, until, tuple(range(self._setup.nodes)), 20.0))
         self.at = until + 20.0
 
     def death(self) -> None:
-        """A simulated server never returns. Of three, a second one may follow."""
+        """Schedule the permanent failure of one or more servers, leaving at least one."""
         servers = self._rng.sample(range(self._setup.nodes), self._rng.randint(1, max(1, self._setup.nodes - 1)))
         for server in servers:
             self._power_off(server, self._setup.lease_s * self._rng.choice((0.6, 2.5)), is_permanent=True)
             self.calm()
 
     def peer_down(self) -> None:
-        """A simulated server loses power, the operator declares it down, and it returns later with its old disk."""
+        """Schedule a power loss during which the operator declares the server down. It returns with its old disk."""
         server = self._server()
         length_s = 2 * self._calm_s + self._setup.lease_s * self._rng.choice((0.6, 1.5, 2.5))
         self._add(PEER_DOWN, server, self.at + self._calm_s)
         self._power_off(server, length_s)
 
     def empty_disk(self) -> None:
-        """A simulated server returns with an empty disk."""
+        """Schedule an outage from which a server returns with an empty disk."""
         self._outage("wipe", self._server(), self._length())
 
     def rollback(self) -> None:
-        """A simulated server returns with a snapshot of its disk from before some clients arrived."""
+        """Schedule an outage from which a server returns with an outdated snapshot of its disk."""
         server = self._server()
         self._add(SNAPSHOT, server, self.at)
         self._pass(self._length(BELOW_TIMER))
         self._outage(ROLLBACK, server, self._length(BELOW_TIMER))
 
     def full_disk(self) -> None:
-        """A simulated server keeps running but cannot commit."""
+        """Schedule a period in which a server keeps running, but cannot write to its lease store."""
         self._outage("disk-errors", self._server(), self._length())
 
     def server_link_failure(self) -> None:
-        """A simulated server cannot exchange messages with the others, while clients still reach all of them."""
+        """Schedule a partition of the server link, during which clients still reach all servers."""
         server, length_s = self._server(), self._length()
         kind = self._rng.choice(("link-down", "partition") if self._lan.has_sync_cable else ("partition", "one-way"))
         if kind == "link-down":
@@ -113,13 +113,13 @@ class Script:
         self._outage(kind, server, length_s)
 
     def split(self) -> None:
-        """The LAN splits, with servers and clients on both sides."""
+        """Schedule a partition of the whole LAN, with servers and clients on both sides."""
         length_s = self._length(BELOW_TIMER if self._lan.has_peer_down_timer else (*LONG, 5.0))
         self._maybe_restart(self._server(), length_s)
         self._outage(SPLIT, self._server(), length_s)
 
     def rolling_upgrade(self) -> None:
-        """One server after the other is stopped and returns with the current release."""
+        """Schedule a restart of each server in turn into the current release."""
         for server in self._rng.sample(range(self._setup.nodes), self._setup.nodes):
             self._add(UPGRADE, server, self.at)
             self._outage("stop", server, self._rng.choice((1.0, 30.0)))
@@ -133,7 +133,7 @@ class Script:
         self._pass(length_s)
 
     def _drop_peer_carrier(self, server: int, until: float) -> None:
-        """A direct cable loses its carrier at both ends."""
+        """Schedule the carrier loss at the other end of a direct cable to ``server``."""
         if self._lan.has_sync_cable and self._setup.nodes == 2:
             self._faults.append(Fault("link-down", self.at, until, (1 - server,)))
 

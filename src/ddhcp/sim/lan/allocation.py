@@ -10,7 +10,7 @@ from ..observer import Observer
 from ..topology import Segment
 from .availability import Availability
 
-PATIENCE_S = 100.0  # five DISCOVERs
+MAX_WAIT_S = 100.0  # five DISCOVERs
 FAIR_SHARE = 0.5  # of an even split of the free addresses, which a survivor must be able to allocate
 SLACK = 2  # addresses that may be tied up in offers or lost to rounding
 
@@ -67,11 +67,11 @@ class AllocationChecker:
     def waiting(self, client: Client, servers: list[int]) -> None:
         """Check a simulated client that still has no address and can reach these servers."""
         availability, now = self._availability, self._observer.engine.now
-        if client.waiting_since is None or now - client.waiting_since < PATIENCE_S:
+        if client.waiting_since is None or now - client.waiting_since < MAX_WAIT_S:
             return
-        if availability.stable_s < availability.sync_s + PATIENCE_S:
+        if availability.stable_s < availability.sync_s + MAX_WAIT_S:
             return
-        recovery_s = self._lead_s + availability.sync_s + PATIENCE_S
+        recovery_s = self._lead_s + availability.sync_s + MAX_WAIT_S
         ready = [
             number
             for number in servers
@@ -95,9 +95,9 @@ class AllocationChecker:
         declared = availability.declared_down_at.values()
         if ready + len(declared) == len(availability.hosts) and availability.is_connected:
             # A restart may begin the waiting periods again.
-            waited_s = min(availability.stable_s, now - max(declared, default=0.0)) - availability.sync_s - PATIENCE_S
+            waited_s = min(availability.stable_s, now - max(declared, default=0.0)) - availability.sync_s - MAX_WAIT_S
             if waited_s > self._lead_s + self._observer.setup.lease_s and not self._is_recovering():
-                return self._free(now - PATIENCE_S)
+                return self._free(now - MAX_WAIT_S)
             if waited_s > self._lead_s:
                 return free
         return FAIR_SHARE * self._free_then * ready / len(availability.hosts) - (self._free_then - free)

@@ -33,7 +33,7 @@ class Availability:
         self.declared_down_at: dict[int, float] = {}
 
     def update(self) -> None:
-        """Take note of the simulated servers' and links' present state."""
+        """Record which simulated servers currently work and can reach each other."""
         now = self._engine.now
         working = [
             host for host in self.hosts if host.is_up and not (host.is_stopping or host.is_paused or host.disk_fails)

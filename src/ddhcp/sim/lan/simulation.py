@@ -20,7 +20,7 @@ from .availability import Availability
 from .continuity import ContinuityChecker
 from .health import check_health
 
-GIVE_UP_S = 180.0  # a client without an address then pauses, so that a full range does not dominate the run time
+CLIENT_TIMEOUT_S = 180.0  # a client without an address then pauses, so that a full range does not dominate the run time
 
 
 class LanSimulation(World):
@@ -128,7 +128,7 @@ class LanSimulation(World):
             self._continuity.requested(client, servers)
         elif client.waiting_since is not None:
             self._allocation[segment].waiting(client, servers)
-            if self.now - client.waiting_since > GIVE_UP_S:
+            if self.now - client.waiting_since > CLIENT_TIMEOUT_S:
                 self.engine.after(2.0, self._pause_unserved, client)
 
     def _pause_unserved(self, client: Client) -> None:
@@ -137,8 +137,8 @@ class LanSimulation(World):
 
     # --- client events --------------------------------------------------------------------------
 
-    def acknowledged(self, client: Client, host: Host, granter: int, why: str) -> None:
-        super().acknowledged(client, host, granter, why)
+    def acknowledged(self, client: Client, host: Host, granter: int, client_state: str) -> None:
+        super().acknowledged(client, host, granter, client_state)
         segment = self._segments[client.number]
         share = (client.lease_ends_at - self.now) / segment.lease_s
         self._continuity.acknowledged(client, granter, self._reachable(client), share)

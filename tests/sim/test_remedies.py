@@ -1,4 +1,4 @@
-"""What earns the simulator trust: with any one remedy switched off it finds the failure that the remedy prevents."""
+"""With any one remedy disabled, the simulator finds the failure that it prevents."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ def test_every_remedy_has_a_script() -> None:
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: f"{scenario.name}-{scenario.remedy}")
-def test_a_remedy_makes_the_difference(scenario: Scenario) -> None:
+def test_a_scenario_fails_only_without_its_remedy(scenario: Scenario) -> None:
     assert scenario.fails(has_remedy=False), "the simulator does not find the failure"
     assert not scenario.fails(has_remedy=True), "the remedy does not prevent the failure"
 
 
-def test_the_command_plays_a_scenario(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_command_runs_a_scenario(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--scenario", "S9"]) == 0
     assert capsys.readouterr().out == "S9: holds with monotonic-time, fails without (without replication, probing)\n"
     assert main(["--scenario", "S99"]) == 2

@@ -1,4 +1,4 @@
-"""What a campaign tells of how clients fared, alone and beside an earlier one."""
+"""The service metrics of simulation runs, and their comparison with earlier runs."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from ddhcp.sim.setup import Setup
 from ddhcp.sim.simulation import Simulation, run
 
 
-def test_figures_are_of_those_clients_that_come_within_the_window() -> None:
-    """Five clients come at the start, and later two of them move while two new ones come."""
+def test_metrics_cover_only_clients_that_arrive_within_the_window() -> None:
+    """Five clients arrive before the window. Within it, two of them roam and two new ones arrive."""
     script = (
         Fault(MOVE, 100.0, 110.0, (0,), clients=(0, 1, 2, 3, 4)),
         Fault(MOVE, 200.0, 210.0, (1,), clients=(0, 1, 5, 6)),
@@ -32,7 +32,7 @@ def test_figures_are_of_those_clients_that_come_within_the_window() -> None:
     assert 0 < figures.messages < simulation.network.multicasts + simulation.network.unicasts
 
 
-def test_runs_are_set_beside_earlier_ones_of_the_same_seeds(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_compare_matches_earlier_runs_by_seed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     before = tmp_path / "before"
     some = ["--nodes", "2", "--clients", "3", "--hours", "0.05", "--faults", "none", "--quiet"]
     assert main([*some, "--seed", "1", "--seeds", "2", "--json", str(before)]) == 0
@@ -55,16 +55,16 @@ def test_runs_are_set_beside_earlier_ones_of_the_same_seeds(tmp_path: Path, caps
 
 
 @pytest.mark.parametrize("text", ["no json", "{}", "[]", '{"seed": 1, "violations": 5}'])
-def test_a_file_of_something_else_is_refused(text: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_compare_rejects_an_invalid_file(text: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "before"
     path.write_text(text + "\n")
     assert main(["--compare", str(path)]) == 2
-    assert f"{path}, line 1, is not what ddhcp-sim --json writes" in capsys.readouterr().err
+    assert f"{path}, line 1, is not output of ddhcp-sim --json" in capsys.readouterr().err
 
 
-def test_what_people_read_does_not_mix_with_json(capsys: pytest.CaptureFixture[str]) -> None:
+def test_text_goes_to_stderr_when_json_goes_to_stdout(capsys: pytest.CaptureFixture[str]) -> None:
     arguments = "--family full --nodes 2 --without durable-store --without promise --seed 3 --json - --quiet"
     assert main(arguments.split()) == 1
-    told = capsys.readouterr()
-    assert json.loads(told.out)["seed"] == 3
-    assert "to reproduce" in told.err
+    output = capsys.readouterr()
+    assert json.loads(output.out)["seed"] == 3
+    assert "to reproduce" in output.err

@@ -1,4 +1,4 @@
-"""Nodes of another ddhcp in the same swarm, loaded from a directory."""
+"""Simulations that include nodes of an older ddhcp release, loaded from a directory."""
 
 from __future__ import annotations
 
@@ -21,17 +21,17 @@ from ddhcp.sim.simulation import Simulation, run
 PACKAGE = Path(ddhcp.__file__).parent
 
 
-def test_nodes_loaded_from_a_directory_take_part_like_any_other() -> None:
-    """The very same release, so that the run has to be the same, crashes at commits and frozen machines included."""
+def test_nodes_loaded_from_a_directory_give_the_same_trace() -> None:
+    """The directory holds the current release, so the trace must be identical, even with crashes and VM pauses."""
     for family, seed in (("rush", 1), ("paused", 0)):
         setup = draw(family, seed, {"nodes": 3})
         mixed = Simulation(setup.replaced(older=str(PACKAGE), older_share=0.4), seed)
         report = run(mixed)
         nodes = {host.number: type(host.node).__module__ for host in mixed.ddhcp_hosts()}
-        strangers = {number for number, module in nodes.items() if module != "ddhcp.core.node"}
-        assert strangers == mixed.older
-        assert len(strangers) == 2
-        assert report.as_dict()["older"] == sorted(strangers)
+        loaded = {number for number, module in nodes.items() if module != "ddhcp.core.node"}
+        assert loaded == mixed.older
+        assert len(loaded) == 2
+        assert report.as_dict()["older"] == sorted(loaded)
         assert report.digest == run(Simulation(setup, seed)).digest
 
 
@@ -107,4 +107,4 @@ def test_roaming_clients_keep_their_addresses_in_a_rolling_restart() -> None:
 
 def test_a_directory_without_ddhcp_is_refused(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--older", str(tmp_path)]) == 2
-    assert f"{tmp_path} holds no ddhcp; name a directory with a checkout of it" in capsys.readouterr().err
+    assert f"{tmp_path} contains no ddhcp package; give the path of a checkout" in capsys.readouterr().err
