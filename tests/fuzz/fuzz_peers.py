@@ -4,17 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from fuzz_memos import memo_payload
 from fuzz_source import Source
 
 from ddhcp import swarm
 from ddhcp.core import Pool
+from ddhcp.core.membership.subnet_list import SubnetList
+from ddhcp.core.policy import network_of
+from ddhcp.swarm import sync
+from support.segment import NODE_ADDRESS
 
 KEYS = swarm.KeyRing(key := swarm.Key.derive(b"a key for fuzzing"), (key,))
 MIXED_KEYS = swarm.KeyRing(key, (key,), is_mixed=True)
 NO_NONCE = bytes(swarm.NONCE_SIZE)
 LEASE_COMMANDS = (swarm.RENEWLEASE, swarm.LEASEACK, swarm.LEASENAK, swarm.RELEASE)
 TIMES_S = (0, 1, 5, 60, 300, 700, 65535)
-ALL_CAPABILITIES = 0xFF
+ALL_CAPABILITIES = 0xFFFFFFFF
 
 
 class Known:
@@ -25,6 +30,9 @@ class Known:
         self.clients: list[tuple[bytes, bytes]] = [(bytes(16), b"\1\1")]  # chaddr, identity
         self.xids: list[int] = [0]
         self.streams: list[tuple[int, int]] = [(0, 0)]
+        self.incarnation = self.subnets_digest = bytes(8)  # of the fuzzed node
+        self.sections: list[sync.BlockSection] = []  # from its SYNC messages
+        self.segment_in = self.segment_out = 0  # the latest SYNC segment numbers to and from it
 
     def address(self, source: Source) -> int:
         """Draw an address in the pool or just outside it."""
@@ -83,21 +91,82 @@ def _locate(s: Source, k: Known) -> swarm.Locate:
     return swarm.Locate(tuple(swarm.WantedClient(k.xid(s), *s.pick(k.clients)) for _ in range(s.below(3))))
 
 
+def _incarnation(s: Source) -> bytes:
+    """Draw a peer's incarnation, which rarely signals a restart."""
+    return bytes((s.below(8) // 7,)) * swarm.INCARNATION_SIZE
+
+
+def _address_record(s: Source, k: Known, first: int) -> sync.AddressRecord:
+    record = sync.AddressRecord(first + s.below(k.pool.block_size + 1), s.edge(4), s.pick(NODES))
+    record.state, record.flags, record.fqdn_flags = s.below(4), s.number(1), s.number(1) - 1
+    record.remaining_s, record.term_s, record.age_s, record.granted_ago_ms = (s.edge(4) for _ in range(4))
+    record.chaddr, record.identity = s.pick(k.clients)
+    record.hostname, record.relay_info = s.short(), s.short()
+    return record
+
+
+def _block_section(s: Source, k: Known) -> sync.BlockSection:
+    """Draw a reply to a SYNC section of the fuzzed node, or a section with an arbitrary replica set."""
+    if s.flag() and k.sections:
+        sent = s.pick(k.sections[-8:])
+        section = sync.BlockSection(sent.first, sent.epoch, sent.founder, sent.members)
+        section.answers = sent.asks
+    else:
+        members = [
+            (node, s.edge(4), s.below(3), sync.NOT_LOST if s.flag() else s.edge(4)) for node in NODES if s.below(4)
+        ]
+        section = sync.BlockSection(k.pool.first_address(k.index(s)), s.edge(4), s.pick(NODES), members)
+    section.flags = sync.IS_USED if s.flag() else s.number(1)
+    section.claim_s, section.asks = s.pick(TIMES_S), s.edge(2)
+    section.records = [_address_record(s, k, section.first) for _ in range(s.below(3))]
+    return section
+
+
+def _sync(s: Source, k: Known) -> sync.Sync:
+    """Draw a SYNC segment, usually one that is in sequence so that its section is applied."""
+    k.segment_in += 1
+    if s.below(8) == 7:
+        numbers = (s.edge(8), s.edge(8), s.edge(8), s.edge(4), s.edge(4))
+    else:
+        numbers = (k.segment_in, k.segment_in, k.segment_out * s.flag(), 0, 0)
+    return sync.Sync(_incarnation(s), k.incarnation, *numbers, [_block_section(s, k)] if s.below(8) else [])
+
+
+def _subnet_entry(s: Source, k: Known) -> swarm.SubnetEntry:
+    network = network_of(k.address(s), s.pick((0, 24, 26, 27, 30, 32)))
+    return swarm.SubnetEntry(
+        network.prefix, network.prefix_len, s.flag(), s.flag(), s.flag(), *(s.edge(4) for _ in range(6))
+    )
+
+
+def _subnets(s: Source, k: Known) -> swarm.Subnets:
+    """Draw a complete subnet list with its correct digest, or an arbitrary request, page or usage report."""
+    entries = [_subnet_entry(s, k) for _ in range(s.below(3))]
+    if s.flag():
+        digest = SubnetList(entries, k.pool.block_size).digest
+        return swarm.Subnets(digest, k.subnets_digest, total=len(entries), entries=tuple(entries))
+    usage = tuple((k.address(s), s.edge(4)) for _ in range(s.below(3)))
+    digests = (k.subnets_digest, bytes(8))
+    return swarm.Subnets(s.pick(digests), s.pick(digests), s.flag(), s.edge(4), s.edge(4), tuple(entries), usage)
+
+
 def peer_address(number: int) -> bytes:
     """The link-local address of a peer."""
     return b"\xfe\x80" + bytes(13) + bytes((0x10 + number,))
 
 
 PEER_ADDRESSES = tuple(peer_address(number) for number in range(4))
+NODES = (NODE_ADDRESS, *PEER_ADDRESSES, bytes(16))
 
 EXTENSIONS: tuple[Callable[[Source, Known], swarm.ExtensionMessage], ...] = (
     lambda s, k: swarm.Hello(
         s.flag(),
         ALL_CAPABILITIES if s.flag() else s.number(4),
-        s.fixed(8),
+        _incarnation(s),
         "fuzz",
         plan=s.fixed(8) if s.flag() else b"",
         blocks=tuple(s.number(1) for _ in range(s.number(1) % 4)),
+        subnets=k.subnets_digest if s.flag() else b"",
     ),
     _handover,
     lambda s, k: swarm.HandoverAck(k.index(s)),
@@ -113,6 +182,9 @@ EXTENSIONS: tuple[Callable[[Source, Known], swarm.ExtensionMessage], ...] = (
     lambda s, k: swarm.SurrenderAck(k.address(s), k.xid(s), s.pick(k.clients)[0]),
     lambda s, k: swarm.Challenge(s.fixed(16) if s.flag() else NO_NONCE, s.fixed(16) if s.flag() else NO_NONCE, 0),
     _hearsay,
+    lambda s, k: swarm.Memo(memo_payload(s, k.address(s), s.pick(k.clients)[0][:6])),
+    _sync,
+    _subnets,
 )
 
 
@@ -166,7 +238,7 @@ class Peer:
 
 
 def learn(known: Known, data: bytes) -> None:
-    """Record the transaction and stream IDs in a message that the fuzzed node sent."""
+    """Record the IDs, digests and replica sets in a message that the fuzzed node sent."""
     _, message = swarm.decode(data)
     if isinstance(message, swarm.LeaseMessage):
         known.xids.append(message.xid)
@@ -180,3 +252,8 @@ def learn(known: Known, data: bytes) -> None:
         known.xids += [client.xid for client in value.clients]
     elif isinstance(value, swarm.Replicate):
         known.streams += [(section.stream, section.sequence) for section in value.sections]
+    elif isinstance(value, swarm.Hello):
+        known.incarnation, known.subnets_digest = value.incarnation, value.subnets or known.subnets_digest
+    elif isinstance(value, sync.Sync):
+        known.segment_out = value.number or known.segment_out
+        known.sections += value.sections

@@ -31,14 +31,17 @@ from ddhcp.core.policy import (
     Reservation,
     Subnet,
 )
-from ddhcp.core.records import StoredBlock, StoredLease
-from ddhcp.core.state.leases import LeaseTable
+from ddhcp.core.records import StoredLease
+from ddhcp.core.state.lease import belongs
 from ddhcp.daemon.api.commands import Api
 from ddhcp.daemon.api.health import DaemonState
 from ddhcp.daemon.logs.recent import RecentEvents
 from ddhcp.daemon.logs.setup import EventFormatter
+from ddhcp.daemon.names.exchange import NameExchange
+from ddhcp.daemon.names.leases import LocalLeases
 from ddhcp.dhcp import constants as c
-from support.segment import NODE_ADDRESS, NODE_MAC, SERVER, SERVER_MAC, keep, mac
+from ddhcp.sim.disk import Disk
+from support.segment import NODE_ADDRESS, NODE_MAC, SERVER, SERVER_MAC, mac
 from support.shared_config import config_manager
 
 POOL = Pool(0x0A000000, 26, 8)
@@ -92,7 +95,7 @@ class Held:
 class Session:
     """One fuzzed event sequence.
 
-    ``blocks``, ``leases``: the lease store. ``held``: acknowledged leases by address. ``is_quiet``: there has been no
+    ``disk``: the lease store. ``held``: acknowledged leases by address. ``is_quiet``: there has been no
     peer message or operator command yet.
     """
 
@@ -105,8 +108,7 @@ class Session:
         )  # fmt: skip
         self.now = 1000.0
         self.is_quiet = True
-        self.blocks: dict[int, StoredBlock] = {}
-        self.leases: dict[int, StoredLease] = {}
+        self.disk = Disk()
         self.held: dict[int, Held] = {}
         self.identities: dict[bytes, set[bytes]] = {}  # the client identities seen with each chaddr
         self.offered: list[int] = [SERVER + 9]
@@ -136,8 +138,10 @@ class Session:
         self.node = Node(self.config, random.Random(1))
         self.shared_config = config_manager(self.node, self.feed_event)
         self.api = Api(self.node, self, self.recent, clock=lambda: self.now)
+        leases = LocalLeases(self.node, lambda lease: self.api.host_names().configured(lease), lambda: self.now)
+        self.names = NameExchange(self.node, leases, self.feed_event, lambda: True)
         self._feed(e.ClientLinkUp(LINK))
-        self._feed(e.Start(tuple(self.blocks.values()), tuple(self.leases.values())))
+        self._feed(self.disk.start_event())
         if self.server_link:
             self._feed(e.ServerLinkUp(NODE_MAC, NODE_ADDRESS))
         self._pass_time(3.0)
@@ -180,7 +184,7 @@ class Session:
         except dhcp.DecodeError:
             pass
         else:
-            policy = self.config.policy
+            policy = self.node.config.policy
             self.sender = (dhcp.identity(request, ignore_client_id=policy.ignore_client_id), request.chaddr)
             self.identities.setdefault(request.chaddr, set()).add(self.sender[0])
             self.known.clients.append((request.chaddr, self.sender[0]))
@@ -302,10 +306,11 @@ class Session:
         wakes = 0
         while (at := self.node.deadline()) is not None and at <= end:
             wakes = 0 if at > self.now else wakes + 1
-            assert wakes < MAX_WAKES, "the node's time stands still"
+            assert wakes < MAX_WAKES, "endless timer loop"
             self.now = max(self.now, at)
             self._feed(e.Wake())
         self.now = end
+        self.api.cluster.run(end)
 
     def _feed(self, event: e.Event) -> None:
         answers: list[tuple[Peer, bytes]] = []
@@ -315,7 +320,8 @@ class Session:
                 self._ended(effect.lease.address)
             elif isinstance(effect, f.ForgetLease):
                 self._ended(effect.address)
-            keep(effect, self.blocks, self.leases)
+            if isinstance(effect, f.StoreEffect):
+                self.disk.apply(effect)
             if isinstance(effect, f.SendDhcp):
                 self._check_reply(effect)
             elif isinstance(effect, f.SendMulticast):
@@ -332,6 +338,8 @@ class Session:
                 assert all(text.isascii() and text.isprintable() for text in effect.arguments)
             elif isinstance(effect, f.Log):
                 self._log(effect)
+            elif isinstance(effect, f.HeardMemo) and not self.names.receive(effect, self.now):
+                self.api.cluster.receive(effect, self.now)
         for peer, data in answers:
             self._feed(e.SwarmReceived(data, peer.address, False))
 
@@ -355,7 +363,7 @@ class Session:
         assert SMALLEST_REPLY <= len(effect.payload) <= LARGEST_REPLY
         assert reply.op == 2
         if c.OPT_MESSAGE_TYPE not in reply.options:  # to a BOOTP client
-            assert reply.yiaddr in {host.address for host in self.config.policy.reservations}
+            assert reply.yiaddr in {host.address for host in self.node.reservations()}
             return
         assert reply.message_type in REPLY_KINDS
         if effect.mac is not None and effect.mac != b"\xff" * 6:
@@ -380,16 +388,16 @@ class Session:
             holder = self.held.get(address)
             if holder is not None and holder.until > self.now:
                 names = self.identities.get(reply.chaddr, set())
-                assert any(_is_holder(holder, name, reply.chaddr) for name in names), "offered to somebody else"
+                assert any(_is_holder(holder, name, reply.chaddr) for name in names), "offered to another client"
 
     def _acknowledged(self, reply: dhcp.Message, address: int, until: float, effect: f.SendDhcp) -> None:
         if not self.is_quiet:
             return  # another node may have granted it
-        row = self.leases.get(address)
+        row = self.disk.leases.get(address)
         assert row is not None, "acknowledged, and not on disk"
         assert (row.state, row.chaddr) == ("leased", reply.chaddr)
-        assert row.latest_end(self.now) >= until, "the disk says a shorter time than the client was told"
-        assert effect.durable, "it must not leave before the disk has it"
+        assert row.latest_end(self.now) >= until, "the stored lease is shorter than the granted one"
+        assert effect.durable, "the ACK must wait for the commit"
         former = self.held.get(address)
         if former is not None and former.until > self.now:
             assert former.identity == row.identity or former.chaddr == row.chaddr, "one address, two clients"
@@ -400,8 +408,8 @@ class Session:
         holder = self.held.pop(address, None)
         if holder is None or holder.until <= self.now or not self.is_quiet:
             return
-        assert isinstance(self.cause, e.DhcpReceived), "nobody asked for it"
-        assert _is_holder(holder, *self.sender) or holder.chaddr == self.sender[1], "somebody else ended it"
+        assert isinstance(self.cause, e.DhcpReceived), "ended without a client message"
+        assert _is_holder(holder, *self.sender) or holder.chaddr == self.sender[1], "ended by another client"
 
     def _check_invariants(self) -> None:
         """Check the invariants that hold after every step."""
@@ -413,14 +421,14 @@ class Session:
         if self.is_quiet:
             for address, holder in self.held.items():
                 if holder.until > self.now:
-                    row = self.leases.get(address)
+                    row = self.disk.leases.get(address)
                     assert row is not None, "a running lease that the disk does not have"
                     assert row.chaddr == holder.chaddr
 
 
 def _is_holder(holder: Held, identity: bytes, chaddr: bytes) -> bool:
     """Return whether the server would recognize this client as the lease's holder."""
-    return LeaseTable.belongs(StoredLease(0, holder.identity, holder.chaddr, "leased", 0.0), identity, chaddr)
+    return belongs(StoredLease(0, holder.identity, holder.chaddr, "leased", 0.0), identity, chaddr)
 
 
 def _dotted(address: int) -> str:

@@ -36,6 +36,15 @@ class Source:
         """An unsigned number of ``size`` bytes."""
         return int.from_bytes(self.fixed(size), "big")
 
+    def short(self) -> bytes:
+        """Read a length-prefixed string of up to 7 bytes."""
+        return self.bytes(self.below(8))
+
+    def edge(self, size: int) -> int:
+        """Read an unsigned number of ``size`` bytes that is small, or near the signed or unsigned limit."""
+        limit = 1 << 8 * size
+        return self.pick((0, 1, 2, 3, 60, limit // 2, limit - 2, limit - 1))
+
     def below(self, bound: int) -> int:
         """A number from 0 to ``bound`` - 1; ``bound`` is at most 256."""
         return self.number(1) % bound

@@ -70,17 +70,28 @@ def test_seeds_parse() -> None:
         kinds.add(header.command)
         if isinstance(message, swarm.Extension) and message.command != swarm.SEALED:
             swarm.read_extension(message)
-    assert kinds > set(range(swarm.FIRST_EXTENSION, swarm.FIRST_EXTENSION + 11)), "every kind of extension"
+    assert kinds > set(range(swarm.FIRST_EXTENSION, swarm.LAST_EXTENSION + 1)) - {swarm.SEALED}, (
+        "every kind of extension"
+    )
 
 
 def test_event_sequence_seeds_reach_leases_and_peers() -> None:
-    """A seed whose client gets no lease, or whose peer is not believed, would test nothing."""
-    leased, heard = 0, 0
+    """A seed whose client gets no lease, or whose peer is ignored, would test nothing."""
+    leased, with_peers = 0, 0
     for seed in seeds("session"):
         source = Source(seed)
         session = Session(source)
         session.play(source)
-        leased += bool(session.leases)
-        heard += bool(session.node.inspect.peers(session.now))
+        leased += bool(session.disk.leases)
+        with_peers += bool(session.node.inspect.peers(session.now))
     assert leased > 5
-    assert heard > 5
+    assert with_peers > 5
+
+
+def test_generated_sync_subnets_and_memo_messages_are_applied() -> None:
+    source = Source(seeds("session")[0])
+    session = Session(source)
+    session.play(source)
+    assert any(row.state == "leased" and row.chaddr == bytes(16) for row in session.disk.leases.values())
+    assert session.node.subnets.differences()
+    assert session.node.statistics()["direct.send_memo"]
