@@ -91,6 +91,7 @@ from .state.internal_events import (
     PeerChanged,
     RecordsStored,
     RenewalAnswered,
+    ScopesRenumbered,
     UnknownLeasesExpired,
 )
 
@@ -224,7 +225,7 @@ class Components(State):
             self, authority, termination, release_forwarding, policies, allocator, replies
         )
         queries = LeaseQueryHandler(self, authority)
-        self.served_links = ServedLinks(self, self.address_space, directory, policies, conflicts, allocator)
+        self.served_links = ServedLinks(self, self.address_space, policies, conflicts, allocator)
         self.server = Server(
             self, policies, admission, exchanges, discovers, requests, release_decline, queries, replies
         )
@@ -258,10 +259,20 @@ class Components(State):
                     self.server.block_settled(event.index, now)
                 elif isinstance(event, UnknownLeasesExpired):
                     self.termination.require_probes(event.index)
+                elif isinstance(event, ScopesRenumbered):
+                    self._on_scopes_renumbered(now)
                 elif isinstance(event, PeerChanged):
                     self._on_peer_changed(event.peer, now)
             if are_addresses_free:
                 self.offers.serve_waiting(now)
+
+    def _on_scopes_renumbered(self, now: float) -> None:
+        self.directory.replan()
+        self.lookup.pending.clear()  # their clients retransmit
+        self.borrowing.pending.clear()
+        for exchange in self.wait_queue.take_all():
+            self.offers.wait(exchange, now)
+        self.context.internal_events.append(AddressesFree())
 
     def _on_peer_changed(self, peer: Peer, now: float) -> None:
         if peer.partner_address and not self.context.has_partner:

@@ -10,8 +10,8 @@ from ..bindings.address_space import AddressSpace
 from ..config import NodeConfig
 from ..events import ClientLink
 from ..policy import Network
-from ..roaming.client_directory import ClientDirectory
 from ..state.component import Component, State
+from ..state.internal_events import ScopesRenumbered
 from .allocation.allocator import Allocator
 from .conflicts.detector import ConflictDetector
 from .subnets.client_policy import EXPECTED, PolicyResolver
@@ -26,14 +26,12 @@ class ServedLinks(Component):
         self,
         state: State,
         address_space: AddressSpace,
-        directory: ClientDirectory,
         policies: PolicyResolver,
         conflicts: ConflictDetector,
         allocator: Allocator,
     ) -> None:
         super().__init__(state)
         self._address_space = address_space
-        self._directory = directory
         self._policies = policies
         self._conflicts = conflicts
         self._allocator = allocator
@@ -121,7 +119,7 @@ class ServedLinks(Component):
 
     def _replan(self, networks: tuple[Network, ...]) -> None:
         if self._address_space.replan(networks):
-            self._directory.replan()
+            self._context.internal_events.append(ScopesRenumbered())
         self._conflicts.configure()
 
     def _reserve_own(self) -> None:

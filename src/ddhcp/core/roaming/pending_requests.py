@@ -60,6 +60,11 @@ class PendingRequests(Generic[K, Q]):
         self._pending.pop(key, None)
         self._due.cancel(key)
 
+    def clear(self) -> None:
+        """Cancel all pending peer requests."""
+        for key in list(self._pending):
+            self.take(key)
+
     def run(self, now: float) -> None:
         """Retransmit overdue requests to peers, and time out those without attempts left."""
         while (key := self._due.pop(now)) is not None:

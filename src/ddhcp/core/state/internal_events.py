@@ -32,6 +32,11 @@ class UnknownLeasesExpired:
 
 
 @dataclass(slots=True)
+class ScopesRenumbered:
+    """The subnets or ranges have changed, so scope numbers from the previous address plan are invalid."""
+
+
+@dataclass(slots=True)
 class RecordsStored:
     """The node at ``member`` has stored the lease records in these replication message sections."""
 

@@ -80,6 +80,14 @@ class WaitQueue(Component):
             if self._queues.get((exchange.policy.scope, is_new), {}).pop(exchange.key, None) is not None:
                 self._demand.change(exchange.policy.scope, -1)
 
+    def take_all(self) -> list[Exchange]:
+        """Remove all clients that wait for an address, and return those that the current configuration serves."""
+        queued = [client.exchange for clients in self._queues.values() for client in clients.values()]
+        for exchange in queued:
+            self.remove(exchange)
+        self._queues.clear()
+        return [current for exchange in queued if (current := self._exchanges.refreshed(exchange)) is not None]
+
     def served_elsewhere(self, exchange: Exchange, now: float) -> None:
         """Dequeue a client that got an address from a peer, and borrow one for the next waiting client at once."""
         self.remove(exchange)
