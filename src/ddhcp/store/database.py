@@ -115,7 +115,7 @@ class SqliteStore:
         except (sqlite3.Error, OSError, _CorruptError) as error:
             self.close()
             why = getattr(error, "strerror", None) or error
-            raise StartError(f"store {path}: {why}; use another path with --store PATH") from None
+            raise StartError(f"store {path}: {why}; check the disk, or use another path with --store PATH") from None
         except StartError:
             self.close()
             raise

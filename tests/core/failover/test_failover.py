@@ -500,3 +500,38 @@ def test_a_returning_server_renews_no_expired_lease_before_it_has_compared(a, b)
     lan.restart(a)
     lan.run_for(3)
     assert lan.renew([sleeper], a) == {0}
+
+
+def test_servers_that_reach_each_other_only_through_a_third_do_not_rejoin_in_a_loop():
+    lan = VirtualLan(3, lease_time_s=300, heartbeat_s=5)
+    clients = lan.arrive(6)
+    lan.is_lan_split, lan.cut = True, lambda sender, receiver: {sender, receiver} == {0, 2}
+    for second in range(1600):
+        assert second % 100 or lan.renew(clients) == {300}
+        lan.run_for(1)
+        assert all(member.rank < 20 for each in lan.disks[1].replica_sets.values() for member in each.members)
+    assert lan.renew(clients) == {300}
+    assert not lan.duplicates
+
+
+@either
+def test_the_survivor_announces_blocks_that_were_claimed_for_reservations(a, b):
+    hosts = {900 + block: 0x0A000090 + 32 * block for block in range(16)}
+    lan = VirtualLan(pool=Pool(0x0A000000, 22, 32), policy=reserving(*hosts.items()))
+    assert all(lan.boot(client, a) for client in hosts)
+    lan.run_for(10)
+    claimed = lan.nodes[a].own_blocks(lan.now)
+    lan.kill(a)
+    assert claimed <= lan.nodes[b].own_blocks(lan.now)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_reserved_leases_are_replicated_although_messages_cross_the_claims_of_their_blocks(seed):
+    hosts = {900 + block: 0x0A000090 + 32 * block for block in range(16)}
+    lan = VirtualLan(pool=Pool(0x0A000000, 22, 32), policy=reserving(*hosts.items()), seed=seed)
+    lan.jitter_s = 2.0
+    assert all(lan.boot(client, 0) or lan.boot(client, 0) for client in hosts)
+    lan.jitter_s = 0.0
+    lan.run_for(120)
+    assert health(lan, 0) == health(lan, 1) == (0, ["up"])
+    assert all(x.lost_at is None for disk in lan.disks for each in disk.replica_sets.values() for x in each.members)

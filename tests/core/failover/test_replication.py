@@ -373,3 +373,17 @@ def test_an_owner_serves_after_a_clock_step_although_a_peer_is_dead() -> None:
     swarm.feed(0, e.ClockStoodStill(86400))
     swarm.run_for(15)
     assert POOL.index_of(address) in swarm.nodes[0].own_blocks(swarm.now)
+
+
+def test_a_rank_that_cannot_be_exceeded_is_refused() -> None:
+    swarm = claimed(2)
+    address = lease(swarm, 0)
+    swarm.run_for(5)
+    index = POOL.index_of(address)
+    members = [(swarm.addresses[0], 0xFFFFFFFF, 2, wire.NOT_LOST)]
+    section = BlockSection(POOL.first_address(index), swarm.disks[0].replica_sets[index].epoch, members[0][0], members)
+    receiver, sender = (node._context for node in swarm.nodes)
+    corrupt = Sync(sender.incarnation, receiver.incarnation, 1000, 1000, 0, 0, 0, [section])
+    swarm.feed(0, e.SwarmReceived(sender.codec.write(corrupt), swarm.addresses[1], False))
+    assert swarm.nodes[0].statistics()["swarm.drop.replica-refused"] == 1
+    assert lease(swarm, 0) == address

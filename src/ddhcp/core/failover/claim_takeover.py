@@ -52,7 +52,8 @@ class ClaimTakeover(Component):
         is_allocator = bool(replicas.peers) and bool(leases.unbound_at(index, SELF))
         if is_allocator or not leases.is_vacant(index):
             return math.inf
-        return now + RESCAN_S if self._channels.has_undelivered(replicas) else -math.inf
+        # Right after joining, messages in flight would make this node join again.
+        return now + RESCAN_S if self._channels.has_undelivered(replicas) else replicas.joined_at + QUIET_S
 
     def drop(self, replicas: ReplicaSet) -> None:
         """Stop storing an abandoned address block and its leases."""

@@ -128,7 +128,7 @@ class Supervisor(Component):
         if now >= self._compare_at:
             self._compare_at = math.inf
             for replicas in sets.all():
-                if replicas.is_connected():
+                if not any(peer.is_unreachable for peer in replicas.peers):
                     sets.compare(replicas)
 
     def review_queued(self, now: float) -> None:

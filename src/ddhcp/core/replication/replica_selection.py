@@ -13,6 +13,7 @@ from ..peer import Peer
 from ..safeguards import Safeguard
 from ..state.blocks import BlockState
 from ..state.component import Component, State
+from ..state.context import CLAIM_SLACK_S
 from ..state.peers import Peers
 from ..state.replica_sets import DOWN, ReplicaSet
 from .lease_sync import Channels
@@ -35,13 +36,21 @@ class ReplicaSelector(Component):
         next_at = math.inf
         for peer in replicas.peers:
             if peer.is_unreachable or peer.is_down:
-                down_at = self._detector.down_at(peer, self._times.lease_s(replicas.index))
+                down_at = self._down_at(replicas, peer)
                 if down_at <= now:
                     self._replica_sets.set_state(replicas, peer.address, DOWN, now)
                 else:
                     next_at = min(next_at, down_at)
         self._replica_sets.prune(replicas, now - self._context.down_remembered_s)
         return next_at
+
+    def _down_at(self, replicas: ReplicaSet, peer: Peer) -> float:
+        lease_s, lost_at = self._times.lease_s(replicas.index), replicas.members[peer.address].lost_at
+        down_at = self._detector.down_at(peer, lease_s)
+        if lost_at is None or lost_at <= max(peer.heard_at, self._context.started_at):
+            return down_at
+        # It has rejoined through a third member. Removing it at once would make it rejoin in a loop.
+        return max(down_at, lost_at + 2 * lease_s + CLAIM_SLACK_S)
 
     def admit_rival(self, replicas: ReplicaSet) -> None:
         """Add a node that also claims the address block to its replica set, so that both sides merge their leases."""

@@ -18,6 +18,7 @@ from .lease_sync import Channels
 from .sync_encoding import Encoder
 
 MAX_STORED_ADDRESSES: Final = 1 << 20  # in all stored blocks; beyond that this node joins no further replica set
+MAX_RANK: Final = 1 << 31  # a greater one is corrupt, and would leave a member no rank to rejoin with
 MAX_LEFT: Final = 4096  # replica sets that this node remembers having left
 
 
@@ -52,6 +53,9 @@ class SyncReceiver(Component):
             if section.flags & wire.IS_GONE:
                 self._on_gone(index, section.epoch, peer, now)
                 continue
+            if any(rank > MAX_RANK for _, rank, _, _ in section.members):
+                self._context.count("swarm.drop.replica-refused")
+                continue
             replicas = self._merge_set(index, section, peer, now)
             if replicas is None:
                 self._channels.update(peer, index, now).gone_epoch = section.epoch
@@ -73,14 +77,25 @@ class SyncReceiver(Component):
     def _is_needed(self, index: int) -> bool:
         return self._leases.is_own(index) or not self._leases.is_vacant(index)
 
+    def _is_disputed(self, replicas: ReplicaSet, peer: Peer) -> bool:
+        """Return whether a peer's replica set for a block competes with the stored one, rather than succeeding it."""
+        block = self._table.get(replicas.index)
+        is_claimed = block is not None and any(map(block.is_claimed_by, replicas.members))
+        return is_claimed and not replicas.has_live(peer.address)
+
     def _merge_set(self, index: int, section: BlockSection, peer: Peer, now: float) -> ReplicaSet | None:
         """Merge the replica set in a replication message. Returns None if this node does not store that block."""
         sets, replicas = self._replica_sets, self._replica_sets.get(index)
         is_needed_there = bool(section.claim_s or section.flags & wire.IS_USED)
-        if replicas is not None and replicas.epoch != section.epoch:
+        # A member's section from before the block was claimed is merely outdated.
+        if (
+            replicas is not None
+            and replicas.epoch != section.epoch
+            and (section.epoch or not replicas.has_live(peer.address))
+        ):
             if not is_needed_there:
                 return None
-            if not self._is_needed(index):
+            if not self._is_needed(index) and not self._is_disputed(replicas, peer):
                 sets.drop(index)
                 replicas = None
         if replicas is None:
@@ -115,8 +130,7 @@ class SyncReceiver(Component):
         if not pool.has_block(index) or not has_room or self._context.stopping:
             self._context.count("swarm.drop.replica-refused")
             return None
-        replicas = sets.open(StoredReplicaSet(index, section.epoch, self._node(section.founder), members))
-        sets.save(replicas)
+        replicas = sets.accept(StoredReplicaSet(index, section.epoch, self._node(section.founder), members), now)
         if own.state != JOINING or is_relearning:  # this node had the block, and has lost it
             sets.join(replicas, SELF, now)
         sets.resynchronise(replicas, now)

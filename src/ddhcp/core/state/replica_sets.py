@@ -34,24 +34,13 @@ class ReplicaSet:
     when this node's records may be stale, None if they are not. ``refused``: nodes that declined to join.
     ``contender``: a non-member that announced the block while this node did. ``has_chosen_members``: replicas were
     chosen. ``intact``: members that were declared down while they were active, and rejoin with their records.
+    ``joined_at``: when this node joined on invitation.
     ``is_fenced``: this node must compare with all live members, reachable or not, before it serves the block.
     """
 
     __slots__ = (
-        "contender",
-        "epoch",
-        "founder",
-        "has_chosen_members",
-        "index",
-        "intact",
-        "is_fenced",
-        "lost_at",
-        "members",
-        "peers",
-        "refused",
-        "round",
-        "syncing_since",
-        "uncompared",
+        "contender", "epoch", "founder", "has_chosen_members", "index", "intact", "is_fenced", "joined_at", "lost_at",
+        "members", "peers", "refused", "round", "syncing_since", "uncompared",
     )  # fmt: skip
 
     def __init__(self, index: int, epoch: int, founder: bytes) -> None:
@@ -60,7 +49,7 @@ class ReplicaSet:
         self.founder = founder
         self.members: dict[bytes, StoredMember] = {}
         self.peers: list[Peer] = []
-        self.lost_at = -math.inf
+        self.lost_at = self.joined_at = -math.inf
         self.round = 0
         self.uncompared: list[bytes] = []
         self.syncing_since: float | None = None
@@ -170,6 +159,13 @@ class ReplicaSets:
         self._index(replicas)
         return replicas
 
+    def accept(self, stored: StoredReplicaSet, now: float) -> ReplicaSet:
+        """Begin to store an address block whose replica set, as received from a peer, lists this node."""
+        replicas = self.open(stored)
+        replicas.joined_at = now
+        self.save(replicas)
+        return replicas
+
     def create(self, index: int) -> ReplicaSet:
         """Create the replica set of an unclaimed block, in which no node assigns free addresses."""
         replicas = self.open(StoredReplicaSet(index, 0, NOBODY, (StoredMember(SELF, 0, ACTIVE),)))
@@ -187,6 +183,7 @@ class ReplicaSets:
             self._leases.allow_allocation(index, True)
         else:
             self.refound(replicas, epoch, SELF)
+            self.to_send[index] = None
 
     def refound(self, replicas: ReplicaSet, epoch: int, founder: bytes) -> None:
         """Change a replica set's founder, the node that assigns the addresses without a lease record."""

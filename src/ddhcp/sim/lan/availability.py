@@ -27,6 +27,7 @@ class Availability:
         self.working_since: dict[int, float] = {}
         self.connected_since: dict[tuple[int, int], float] = {}
         self.changed_at = 0.0
+        self.has_failing_disk = False
         self.upgraded_at = -math.inf  # when the last older release was replaced; infinite until then
         self.thawed_at = -math.inf  # when a server last resumed whose clock had stopped
         self.disk_lost_at: dict[int, float] = {}
@@ -42,6 +43,7 @@ class Availability:
         before = self.working_since, self.connected_since
         self.working_since = {host.number: self.working_since.get(host.number, now) for host in working}
         self.connected_since = {pair: self.connected_since.get(pair, now) for pair in pairs}
+        self.has_failing_disk = any(host.disk_fails for host in self.hosts)
         if before != (self.working_since, self.connected_since):
             self.changed_at = now
         if any(host.release is not None for host in self.hosts):

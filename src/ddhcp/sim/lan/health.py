@@ -13,7 +13,7 @@ def check_health(observer: Observer, availability: Availability) -> None:
     """Compare each server's reported redundancy with the simulated faults. Call before connectivity changes."""
     if availability.stable_s < availability.sync_s or observer.engine.now < availability.upgraded_at:
         return
-    if any(host.disk_fails for host in availability.hosts):
+    if availability.has_failing_disk:
         return  # a server notices that only when it next writes
     for host in availability.hosts:
         if host.number in availability.working_since and isinstance(host.node, Node):

@@ -1,0 +1,36 @@
+"""Servers whose links fail one by one, in either direction."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from ddhcp.core.config import NEVER
+from support.virtual_lan import VirtualLan
+
+MAX_PACKETS = 20_000  # per server and run; a loop sends that many within a minute
+
+
+@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("peer_down_after_s", [None, NEVER], ids=["timer", "never"])
+def test_replicas_converge_after_random_link_failures_and_restarts(seed, peer_down_after_s):
+    rng = random.Random(seed)
+    servers = range(rng.choice((2, 3, 3, 4)))
+    lan = VirtualLan(len(servers), seed=seed, lease_time_s=300, heartbeat_s=20, peer_down_after_s=peer_down_after_s)
+    clients = lan.arrive(5)
+    for _ in range(3):
+        cuts = {(a, b) for a in servers for b in servers if rng.random() < 0.3}
+        lan.cut, lan.is_lan_split = lambda a, b, cuts=cuts: (a, b) in cuts, rng.random() < 0.6
+        for _ in range(rng.choice((1, 2, 8))):
+            if rng.random() < 0.15:
+                lan.restart(rng.choice(servers))
+            lan.arrive(1, rng.choice(servers))
+            lan.renew(clients)
+            lan.run_for(110)
+            assert all(node.statistics()["direct.send_pkg"] < MAX_PACKETS for node in lan.nodes)
+    lan.partition(False)
+    lan.run_for(60)
+    assert lan.renew(clients) == {300}
+    assert not any(node.inspect.redundancy(lan.now).unreplicated for node in lan.nodes)
+    assert peer_down_after_s is None or not lan.duplicates
