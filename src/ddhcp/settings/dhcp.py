@@ -116,8 +116,8 @@ AUTHORITATIVE = Setting(
 )  # fmt: skip
 RAPID_COMMIT = Setting(
     "dhcp.rapid-commit", BOOLEAN, _policy.rapid_commit,
-    "Allow the two-message exchange of RFC 4039. Servers with common clients must use the clients' network as their "
-    "server-interface",
+    "Answer a DISCOVER with an ACK if the client asks for Rapid Commit (RFC 4039). If two servers answer, the unused "
+    "address stays leased until it expires. To avoid that, run traffic between servers over the client interface",
     reloadable=True,
 )  # fmt: skip
 DENY: Setting[_Names] = Setting(
@@ -178,16 +178,16 @@ LIMITS: dict[str, Setting[float]] = {
     for name, kind, text in (
         (
             "identities_per_mac", _COUNT,
-            "Maximum client identifiers with a lease per MAC address; the least recently used is evicted",
+            "Maximum client identifiers with a lease per MAC address; the least recently used is evicted. 0: no limit",
         ),
-        ("discover_per_s", _RATE, "Maximum DISCOVERs per second per MAC address"),
-        ("discover_burst", _COUNT, "Number of DISCOVERs per MAC address accepted in one burst"),
-        ("total_discover_per_s", _RATE, "Maximum DISCOVERs per second from all clients"),
-        ("total_discover_burst", _COUNT, "Number of DISCOVERs from all clients accepted in one burst"),
-        ("nak_per_s", _RATE, "Maximum NAKs per second per MAC address"),
-        ("nak_burst", _COUNT, "Number of NAKs per MAC address sent in one burst"),
-        ("total_nak_per_s", _RATE, "Maximum NAKs per second to all clients"),
-        ("total_nak_burst", _COUNT, "Number of NAKs to all clients sent in one burst"),
+        ("discover_per_s", _RATE, "Maximum DISCOVERs per second per MAC address. 0: no limit"),
+        ("discover_burst", _COUNT, "Token bucket size of the DISCOVER rate limit per MAC address. 0 acts as 1"),
+        ("total_discover_per_s", _RATE, "Maximum DISCOVERs per second from all new clients together. 0: no limit"),
+        ("total_discover_burst", _COUNT, "Token bucket size of the server-wide DISCOVER rate limit. 0 acts as 1"),
+        ("nak_per_s", _RATE, "Maximum NAKs per second per MAC address. 0: no limit"),
+        ("nak_burst", _COUNT, "Token bucket size of the NAK rate limit per MAC address. 0 acts as 1"),
+        ("total_nak_per_s", _RATE, "Maximum NAKs per second to all clients. 0: no limit"),
+        ("total_nak_burst", _COUNT, "Token bucket size of the server-wide NAK rate limit. 0 acts as 1"),
     )
 }  # fmt: skip
 
@@ -283,7 +283,7 @@ ANY_OF: Setting[tuple[str, ...]] = Setting(
     "any-of", _CLASSES, (),
     f"Match members of any of these classes, defined earlier; \"{policy.KNOWN}\" means hosts with a reservation",
 )  # fmt: skip
-ALL_OF: Setting[tuple[str, ...]] = Setting("all-of", _CLASSES, (), "Match members of all of these client classes")
+ALL_OF: Setting[tuple[str, ...]] = Setting("all-of", _CLASSES, (), "Match clients that are in every listed class")
 NONE_OF: Setting[tuple[str, ...]] = Setting("none-of", _CLASSES, (), "Match clients that are in none of these classes")
 CLASS_RANGES: Setting[tuple[AddressRange, ...]] = Setting(
     "ranges", ListOf(RANGE, MAX_LIST), (),

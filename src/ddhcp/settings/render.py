@@ -151,7 +151,7 @@ _ABBREVIATIONS = (
     (r"all of it in hexadecimal", "raw bytes in hexadecimal"),
     (r', as "[^"]*"( or "[^"]*")?', ""),
     (r"^a list, each ", "list: "),
-    (r", or a list of these$", ""),
+    (r"^(.*), or a list of these$", r"list: \1"),
     (r' in hexadecimal, or "text:" and text$', ""),
     (r"\b(an?|the) (?=[^ ])", ""),
 )

@@ -111,7 +111,8 @@ TENTATIVE_TIMEOUT = Setting(
 )  # fmt: skip
 BLOCK_TIMEOUT = Setting(
     "claiming.block-timeout", Seconds(1, core.MAX_BLOCK_TIMEOUT_S), core.DEFAULT_BLOCK_TIMEOUT_S,
-    "Lifetime of a claim (ownership announcement) on an address block without leases; others are claimed for longer",
+    "How long this node owns an empty address block after each announcement to its peers. Blocks with leases are "
+    "owned for longer",
     flags=("-B", "--block-timeout"), reloadable=True,
     flag_help="lifetime of a claim on an empty block",
 )  # fmt: skip
@@ -166,7 +167,7 @@ REPLICAS = Setting(
 REPLICAS_BEFORE_ACK = Setting(
     "swarm.replicas-before-ack", Integer(0, core.MAX_REPLICAS), 0,
     "Number of other servers that must store a new lease before its ACK, which waits 0.6 s at most. Leases longer "
-    "than failover.lead-time (MCLT) always wait for one",
+    "than failover.lead-time (MCLT) wait for one server even if this is 0",
     reloadable=True,
 )  # fmt: skip
 
@@ -256,7 +257,7 @@ STORE_PATH: Setting[str | None] = Setting(
 RENEWAL_SLACK = Setting(
     "store.renewal-slack", Seconds(0, 86400), core.DEFAULT_RENEWAL_SLACK_S,
     "Renewals within this time of a lease's last disk write are not written. After a crash, the address may stay "
-    "allocated for one extra lease time",
+    "allocated for one extra lease time. 0 writes every renewal",
     reloadable=True,
 )  # fmt: skip
 HISTORY = Setting(
@@ -343,7 +344,7 @@ TABLES = {
     "registry": "Claiming address blocks in etcd, for servers that share no multicast link.",
     "dhcp": "Global DHCP policy.",
     "conflicts": "Address conflict detection.",
-    "limits": "Limits on clients; 0 disables a limit.",
+    "limits": "Limits on clients.",
     "hook": "An external command that runs on events.",
     "store": "Lease persistence.",
     "control": "The control socket.",

@@ -115,7 +115,8 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "lease-time-limited", _W,
-        "Leases are shortened, because peers that run the C daemon ddhcpd or an older ddhcp share their address range.",
+        "This node grants shorter leases than configured, because it shares the address pool with peers that cannot "
+        "handle longer ones (the C daemon ddhcpd, or an older ddhcp).",
         configured="the configured lease time, in seconds", seconds="the effective maximum lease time",
     ),
     _event(
@@ -200,7 +201,7 @@ EVENTS: tuple[LogEvent, ...] = (
     _event(
         "block-taken-over", _I,
         "This node became the owner of an address block whose leases it replicates, because the previous owner "
-        "stopped or has lower precedence.",
+        "stopped, or ranks below this node among the servers that store the block.",
         block=BLOCK, leases=LEASES, promised_seconds="how long the ownership lasts unless announced again",
     ),
     _event(
@@ -241,8 +242,8 @@ EVENTS: tuple[LogEvent, ...] = (
     ),
     _event(
         "peer-down", _I,
-        "A peer sent nothing for three times `block-timeout` or its announcement interval. Its claims on address "
-        "blocks stay valid until they expire.",
+        "A peer sent nothing for three times `claiming.block-timeout` (by default 3 minutes in all), or longer if "
+        "it normally sends less often. Its claims on address blocks stay valid until they expire.",
         "Check the peer and the network between servers. Unlike `peer-declared-down`, this starts no takeover.",
         address=PEER, node_id=NODE_ID, name=NAME,
     ),
