@@ -372,7 +372,7 @@ class Conflicts:
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Rate and resource limits for clients; 0 disables a limit.
+    """Rate and resource limits for clients; 0 disables a limit, except that a burst is at least 1.
 
     ``identities_per_mac``: concurrent bindings per MAC, beyond which idle ones are reclaimed.
     ``discover_*``, ``nak_*``: token bucket rate and burst per MAC; ``total_*``: for all clients together. The total

@@ -535,3 +535,14 @@ def test_reserved_leases_are_replicated_although_messages_cross_the_claims_of_th
     lan.run_for(120)
     assert health(lan, 0) == health(lan, 1) == (0, ["up"])
     assert all(x.lost_at is None for disk in lan.disks for each in disk.replica_sets.values() for x in each.members)
+
+
+def test_restarts_do_not_keep_an_abandoned_lease_alive():
+    lan, (client,) = pair(1, lease_time_s=3600)
+    lan.kill(0)
+    lan.run_for(3700)
+    lan.restart(0)
+    lan.run_for(3000)
+    lan.restart(1)
+    lan.run_for(1000)
+    assert lan.storing(lan.held[client]) == []

@@ -14,7 +14,7 @@ from ddhcp.core.safeguards import Safeguard
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
-from ddhcp.swarm import SwarmCodec
+from ddhcp.swarm import HeardClaim, Hearsay, SwarmCodec
 from ddhcp.swarm import sync as wire
 from ddhcp.swarm.sync import AddressRecord, BlockSection, Sync
 from support.virtual_swarm import VirtualSwarm
@@ -387,3 +387,13 @@ def test_a_rank_that_cannot_be_exceeded_is_refused() -> None:
     swarm.feed(0, e.SwarmReceived(sender.codec.write(corrupt), swarm.addresses[1], False))
     assert swarm.nodes[0].statistics()["swarm.drop.replica-refused"] == 1
     assert lease(swarm, 0) == address
+
+
+def test_a_late_report_of_its_own_claim_does_not_close_a_block_that_a_node_released() -> None:
+    swarm = claimed(2)
+    (index,) = swarm.nodes[0].own_blocks(swarm.now)
+    swarm.feed(0, e.Reconfigure(replace(CONFIG, spare_leases=0)))
+    swarm.run_for(2 * CONFIG.needless_timeout_s + 300)
+    report = Hearsay((HeardClaim(index, 60_000, swarm.nodes[0].view().node_id, swarm.addresses[0]),))
+    swarm.feed(0, e.SwarmReceived(swarm.nodes[1]._context.codec.write(report), swarm.addresses[1], False))
+    assert swarm.nodes[0].inspect.block(index, swarm.now) is None

@@ -18,6 +18,7 @@ from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lea
 from .expiry_agreement import ExpiryAgreement
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
 
+RECENT_GRANT_S: Final = 60  # renewals are replicated sooner than this
 ROUNDING_S: Final = 2  # expiry times that differ by no more than this stem from the same grant
 
 
@@ -149,7 +150,7 @@ class RecordMerger(Component):
             lease.since, lease.place = now - record.age_s if record.age_s else None, sender
         self._copy_details(lease, record, sender, now)
         if state is LEASED:
-            lease.cover(record.remaining_s, self._context.config.renewal_slack_s)
+            lease.cover(record.remaining_s, self._slack_s(record))
         elif state is DECLINED:
             self._leases.extend_quarantine(record.address, expires_at)
 
@@ -169,10 +170,19 @@ class RecordMerger(Component):
         self._copy_details(lease, record, sender, now)
         if not lease.is_covered(record.remaining_s):
             if lease.state is LEASED:
-                lease.cover(max(record.remaining_s, lease.granted_s), self._context.config.renewal_slack_s)
+                lease.cover(max(record.remaining_s, lease.granted_s), self._slack_s(record))
             self._publisher.save(lease.address)
         if was_proposed:
             self._agreement.cancel(lease, now)
+
+    def _slack_s(self, record: AddressRecord) -> int:
+        """Return for how long the stored row of a replicated lease may cover renewals without another write.
+
+        A restart extends a lease by its slack. If that earned new slack, repeated restarts would keep it from expiring.
+        """
+        is_recent = record.flags & wire.IS_CONFIRMED and record.remaining_s + RECENT_GRANT_S >= record.term_s
+        is_renewal = is_recent or record.flags & wire.IS_OWN_GRANT
+        return self._context.config.renewal_slack_s if is_renewal else 0
 
     def _copy_details(self, lease: Lease, record: AddressRecord, sender: bytes, now: float) -> None:
         lease.describe(record.hostname, record.relay_info, record.fqdn_flags, record.term_s)

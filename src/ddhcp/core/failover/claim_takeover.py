@@ -14,6 +14,7 @@ from ..ownership.own_blocks import OwnBlocks
 from ..replication.lease_sync import Channels
 from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockState
+from ..state.claim_lifetime import signals_leases
 from ..state.component import Component, State
 from ..state.lease import SELF, is_taken
 from ..state.replica_sets import ReplicaSet
@@ -35,7 +36,7 @@ class ClaimTakeover(Component):
         self._own_blocks = own_blocks
         self._registry = registry
         self._channels = channels
-        self._taken: list[Block] = []
+        self._unannounced: list[Block] = []
 
     def abandoned_at(self, replicas: ReplicaSet, now: float) -> float:
         """Return from when this node need not store a block: no replica announces it, and no lease in it runs."""
@@ -66,7 +67,13 @@ class ClaimTakeover(Component):
         context, index = self._context, replicas.index
         block = self._table.get(index)
         is_able = context.link_up and context.can_commit and not context.stopping and context.has(Safeguard.GUARDIAN)
-        if not is_able or replicas.syncing_since is not None or index in self._table.ours:
+        if not is_able or replicas.syncing_since is not None:
+            return math.inf
+        if block is not None and block.state is BlockState.OURS:
+            # A member that rejoins may bring leases, which the short claim of an empty block would not cover.
+            has_rejoined = any(replicas.members[peer.address].lost_at is not None for peer in replicas.peers)
+            if has_rejoined and not signals_leases(block.timeout_s, context.config.block_timeout_s):
+                self._unannounced.append(block)
             return math.inf
         is_leader = self._replica_sets.is_leader(replicas)
         if block is not None and block.state is BlockState.CLAIMED:
@@ -94,7 +101,7 @@ class ClaimTakeover(Component):
             return now + RETRY_S / 4
         self._log(block, now, has_failed=former is not None and former.is_unreachable and not former.has_left)
         self._own_blocks.take_over(block.index, now)
-        self._taken.append(block)
+        self._unannounced.append(block)
         return math.inf
 
     def _log(self, block: Block, now: float, *, has_failed: bool) -> None:
@@ -108,7 +115,7 @@ class ClaimTakeover(Component):
 
     def flush(self, now: float) -> None:
         """Announce the claims on address blocks that were taken over, in as few packets as possible."""
-        if self._taken:
-            taken, self._taken = self._taken, []
+        if self._unannounced:
+            taken, self._unannounced = self._unannounced, []
             self._announcer.announce(taken, now)
             self._announcer.refresh_soon(now)

@@ -287,7 +287,7 @@ class PeerClaims(Component):
         elif block is None or block.state in (BlockState.TENTATIVE, BlockState.CLAIMING):
             if claim.owner != own_address:
                 self._enter(claim, now)
-            elif not self._leases.has_block(claim.index):
+            elif not self._leases.has_block(claim.index) and claim.index not in self._table.freed:
                 # This node owned the block before it lost its store, so unknown leases may run in it.
                 self._enter(replace(claim, owner_id=ZERO_ID, owner=UNKNOWN_ADDRESS), now)
 
