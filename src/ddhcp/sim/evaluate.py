@@ -13,6 +13,7 @@ from pathlib import Path
 from .evaluation.document import LOSSES, SIZES, campaign_lines, mixed_lines, write
 from .evaluation.measurement import CLIENTS_PER_NODE, KINDS, Measurement, measure
 from .evaluation.plots import plot_all
+from .memory import LARGE_NODES, uncollected, use_large_pages
 
 _Cell = tuple[str, int, float, int, int]
 
@@ -26,7 +27,8 @@ def _cells(options: argparse.Namespace) -> Iterator[_Cell]:
 
 
 def _measure_cell(cell: _Cell) -> Measurement:
-    return measure(*cell)
+    with uncollected():
+        return measure(*cell)
 
 
 def _load(path: Path) -> list[Measurement]:
@@ -57,6 +59,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     options = parser.parse_args(arguments)
     if options.full:
         options.sizes, options.losses = SIZES, LOSSES
+    if arguments is None and max(options.sizes) >= LARGE_NODES:
+        use_large_pages()
     options.results.parent.mkdir(parents=True, exist_ok=True)
     results = _load(options.results)
     if not options.write_only:
