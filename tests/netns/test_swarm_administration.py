@@ -107,7 +107,7 @@ def test_routine_tasks_work_while_a_node_is_down(swarm: Swarm) -> None:
     ctl(1, "config", "rollback")
     ctl(0, "reserve", address, "--name", "laptop")
     assert ",laptop," in ctl(1, "leases", "--csv")
-    assert "still" in ctl(1, "history", "laptop")
+    assert ctl(1, "history", "laptop").split()[-1] == "now"
     assert address in ctl(0, "release", "laptop")
     swarm.wait(1, "history", lambda reply: all(row["ended_at"] for row in reply["history"]), subject=address)
     ctl(1, "reload")

@@ -259,6 +259,7 @@ def run_without_systemd(machine: Machine, directory: Path) -> None:
 
 def test_the_package_can_be_removed(machine: Machine, links: None) -> None:
     """Removal stops the nodes, and purging keeps only the operator's configuration."""
+    machine.path("/etc/ddhcp/mesh.toml").write_text(CONFIGURATION)
     if machine.is_booted:
         machine.run("systemctl", "enable", "--now", "ddhcp@mesh")
     machine.run("dpkg", "--remove", "ddhcp")
@@ -270,3 +271,4 @@ def test_the_package_can_be_removed(machine: Machine, links: None) -> None:
     assert not machine.path("/var/lib/ddhcp").exists()
     assert list(machine.path("/etc/systemd/system").glob("*.wants/ddhcp@*")) == []
     assert machine.path("/etc/ddhcp/mesh.toml").exists()
+    machine.run("dpkg", "--install", "--force-depends", "/tmp/ddhcp.deb")  # other tests may follow on this worker
