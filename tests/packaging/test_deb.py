@@ -40,8 +40,8 @@ def machine(isolated: None, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     package = next((ROOT / "dist").glob(f"ddhcp_*_{architecture}.deb"), None)
     assert package is not None, "no package in dist/; run make deb first (make test-all does)"
     made = Machine(tmp_path_factory.mktemp("machine"))
-    made.path("/tmp/ddhcp.deb").write_bytes(package.read_bytes())
-    made.run("dpkg", "--install", "--force-depends", "/tmp/ddhcp.deb")
+    made.path("/var/ddhcp.deb").write_bytes(package.read_bytes())
+    made.run("dpkg", "--install", "--force-depends", "/var/ddhcp.deb")
     yield made
     made.close()
 
@@ -271,4 +271,4 @@ def test_the_package_can_be_removed(machine: Machine, links: None) -> None:
     assert not machine.path("/var/lib/ddhcp").exists()
     assert list(machine.path("/etc/systemd/system").glob("*.wants/ddhcp@*")) == []
     assert machine.path("/etc/ddhcp/mesh.toml").exists()
-    machine.run("dpkg", "--install", "--force-depends", "/tmp/ddhcp.deb")  # other tests may follow on this worker
+    machine.run("dpkg", "--install", "--force-depends", "/var/ddhcp.deb")  # other tests may follow on this worker
