@@ -148,6 +148,10 @@ class Peer:
         """Return whether a failover partner has recently shown on a client link that it is alive."""
         return now - self.beacon_at < MISSED_BEACONS * heartbeat_s
 
+    def is_silent_everywhere(self, heartbeat_s: float, now: float) -> bool:
+        """Return whether a peer is unreachable on the server link and sends no beacon on a client link."""
+        return self.is_unreachable and not self.has_beacon(heartbeat_s, now)
+
     def can(self, capability: int) -> bool:
         """Return whether the peer has advertised any of these ``CAN_…`` capability bits."""
         return self.is_ddhcp and bool(self.capabilities & capability)

@@ -132,8 +132,7 @@ class ClaimArbitration(Component):
 
     def _is_dead_partner(self, peer: Peer, now: float) -> bool:
         """Return whether a failover partner is silent on all links, so that its clients depend on this node."""
-        is_silent = peer.is_unreachable and not peer.has_beacon(self._context.config.heartbeat_s, now)
-        return is_silent and bool(peer.partner_address)
+        return bool(peer.partner_address) and peer.is_silent_everywhere(self._context.config.heartbeat_s, now)
 
     def _is_silent(self, peer: Peer, now: float) -> bool:
         is_silent = peer.heard_at == -math.inf or peer.is_unreachable or Peers.is_missing(peer, now)

@@ -13,7 +13,7 @@ from ..peer import Peer
 from ..safeguards import Safeguard
 from ..state.blocks import BlockState
 from ..state.component import Component, State
-from ..state.context import CLAIM_SLACK_S
+from ..state.context import grace_period_s
 from ..state.peers import Peers
 from ..state.replica_sets import DOWN, ReplicaSet
 from .lease_sync import Channels
@@ -50,7 +50,7 @@ class ReplicaSelector(Component):
         if lost_at is None or lost_at <= max(peer.heard_at, self._context.started_at):
             return down_at
         # It has rejoined through a third member. Removing it at once would make it rejoin in a loop.
-        return max(down_at, lost_at + 2 * lease_s + CLAIM_SLACK_S)
+        return max(down_at, lost_at + grace_period_s(lease_s))
 
     def admit_rival(self, replicas: ReplicaSet) -> None:
         """Add a node that also claims the address block to its replica set, so that both sides merge their leases."""

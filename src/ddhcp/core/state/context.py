@@ -32,6 +32,11 @@ _KINDS: dict[type, str] = {
 }
 
 
+def grace_period_s(lease_s: int) -> int:
+    """Return for how long a silent node keeps its addresses by default, given the lease time."""
+    return 2 * lease_s + CLAIM_SLACK_S
+
+
 class Tally:
     """The counters of the packet path, as attributes because dictionary updates are too slow there."""
 
@@ -148,7 +153,7 @@ class Context:
     @property
     def claim_lifetime_s(self) -> int:
         """The block claim lifetime that covers the longest lease despite lost refreshes, in seconds."""
-        return 2 * self.longest_lease_s + CLAIM_SLACK_S
+        return grace_period_s(self.longest_lease_s)
 
     @property
     def assumes_partition(self) -> bool:
@@ -175,11 +180,11 @@ class Context:
     def down_after_s(self, lease_s: int) -> int:
         """Return after how many seconds a silent peer is declared down in a subnet with that lease time."""
         configured_s = self.config.peer_down_after_s
-        return 2 * lease_s + CLAIM_SLACK_S if configured_s is None else configured_s
+        return grace_period_s(lease_s) if configured_s is None else configured_s
 
     def exclusion_s(self, lease_s: int) -> int:
         """Return for how long a node that does not store a silent peer's leases stays out of its address blocks."""
-        return min(NEVER, max(2 * lease_s + CLAIM_SLACK_S, (self.config.peer_down_after_s or 0) + lease_s))
+        return min(NEVER, max(grace_period_s(lease_s), (self.config.peer_down_after_s or 0) + lease_s))
 
     @property
     def silence_s(self) -> int:

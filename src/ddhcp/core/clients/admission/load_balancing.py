@@ -139,8 +139,7 @@ class LoadBalancer(Component):
 
     def _is_alive(self, server: _LinkPeer, now: float) -> bool:
         # Behind a broken sync cable a partner keeps its clients: only it knows the leases that it grants meanwhile.
-        is_silent = server.peer.is_unreachable and not server.peer.has_beacon(self._context.config.heartbeat_s, now)
-        if server.peer.has_left or is_silent:
+        if server.peer.has_left or server.peer.is_silent_everywhere(self._context.config.heartbeat_s, now):
             return False
         if server.peer.heard_at > server.heard_at:
             server.missed, server.heard_at = 0, server.peer.heard_at
