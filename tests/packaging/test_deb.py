@@ -13,7 +13,7 @@ import time
 import urllib.request
 import warnings
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
@@ -34,8 +34,9 @@ TIMEOUT_S = 30
 CONFIGURATION = 'server-interface = "server0"\nclient-interfaces = ["client0"]\nnetwork = "10.0.0.0/20"\n'
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def machine(isolated: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
+    """A fresh installation for each test, because booting changes the machine and tests run in any order."""
     architecture = run("dpkg", "--print-architecture").strip()
     package = next((ROOT / "dist").glob(f"ddhcp_*_{architecture}.deb"), None)
     assert package is not None, "no package in dist/; run make deb first (make test-all does)"
@@ -260,7 +261,8 @@ def run_without_systemd(machine: Machine, directory: Path) -> None:
 def test_the_package_can_be_removed(machine: Machine, links: None) -> None:
     """Removal stops the nodes, and purging keeps only the operator's configuration."""
     machine.path("/etc/ddhcp/mesh.toml").write_text(CONFIGURATION)
-    if machine.is_booted:
+    with suppress(NoInit):  # the life cycle test warns about that
+        machine.boot()
         machine.run("systemctl", "enable", "--now", "ddhcp@mesh")
     machine.run("dpkg", "--remove", "ddhcp")
     assert not machine.path("/usr/lib/ddhcp").exists()
@@ -271,4 +273,3 @@ def test_the_package_can_be_removed(machine: Machine, links: None) -> None:
     assert not machine.path("/var/lib/ddhcp").exists()
     assert list(machine.path("/etc/systemd/system").glob("*.wants/ddhcp@*")) == []
     assert machine.path("/etc/ddhcp/mesh.toml").exists()
-    machine.run("dpkg", "--install", "--force-depends", "/var/ddhcp.deb")  # other tests may follow on this worker
