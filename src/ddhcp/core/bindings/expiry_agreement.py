@@ -14,7 +14,7 @@ from ...swarm.sync import AddressRecord
 from ..safeguards import Safeguard
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
-from ..state.failover_times import with_margin_s
+from ..state.failover_times import margin_s, with_margin_s
 from ..state.internal_events import AddressesFree
 from ..state.lease import DECLINED, KEPT, LEASED, Lease, LeaseState
 from ..state.replica_sets import ReplicaSet
@@ -34,8 +34,7 @@ class ExpiryAgreement(Component):
         """End a lease at this node. The address stays its client's while a granted lease can run."""
         if lease.state is LEASED:
             self._publisher.report_end(lease, how)
-            lease_s = lease.granted_s or lease.term_s
-            self._leases.keep(lease, lease.expires_at + with_margin_s(lease_s) - lease_s)
+            self._leases.keep(lease, lease.expires_at + margin_s(lease))
 
     def advance(self, lease: Lease, now: float) -> None:
         """Take the next step towards freeing the address of an ended or declined binding."""

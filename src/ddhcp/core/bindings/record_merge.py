@@ -13,6 +13,7 @@ from typing import Final
 from ...swarm import sync as wire
 from ...swarm.sync import AddressRecord
 from ..state.component import Component, State
+from ..state.failover_times import margin_s
 from ..state.internal_events import AddressesFree
 from ..state.lease import DECLINED, KEPT, LEASED, MAX_UINT32, OFFERED, SELF, Lease, LeaseState, belongs
 from .expiry_agreement import ExpiryAgreement
@@ -165,7 +166,9 @@ class RecordMerger(Component):
             return
         was_proposed = lease.agreed_by is not None
         if lease.state is KEPT and not lease.has_agreed and record.remaining_s > ROUNDING_S:
-            self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, max(expires_at, lease.expires_at))
+            # The margin must not become lease time, or replicas would prolong each other's records for ever.
+            until = max(expires_at, lease.expires_at - margin_s(lease))
+            self._leases.bind(lease.address, lease.identity, lease.chaddr, LEASED, until)
         self._leases.extend(lease, max(expires_at, now + 1))
         self._copy_details(lease, record, sender, now)
         if not lease.is_covered(record.remaining_s):

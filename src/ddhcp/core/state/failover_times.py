@@ -6,6 +6,7 @@ from typing import Final
 
 from .blocks import DRIFT
 from .context import Context
+from .lease import Lease
 from .leases import LeaseTable
 from .replica_sets import ReplicaSet
 
@@ -15,6 +16,12 @@ ACK_DELAY_S: Final = 1.5  # a client may count its lease from an ACK that waited
 def with_margin_s(lease_s: float) -> float:
     """Return how long a lease of ``lease_s`` seconds can last at a client with a slow clock."""
     return lease_s * (1 + DRIFT) + ACK_DELAY_S
+
+
+def margin_s(lease: Lease) -> float:
+    """Return for how long an address stays its client's after the lease has expired."""
+    lease_s = lease.granted_s or lease.term_s
+    return with_margin_s(lease_s) - lease_s
 
 
 class FailoverTimes:
