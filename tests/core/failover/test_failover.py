@@ -12,6 +12,7 @@ from ddhcp.core.config import DEFAULT_LEAD_TIME_S as LEAD_S
 from ddhcp.core.config import NEVER
 from ddhcp.core.membership.failure_detection import FORGOTTEN_AFTER_S
 from ddhcp.core.policy import INFINITE_LEASE_S, Policy, Reservation
+from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
 from ddhcp.sim.disk import Disk
 from support.virtual_lan import FIRST_SERVER, LEASE_S, RANGE_SIZE, VirtualLan, mac
@@ -464,6 +465,35 @@ def test_a_reservation_is_served_in_a_block_that_the_dead_partner_never_replicat
     lan.run_for(30)
     assert lan.renew(hosts, a) == {LEASE_S}
     assert lan.held == hosts
+
+
+@either
+@pytest.mark.parametrize("dynamic", [10, 200], ids=["addresses to borrow", "full pool"])
+def test_a_reserved_host_that_boots_during_a_resynchronisation_is_offered_its_address(a, b, dynamic):
+    address = 0x0A0000F0
+    lan = VirtualLan(policy=reserving((900, address), (901, address + 1)))
+    assert lan.boot(901, b)
+    lan.arrive(dynamic)
+    lan.answers.clear()
+    lan.feed(a, e.ClockStoodStill(5))
+    for client in (900,) if dynamic == 10 else (899, 900):
+        request = Message(xid=client, chaddr=mac(client).ljust(16, b"\0"), options={53: bytes((c.DISCOVER,))})
+        lan.feed(a, e.DhcpReceived("client0", request.encode(), 0, lan.client_link(a).address))
+    lan.run_for(2)
+    assert {x.message.yiaddr for x in lan.answers if x.message.xid == 900} == {address}
+
+
+@pytest.mark.parametrize("servers", [2, 3])
+def test_a_long_lease_expires_although_a_restart_made_its_replicas_differ(servers):
+    week_s = 7 * 86400
+    lan = VirtualLan(servers, lease_time_s=week_s, heartbeat_s=3600)
+    (client,) = lan.arrive(1)
+    lan.run_for(5000)
+    lan.restart(1)
+    lan.run_for(week_s - 5100)
+    assert len(lan.storing(lan.held[client])) == servers
+    lan.run_for(week_s / 20)
+    assert {disk.leases[lan.held[client]].state for disk in lan.disks} == {"expired"}
 
 
 def test_a_reservation_passes_to_another_host_once_the_first_has_moved():

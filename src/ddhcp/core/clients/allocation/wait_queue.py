@@ -22,6 +22,11 @@ MAX_WAITING: Final = 16384  # new clients; known ones are bounded by the lease t
 BORROW_EVERY_S: Final = 1.0  # between requests to peers; doubles while no client retransmits or is served
 MAX_BORROW_EVERY_S: Final = 8.0
 
+# The queues of a scope, in the order in which they are served.
+_RESERVED: Final = 0
+_KNOWN: Final = 1
+_NEW: Final = 2
+
 
 @dataclass(slots=True)
 class _Client:
@@ -30,7 +35,7 @@ class _Client:
 
 
 class WaitQueue(Component):
-    """FIFO queues of clients that wait for an address, by scope; known clients precede new ones."""
+    """FIFO queues of clients that wait for an address, by scope: reserved hosts, known clients, new ones."""
 
     def __init__(
         self,
@@ -45,8 +50,8 @@ class WaitQueue(Component):
         self._borrowing = borrowing
         self._exchanges = exchanges
         self._replies = replies
-        # By scope and whether they are new; by identity.
-        self._queues: dict[tuple[int, bool], dict[bytes, _Client]] = {}
+        # By scope and kind of client; by identity.
+        self._queues: dict[tuple[int, int], dict[bytes, _Client]] = {}
         self._borrow_at = math.inf
         self._borrow_every_s = BORROW_EVERY_S
 
@@ -55,7 +60,8 @@ class WaitQueue(Component):
         self._context.count("dhcp.no_address")
         scope = exchange.policy.scope
         is_new = not self._rate_limits.is_known(exchange.chaddr, scope)
-        clients = self._queues.setdefault((scope, is_new), {})
+        kind = _RESERVED if exchange.policy.reserved is not None else _NEW if is_new else _KNOWN
+        clients = self._queues.setdefault((scope, kind), {})
         if exchange.key in clients:
             del clients[exchange.key]
         elif is_new and self._demand.total >= MAX_WAITING:
@@ -76,8 +82,8 @@ class WaitQueue(Component):
         """Remove a client from the queue for free addresses, because it was served or has timed out."""
         if not self._demand.total:
             return
-        for is_new in (False, True):
-            if self._queues.get((exchange.policy.scope, is_new), {}).pop(exchange.key, None) is not None:
+        for kind in (_RESERVED, _KNOWN, _NEW):
+            if self._queues.get((exchange.policy.scope, kind), {}).pop(exchange.key, None) is not None:
                 self._demand.change(exchange.policy.scope, -1)
 
     def take_all(self) -> list[Exchange]:
@@ -97,12 +103,12 @@ class WaitQueue(Component):
         """Call ``offer`` for the waiting clients in order. It returns whether it found an address."""
         if not self._demand.total:
             return
-        for (scope, _), clients in sorted(self._queues.items(), key=itemgetter(0)):
+        for (scope, kind), clients in sorted(self._queues.items(), key=itemgetter(0)):
             for client in list(clients.values()):
                 exchange = self._exchanges.refreshed(client.exchange) if client.until > now else None
                 if exchange is None or offer(exchange, now):
                     self.remove(client.exchange)
-                elif not self._leases.free_in_scope(scope):
+                elif kind != _RESERVED and not self._leases.free_in_scope(scope):
                     break
 
     def _borrow(self, now: float) -> None:
@@ -112,16 +118,19 @@ class WaitQueue(Component):
             return
         self._borrow_every_s = min(MAX_BORROW_EVERY_S, 2 * self._borrow_every_s)
         for (scope, _), clients in self._queues.items():
-            first = next(
-                (each.exchange for each in clients.values() if not self._is_served_by_peer(each.exchange)), None
-            )
+            first = next((each.exchange for each in clients.values() if not self._awaits_reserved(each.exchange)), None)
             if first is not None:
                 self._borrowing.borrow(first.request, first.link, first.key, scope, now)
 
-    def _is_served_by_peer(self, exchange: Exchange) -> bool:
-        """Return whether a peer is claiming the block of the client's reserved address, and will offer it."""
+    def _awaits_reserved(self, exchange: Exchange) -> bool:
+        """Return whether the client will get its reserved address here, or from a peer that is claiming its block."""
         reserved = exchange.policy.reserved
-        return reserved is not None and self._table.state(self._context.pool.index_of(reserved)) is BlockState.TENTATIVE
+        if reserved is None:
+            return False
+        index = self._context.pool.index_of(reserved)
+        replicas = self._replica_sets.get(index)
+        is_syncing = replicas is not None and replicas.syncing_since is not None
+        return is_syncing or self._table.state(index) is BlockState.TENTATIVE
 
     def deadline(self) -> float:
         """Return when a queued client expires or addresses are next borrowed, infinity if never."""
