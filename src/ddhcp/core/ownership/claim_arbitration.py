@@ -178,7 +178,9 @@ class ClaimArbitration(Component):
     def note_refused(self, block: Block, now: float) -> None:
         """For a while, avoid claiming a block that got no consent, and avoid its unresponsive arbiters."""
         self._refused_until = {index: until for index, until in self._refused_until.items() if until > now}
-        self._refused_until[block.index] = now + self._context.config.tentative_timeout_s
+        # Randomised, or two claimants that each got one arbiter's consent would collide again.
+        pause_s = self._context.config.tentative_timeout_s * self._context.rng.uniform(1, 2)
+        self._refused_until[block.index] = now + pause_s
         for peer in self._required_peers(block.index, now):
             if peer.heard_at < block.claimed_since and peer.address not in block.consents:
                 self._silent_until[peer.address] = now + SILENT_S
