@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 
 from ...core.pool import dotted
+from ...dhcp import Message
 from ..client import Client
 from ..observer import Observer
 from ..topology import Segment
@@ -16,7 +17,7 @@ SLACK = 2  # addresses that may be tied up in offers or lost to rounding
 
 
 class AllocationChecker:
-    """Counts the free addresses of one segment from the ACKs that clients received.
+    """Counts the free addresses of one segment from the ACKs that servers sent.
 
     An address counts as free one lease time after its lease expired. Leases that expire during an outage do not count
     until the outage is over, because a missing server may have renewed them.
@@ -33,13 +34,18 @@ class AllocationChecker:
         self._free_then = len(self._free_at)
         self._outage_since = math.inf
         self._declared_at = -math.inf  # when a server was last declared down, at the latest
+        observer.on_ack.append(self._on_ack)
+
+    def _on_ack(self, number: int, message: Message, granter: int) -> None:
+        """Count an address as leased. The server cannot know whether the client receives the ACK."""
+        if message.yiaddr in self._free_at and message.lease_time_s is not None:
+            free_at = self._observer.engine.now + message.lease_time_s + self._segment.lease_s
+            self._free_at[message.yiaddr] = max(self._free_at[message.yiaddr], free_at)
 
     def acknowledged(self, client: Client) -> None:
-        """Check and record the address in an ACK to a simulated client."""
+        """Check the address in an ACK to a simulated client."""
         address = client.address
         reserved = self._reserved.get(client.number)
-        if address in self._free_at:
-            self._free_at[address] = max(self._free_at[address], client.lease_ends_at + self._segment.lease_s)
         if reserved is None and address not in self._free_at:
             text = f"c{client.number} gets {dotted(address)}, which is reserved or outside its range"
             self._observer.violation("I13", text, address=address)
