@@ -85,7 +85,9 @@ def status(found: Object) -> RenderableType:
 
 def _redundancy(found: Object) -> list[tuple[str, RenderableType]]:
     """Return the status rows on replication: the totals, partners and missing peers."""
-    totals = f"{count(found['leases'])} leases stored, {count(found['unreplicated'])} lack a replica"
+    stored = "1 lease" if found["leases"] == 1 else f"{count(found['leases'])} leases"
+    lacking = "1 lacks" if found["unreplicated"] == 1 else f"{count(found['unreplicated'])} lack"
+    totals = f"{stored} stored, {lacking} a replica"
     rows: list[tuple[str, RenderableType]] = [("replicas", text(totals if found["peers"] else "none on other nodes"))]
     for peer in found["peers"]:
         if peer["partner"] or peer["state"] != "up":
