@@ -131,6 +131,9 @@ REGRESSIONS = {
     "a member is registered for a block that it does not announce": ("sites", 17, {"nodes": 4, "clients": 8}),
     "a dismissed replica rejoins endlessly": ("rush", 3, {}),
     "a frozen replica relies on an expired claim": ("paused", 0, {"nodes": 3}),
+    "replicas that resume together renew a reassigned lease": ("paused", 50157, {}),
+    "a replica renews beyond the claim of an empty block": ("ordinary", 50505, {}),
+    "a reserved host is given a borrowed address": ("clocks", 50000, {}),
 }
 
 

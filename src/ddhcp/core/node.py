@@ -282,7 +282,7 @@ class Node:
         self._context.authenticator.invalidate_clock_offsets()
         if self._peers:  # without peers no block can have been lost
             self._context.log(logging.WARNING, "clock-stood-still", seconds=int(event.seconds))
-            self._components.supervisor.resynchronise(now)
+            self._components.supervisor.on_clock_stop(event.seconds, now)
             self._components.authority.on_clock_stop(event.seconds, now)
             self._ownership.on_clock_stop(event.seconds, now)
 

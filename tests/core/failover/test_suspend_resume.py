@@ -84,6 +84,20 @@ def test_nodes_resumed_into_a_partition_cause_no_duplicates(suspended: tuple[int
     assert swarm.duplicates == []
 
 
+def test_a_replica_resumed_into_a_partition_does_not_renew_a_reassigned_lease() -> None:
+    swarm = claimed(2, CONFIG)
+    address = lease(swarm, 1)
+    swarm.run_for(5)
+
+    def reassign_then_partition() -> None:
+        assert address in {x for _ in range(8) for x in serve(swarm, range(101, 181, 2)).values()}
+        swarm.cut = lambda sender, receiver: True
+
+    suspend_and_resume(swarm, 2 * CLAIM_LIFETIME_S, meanwhile=reassign_then_partition)
+    swarm.run_for(15)
+    assert replies_to(swarm, 0, message(c.REQUEST, o50=address), 1) == []
+
+
 def test_a_node_serves_immediately_after_a_short_suspend() -> None:
     swarm = claimed(2, CONFIG)
     address = lease(swarm, 0)

@@ -45,7 +45,9 @@ class ClaimTakeover(Component):
         if replicas.syncing_since is not None or index in self._table.ours or index in self._table.claiming:
             return math.inf
         if block is not None and block.state is BlockState.CLAIMED:
-            if block.owner_address in replicas.members or (block.owner_address == UNKNOWN_ADDRESS and replicas.peers):
+            if replicas.is_represented_by(block.owner_address) or (
+                block.owner_address == UNKNOWN_ADDRESS and replicas.peers
+            ):
                 return math.inf
             # The new owner may be about to join the set.
             joined_at = block.announced_at + QUIET_S if replicas.peers else -math.inf
@@ -77,7 +79,7 @@ class ClaimTakeover(Component):
             return math.inf
         is_leader = self._replica_sets.is_leader(replicas)
         if block is not None and block.state is BlockState.CLAIMED:
-            is_members = block.owner_address in replicas.members
+            is_members = replicas.is_represented_by(block.owner_address)
             is_forgotten = block.owner_address == UNKNOWN_ADDRESS and bool(replicas.peers)
             may_take = is_leader and replicas.epoch and (is_members or is_forgotten)
             return self._take_over(block, now) if may_take else math.inf
@@ -86,7 +88,7 @@ class ClaimTakeover(Component):
                 self._channels.update(peer, index, now).asks = True
         elif not replicas.epoch:
             self._claimer.want_if_available(index, now)
-        elif block is None or (block.state is BlockState.ORPHAN and block.owner_address in replicas.members):
+        elif block is None or (block.state is BlockState.ORPHAN and replicas.is_represented_by(block.owner_address)):
             self._claimer.reclaim(index, now)
         return now + (RESCAN_S if replicas.epoch else max(RESCAN_S, context.config.heartbeat_s))
 

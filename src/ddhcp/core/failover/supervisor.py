@@ -80,6 +80,17 @@ class Supervisor(Component):
             self._replica_sets.fence(replicas)
         self.resynchronise(now)
 
+    def on_clock_stop(self, seconds: float, now: float) -> None:
+        """Resynchronise after a suspend. A mesh node that may have been declared down meanwhile is also fenced.
+
+        A partner is not: after a mere step of its clock, it may be its clients' only server.
+        """
+        if seconds > self._context.claim_lifetime_s and not self._context.has_partner:
+            for replicas in self._replica_sets.all():
+                if not all(peer.has_left for peer in replicas.peers):
+                    self._replica_sets.fence(replicas)
+        self.resynchronise(now)
+
     def catch_up(self, now: float) -> None:
         """Resynchronise leases after a process pause, in which this node may have been declared down."""
         if now > self._channels.deadline() + PAUSED_S:
@@ -153,7 +164,7 @@ class Supervisor(Component):
         if abandoned_at <= now:
             self._claim_takeover.drop(replicas)
             return math.inf
-        self._selector.admit_rival(replicas)
+        self._selector.reconcile(replicas, now)
         due += (abandoned_at, self._takeover.activate(replicas, now), self._claim_takeover.review(replicas, now))
         due.append(self._takeover.cover_losses(replicas, now))
         if self._is_announced(replicas) or not replicas.epoch:
@@ -171,7 +182,7 @@ class Supervisor(Component):
         block = self._table.get(replicas.index)
         if block is None or block.state is not BlockState.CLAIMED:
             return replicas.index in self._table.ours
-        return block.owner_address in replicas.members
+        return replicas.is_represented_by(block.owner_address)
 
     def _review_allocation(self, replicas: ReplicaSet, now: float) -> float:
         allowed_at = self._takeover.allocates_from(replicas) if self._is_announced(replicas) else math.inf

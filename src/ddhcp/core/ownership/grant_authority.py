@@ -10,7 +10,7 @@ from ..membership.startup_learning import Learning
 from ..policy import LONGEST_GRANT_S, Policy
 from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, BlockState
-from ..state.claim_lifetime import CLAIM_MARGIN_S
+from ..state.claim_lifetime import CLAIM_MARGIN_S, signals_leases
 from ..state.component import Component, State
 from ..state.lease import SELF, Lease, is_taken
 from ..state.replica_sets import ReplicaSet
@@ -52,7 +52,7 @@ class Authority(Component):
             return block.expires_at > now or not self._context.has(Safeguard.FENCING)
         if block is not None and block.state is BlockState.CLAIMED:
             has_expired = block.announced_at < self._thawed_at and block.expires_at - self._frozen_s <= now
-            return block.owner_address in replicas.members and not has_expired
+            return replicas.is_represented_by(block.owner_address) and not has_expired
         return not replicas.epoch
 
     def is_settling(self, index: int, now: float) -> bool:
@@ -65,7 +65,7 @@ class Authority(Component):
         block, replicas = self._table.get(index), self._replica_sets.get(index)
         if block is None or replicas is None:
             return False
-        return block.state is BlockState.CLAIMED and block.owner_address not in replicas.members
+        return block.state is BlockState.CLAIMED and not replicas.is_represented_by(block.owner_address)
 
     def owner_address(self, index: int) -> bytes | None:
         """Return the server link address of the other node that announces block ``index``, if there is one."""
@@ -196,7 +196,13 @@ class Authority(Component):
 
     def _replica_limit_s(self, index: int, lease_s: int, now: float) -> int:
         block = self._table.get(index)
-        if block is None or block.state is not BlockState.CLAIMED or not self._is_capped(index, now):
+        if block is None or block.state is not BlockState.CLAIMED:
+            return lease_s
+        # A mesh owner may fail between a block's first lease and the announcement of the longer claim.
+        is_short = not self._context.has_partner and not signals_leases(
+            block.timeout_s, self._context.config.block_timeout_s
+        )
+        if not is_short and not self._is_capped(index, now):
             return lease_s
         return int(max(0, min(lease_s, block.certain_until - now, self._registry.registered_s(now))))
 

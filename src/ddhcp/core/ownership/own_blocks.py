@@ -65,7 +65,7 @@ class OwnBlocks(Component):
         is_complete = (
             replicas is not None
             and replicas.epoch != 0
-            and (former in replicas.members or (bool(replicas.peers) and not any(former)))
+            and (replicas.is_represented_by(former) or (bool(replicas.peers) and not any(former)))
         )
         self._replica_sets.found(block.index)
         self._leases.set_own(block.index, True)
@@ -121,7 +121,7 @@ class OwnBlocks(Component):
         """Stop announcing a block that another node has claimed. Its leases stay, to be merged with the winner's."""
         context, replicas = self._context, self._replica_sets.get(block.index)
         self._disown(block)
-        if replicas is not None and winner.address in replicas.members:
+        if replicas is not None and replicas.is_represented_by(winner.address):
             return
         self._replica_sets.allow_allocation(block.index, False)
         if was_owned:

@@ -221,6 +221,9 @@ class PeerClaims(Component):
             return block
         if before is BlockState.CLAIMING:
             self._context.count("swarm.claims_yielded")
+        replicas = self._replica_sets.get(block.index)
+        if replicas is not None and before is not BlockState.OURS and block.owner_address != peer.address:
+            self._replica_sets.note_new_claimant(replicas, peer)
         if self._leases.is_own(block.index):
             self._own_blocks.lose(block, peer, now, was_owned=before is BlockState.OURS)
         is_rival = before is BlockState.CLAIMED and block.owner_address != peer.address

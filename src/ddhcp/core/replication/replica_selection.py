@@ -52,12 +52,18 @@ class ReplicaSelector(Component):
         # It has rejoined through a third member. Removing it at once would make it rejoin in a loop.
         return max(down_at, lost_at + grace_period_s(lease_s))
 
-    def admit_rival(self, replicas: ReplicaSet) -> None:
-        """Add a node that also claims the address block to its replica set, so that both sides merge their leases."""
+    def reconcile(self, replicas: ReplicaSet, now: float) -> None:
+        """Begin to merge leases with a node that claims the address block without being a live member."""
         block = self._table.get(replicas.index)
         is_claimed = block is not None and block.state is BlockState.CLAIMED
         rival = self._peers.get(block.owner_address if block is not None and is_claimed else replicas.contender)
-        if rival is not None and self._may_join(replicas, rival) and self._context.has(Safeguard.DISPUTES):
+        if rival is None or not self._context.has(Safeguard.DISPUTES):
+            return
+        if is_claimed and not replicas.is_represented_by(rival.address):
+            # Only its answer makes it a member. Listing it now would let both sets allocate under its claim.
+            if self._can_store(rival, replicas.index) and self._channels.has_room():
+                self._channels.update(rival, replicas.index, now).asks = True
+        elif self._may_join(replicas, rival):
             self._add(replicas, rival)
 
     def adjust_members(self, replicas: ReplicaSet, now: float) -> float:
@@ -121,8 +127,10 @@ class ReplicaSelector(Component):
         member = replicas.members.get(peer.address)
         if member is not None and member.state == DOWN and peer.heard_at <= (member.lost_at or -math.inf):
             return False
-        first = self._context.pool.first_address(replicas.index)
-        return peer.can(CAN_SYNC) and not peer.is_down and peer.address not in replicas.refused and peer.knows(first)
+        return peer.address not in replicas.refused and self._can_store(peer, replicas.index)
+
+    def _can_store(self, peer: Peer, index: int) -> bool:
+        return peer.can(CAN_SYNC) and not peer.is_down and peer.knows(self._context.pool.first_address(index))
 
     def _serves(self, peer: Peer, index: int) -> bool:
         first = self._context.pool.first_address(index)

@@ -48,11 +48,13 @@ class Encoder(Component):
             if replicas is None or update.gone_epoch is not None:
                 update.gone_epoch = None
                 continue
-            if replicas.has_live(channel.peer.address):  # others only learn that they are no members
+            if replicas.has_live(channel.peer.address):  # others get only the member list
                 room = self._fill(section, update, channel.peer.address, room, now, is_first=len(sections) == 1)
                 if update.addresses:
                     break
                 self._finish(section, update, replicas, channel.peer.address, now)
+            if update.asks:
+                section.asks, section.digest = replicas.round, self.digest(index)
             del channel.updates[index]
         return sections
 
@@ -83,8 +85,6 @@ class Encoder(Component):
 
     def _finish(self, section: BlockSection, update: Update, replicas: ReplicaSet, to: bytes, now: float) -> None:
         section.answers = update.answers
-        if update.asks:
-            section.asks, section.digest = replicas.round, self.digest(replicas.index)
         if SELF in replicas.intact:
             section.flags |= wire.IS_INTACT
         if update.answers and not replicas.uncovered():
@@ -92,6 +92,8 @@ class Encoder(Component):
         block = self._table.get(replicas.index) if update.answers else None
         if block is not None and block.is_claimed_by(to) and block.is_certainly_valid(now):
             section.flags |= wire.CONFIRMS_CLAIM
+        if replicas.is_fenced:
+            section.flags |= wire.IS_FENCED
         if update.may_leave:
             section.flags |= wire.MAY_LEAVE
 

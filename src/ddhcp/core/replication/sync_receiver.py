@@ -10,6 +10,7 @@ from ...swarm.sync import BlockSection, Sync
 from ..ownership.peer_claims import PeerClaims
 from ..peer import Peer
 from ..records import StoredMember, StoredReplicaSet
+from ..state.blocks import BlockState
 from ..state.component import Component, State
 from ..state.lease import SELF
 from ..state.replica_sets import ACTIVE, DOWN, JOINING, ReplicaSet
@@ -58,11 +59,19 @@ class SyncReceiver(Component):
                 continue
             replicas = self._merge_set(index, section, peer, now)
             if replicas is None:
-                self._channels.update(peer, index, now).gone_epoch = section.epoch
+                self._decline(index, section, peer, now)
             elif replicas.has_live(peer.address):
                 self._apply(replicas, section, peer, now)
             elif section.asks or section.records:
                 self._channels.update(peer, index, now)  # it learns that it is down, and rejoins
+
+    def _decline(self, index: int, section: BlockSection, peer: Peer, now: float) -> None:
+        """Tell a peer that this node is not in its replica set. The block's owner sends the superseding set instead."""
+        is_listed = any(node == self._context.address and state != DOWN for node, _, state, _ in section.members)
+        if index in self._table.ours:
+            self._channels.update(peer, index, now)
+        elif is_listed:
+            self._channels.update(peer, index, now).gone_epoch = section.epoch
 
     def _on_gone(self, index: int, epoch: int, peer: Peer, now: float) -> None:
         """Handle a replica that has left the replica set, refuses to join it, or has released the block."""
@@ -77,43 +86,52 @@ class SyncReceiver(Component):
     def _is_needed(self, index: int) -> bool:
         return self._leases.is_own(index) or not self._leases.is_vacant(index)
 
-    def _is_disputed(self, replicas: ReplicaSet, peer: Peer) -> bool:
-        """Return whether a peer's replica set for a block competes with the stored one, rather than succeeding it."""
+    def _is_superseded(self, replicas: ReplicaSet, peer: Peer) -> bool:
+        """Return whether to drop the stored replica set for a peer's other one, because nothing depends on it."""
         block = self._table.get(replicas.index)
-        is_claimed = block is not None and any(map(block.is_claimed_by, replicas.members))
-        return is_claimed and not replicas.has_live(peer.address)
+        owner = block.owner_address if block is not None and block.state is BlockState.CLAIMED else peer.address
+        # A member that has moved on to another set shows that the known claim is outdated.
+        is_claimed = owner != peer.address and replicas.is_represented_by(owner) and not replicas.has_live(peer.address)
+        return not is_claimed and not self._is_needed(replicas.index)
 
     def _merge_set(self, index: int, section: BlockSection, peer: Peer, now: float) -> ReplicaSet | None:
-        """Merge the replica set in a replication message. Returns None if this node does not store that block."""
-        sets, replicas = self._replica_sets, self._replica_sets.get(index)
+        """Merge the replica set in a replication message. Returns None if this node does not store that set.
+
+        Of two sets for one block, one that is neither claimed nor in use gives way. Otherwise they merge.
+        """
+        replicas = self._replica_sets.get(index)
         is_needed_there = bool(section.claim_s or section.flags & wire.IS_USED)
-        # A member's section from before the block was claimed is merely outdated.
-        if (
-            replicas is not None
-            and replicas.epoch != section.epoch
-            and (section.epoch or not replicas.has_live(peer.address))
-        ):
+        if replicas is not None and _is_other_set(replicas, section, peer):
             if not is_needed_there:
                 return None
-            if not self._is_needed(index) and not self._is_disputed(replicas, peer):
-                sets.drop(index)
+            if section.claim_s:
+                self._peer_claims.on_member_claim(replicas, peer, section.claim_s, now)
+            if self._is_superseded(replicas, peer):
+                self._replica_sets.drop(index)
                 replicas = None
         if replicas is None:
             return self._join(index, section, now, is_needed=is_needed_there)
+        self._merge_members(replicas, section, now)
+        return replicas
+
+    def _merge_members(self, replicas: ReplicaSet, section: BlockSection, now: float) -> None:
+        """Merge the members and the founder of a replica set, and resynchronise if leases may be missing here."""
+        sets = self._replica_sets
         members = self._changed_members(replicas, section, now)
         if members and self._channels.has_room():
-            before = replicas.members[SELF]
+            before, outsider = replicas.members[SELF], replicas.outsider
             sets.merge(replicas, members)
             if not replicas.has_live(SELF):
                 sets.join(replicas, SELF)
             if replicas.members[SELF].rank != before.rank:
                 sets.note_intact(replicas, SELF, before.state == ACTIVE or SELF in replicas.intact)
                 sets.resynchronise(replicas, now)
+            elif replicas.outsider != outsider:
+                sets.resynchronise(replicas, now)
         if replicas.epoch != section.epoch:  # two nodes claimed the block separately
             if section.epoch > replicas.epoch:
                 sets.refound(replicas, section.epoch, self._node(section.founder))
             sets.resynchronise(replicas, now)
-        return replicas
 
     def _join(self, index: int, section: BlockSection, now: float, *, is_needed: bool) -> ReplicaSet | None:
         """Begin to store an address block's leases as a replica."""
@@ -172,14 +190,22 @@ class SyncReceiver(Component):
             if section.digest != self._encoder.digest(index):
                 update.addresses.update(dict.fromkeys(self._leases.recorded(index)))
         if section.answers:
-            if section.answers == replicas.round and section.flags & wire.COVERS_LOSSES:
-                self._replica_sets.cover(replicas)
-            if section.answers == replicas.round and section.flags & wire.CONFIRMS_CLAIM:
-                self._peer_claims.on_claim_confirmed(index)
+            if section.answers == replicas.round:
+                self._on_compared(replicas, section.flags)
             self._replica_sets.note_intact(replicas, peer.address, bool(section.flags & wire.IS_INTACT))
             self._replica_sets.note_compared(replicas, peer.address, section.answers)
         if section.flags & wire.MAY_LEAVE and self._may_leave(replicas):
             self._leave(replicas, now)
+
+    def _on_compared(self, replicas: ReplicaSet, flags: int) -> None:
+        """Apply what a member reports at the end of the current comparison."""
+        if flags & wire.COVERS_LOSSES:
+            self._replica_sets.cover(replicas)
+        if flags & wire.CONFIRMS_CLAIM:
+            self._peer_claims.on_claim_confirmed(replicas.index)
+        # With etcd, another member may have seen this node unregistered although that one did not.
+        if not flags & wire.IS_FENCED and not self._context.config.has_registry:
+            self._replica_sets.unfence(replicas)
 
     def _leave(self, replicas: ReplicaSet, now: float) -> None:
         for member in replicas.peers:
@@ -197,3 +223,8 @@ class SyncReceiver(Component):
         leases, index = self._leases, replicas.index
         has_duties = leases.is_own(index) or bool(leases.unbound_at(index, SELF))
         return not has_duties and not any(lease.is_pending for lease in leases.in_block(index))
+
+
+def _is_other_set(replicas: ReplicaSet, section: BlockSection, peer: Peer) -> bool:
+    """Return whether a section stems from another claim of the block. A member's from before any claim is just old."""
+    return section.epoch != replicas.epoch and (section.epoch != 0 or not replicas.has_live(peer.address))

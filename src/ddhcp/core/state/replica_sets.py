@@ -34,13 +34,13 @@ class ReplicaSet:
     when this node's records may be stale, None if they are not. ``refused``: nodes that declined to join.
     ``contender``: a non-member that announced the block while this node did. ``has_chosen_members``: replicas were
     chosen. ``intact``: members that were declared down while they were active, and rejoin with their records.
-    ``joined_at``: when this node joined on invitation.
-    ``is_fenced``: this node must compare with all live members, reachable or not, before it serves the block.
+    ``joined_at``: when this node joined on invitation. ``outsider``: a node whose claim began after it left the set.
+    ``is_fenced``: this node may have been declared down, and does not serve the block until it knows.
     """
 
     __slots__ = (
         "contender", "epoch", "founder", "has_chosen_members", "index", "intact", "is_fenced", "joined_at", "lost_at",
-        "members", "peers", "refused", "round", "syncing_since", "uncompared",
+        "members", "outsider", "peers", "refused", "round", "syncing_since", "uncompared",
     )  # fmt: skip
 
     def __init__(self, index: int, epoch: int, founder: bytes) -> None:
@@ -50,12 +50,12 @@ class ReplicaSet:
         self.members: dict[bytes, StoredMember] = {}
         self.peers: list[Peer] = []
         self.lost_at = self.joined_at = -math.inf
-        self.round = 0
+        self.round = 1
         self.uncompared: list[bytes] = []
         self.syncing_since: float | None = None
         self.refused: tuple[bytes, ...] = ()
         self.intact: tuple[bytes, ...] = ()
-        self.contender = b""
+        self.contender = self.outsider = b""
         self.has_chosen_members = self.is_fenced = False
 
     def has_live(self, node: bytes) -> bool:
@@ -67,6 +67,10 @@ class ReplicaSet:
         """Return whether ``node`` is a replica set member that has all lease records."""
         member = self.members.get(node)
         return member is not None and member.state == ACTIVE
+
+    def is_represented_by(self, claimant: bytes) -> bool:
+        """Return whether a node claims the address block for this replica set, rather than for one of its own."""
+        return claimant in self.members and claimant != self.outsider
 
     def losses(self) -> int:
         """Count the lost replica set members that may have replicated leases of which this node does not know."""
@@ -287,6 +291,12 @@ class ReplicaSets:
         replicas.contender = node
         self.to_review[replicas.index] = None
 
+    def note_new_claimant(self, replicas: ReplicaSet, peer: Peer) -> None:
+        """Record that a peer has begun to claim a stored block. A former member may have founded another set."""
+        # A stale claim of a dead partner must not keep the survivor from serving.
+        is_insider = replicas.has_live(peer.address) or bool(peer.partner_address) or peer.is_down
+        replicas.outsider = b"" if is_insider else peer.address
+
     def settle_dispute(self, replicas: ReplicaSet) -> bool:
         """End a dispute over an address block if the other claimant's leases are merged; return whether it ended."""
         is_merged = bool(replicas.contender) and replicas.has_active(replicas.contender) and not replicas.uncompared
@@ -316,6 +326,8 @@ class ReplicaSets:
         replicas.peers = [self._peers.pin(x.node) for x in replicas.members.values() if x.node and x.state != DOWN]
         for peer in replicas.peers:
             self._by_peer.setdefault(peer.address, {})[replicas.index] = replicas
+        if replicas.has_live(replicas.outsider):
+            replicas.outsider = b""
         replicas.lost_at = max((_lost_at(member) for member in replicas.members.values()), default=-math.inf)
         self.to_review[replicas.index] = None
 
@@ -337,6 +349,10 @@ class ReplicaSets:
     def fence(self, replicas: ReplicaSet) -> None:
         """Stop serving an address block until its leases are compared with all live replicas, reachable or not."""
         replicas.is_fenced = bool(replicas.peers)
+
+    def unfence(self, replicas: ReplicaSet) -> None:
+        """End a fence early, because this node has compared leases with a member that kept running."""
+        replicas.is_fenced = False
 
     def finish_sync(self, replicas: ReplicaSet, now: float) -> float:
         """End a block's resynchronisation if the required replicas have answered. Returns when to check again."""
