@@ -134,6 +134,7 @@ REGRESSIONS = {
     "replicas that resume together renew a reassigned lease": ("paused", 50157, {}),
     "a replica renews beyond the claim of an empty block": ("ordinary", 50505, {}),
     "a reserved host is given a borrowed address": ("clocks", 50000, {}),
+    "a reserved host is given a dynamic address during a comparison": ("subnets", 60069, {}),
 }
 
 

@@ -42,6 +42,9 @@ class ReservedOffers(Component):
         elif self._lookup.confirm_address(exchange.request, exchange.link, exchange.key, address, now):
             self._decisions.note(exchange.chaddr, now, "DISCOVER", "asking", "other-node", address)
             return True
+        elif self._authority.is_serving(index, now) and self._replica_sets.at(address).syncing_since is not None:
+            self._offers.wait(exchange, now)  # until the replicas have answered or count as unreachable
+            return True
         elif self._authority.is_serving(index, now) and self._replica_sets.at(address).epoch:  # else it is unclaimed
             reason = "owner-silent"  # its allocator may not know the reservation
         elif self._authority.owner_address(index) is not None:
