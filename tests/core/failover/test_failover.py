@@ -496,6 +496,23 @@ def test_a_long_lease_expires_although_a_restart_made_its_replicas_differ(server
     assert {disk.leases[lan.held[client]].state for disk in lan.disks} == {"expired"}
 
 
+@pytest.mark.parametrize("lender", [0, 1])
+def test_a_lent_address_stays_held_when_its_lender_sees_the_request_to_the_borrower(lender):
+    """One of the two servers has the last free address."""
+    lan, _ = pair(RANGE_SIZE - 1)
+    offer = lan.exchange(c.DISCOVER, 500, 1 - lender)
+    selection = [(50, offer.yiaddr), (54, offer.server_identifier)]
+    request = Message(
+        xid=1, chaddr=offer.chaddr, options={53: bytes((c.REQUEST,))} | {k: v.to_bytes(4, "big") for k, v in selection}
+    )
+    lan.client_sends(lender, request)
+    lan.client_sends(
+        lender, Message(xid=2, chaddr=mac(501).ljust(16, b"\0"), secs=9, options={53: bytes((c.DISCOVER,))})
+    )
+    lan.run_for(0.8)
+    assert lan.exchange(c.REQUEST, 500, 1 - lender, options=selection).message_type == c.ACK
+
+
 def test_a_reservation_passes_to_another_host_once_the_first_has_moved():
     address = 0x0A0000F0
     lan = VirtualLan(policy=reserving((900, address)))

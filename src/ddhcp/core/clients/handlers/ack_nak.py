@@ -35,9 +35,14 @@ class AckNakDecider(Component):
     def is_selected(self, exchange: Exchange, now: float) -> bool:
         """Return whether a client in the SELECTING state chose this server, and withdraw the offer if it did not."""
         is_selected = self._admission.admit_selection(exchange, now)
-        if not is_selected:
+        if not is_selected and not self._is_lent(exchange):
             self._committer.withdraw_offer(exchange)
         return is_selected
+
+    def _is_lent(self, exchange: Exchange) -> bool:
+        """Return whether a partner offered the address that this node holds for the client, and will ask for it."""
+        lease = self._leases.in_scope(exchange.policy.scope, exchange.key, exchange.chaddr)
+        return lease is not None and lease.address == exchange.request.requested_address and self._context.has_partner
 
     def implied_address(self, exchange: Exchange, now: float) -> int:
         """Return the client's current address for a REQUEST that names none. Without one, drop it and return 0."""
