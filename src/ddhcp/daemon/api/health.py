@@ -182,7 +182,7 @@ def _peers(
     elif not heard and daemon.server_link_up and daemon.uptime_s > SILENT_AFTER * node.block_timeout_s:
         yield Problem(
             "no-peers", WARNING,
-            f"No other node was seen on {daemon.server_interface} for "
+            f"No other node was seen on {daemon.server_interface} for at least "
             f"{duration(SILENT_AFTER * node.block_timeout_s)}. If it should have peers, check that all firewalls "
             "allow UDP ports 1234 and 1235 over IPv6, and that all nodes use the same link, key and block size (-b).",
         )  # fmt: skip

@@ -73,7 +73,7 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
         yield Problem(
             "recovering", WARNING,
             "This node lost data or was declared down. It renews leases, and allocates from the affected blocks again "
-            f"in {duration(math.ceil(view.recovering_s))}. No action is needed.",
+            f"in {duration(math.ceil(view.recovering_s))}. Until then new clients may need its peers.",
         )  # fmt: skip
 
 
