@@ -11,7 +11,6 @@ from typing import Final
 
 from ...formatting import mac_text
 from ...roaming.address_borrowing import AddressBorrowing
-from ...state.blocks import BlockState
 from ...state.component import Component, State
 from ..admission.rate_limits import RateLimits
 from ..exchange import Exchange, Exchanges
@@ -21,6 +20,7 @@ WAIT_LIFETIME_S: Final = 30.0  # a live client repeats its DISCOVER sooner
 MAX_WAITING: Final = 16384  # new clients; known ones are bounded by the lease table
 BORROW_EVERY_S: Final = 1.0  # between requests to peers; doubles while no client retransmits or is served
 MAX_BORROW_EVERY_S: Final = 8.0
+RESERVED_WAIT_S: Final = 15.0  # before a reserved host gets a borrowed address; outlasts a claim or a comparison
 
 # The queues of a scope, in the order in which they are served.
 _RESERVED: Final = 0
@@ -31,7 +31,12 @@ _NEW: Final = 2
 @dataclass(slots=True)
 class _Client:
     exchange: Exchange
+    since: float
     until: float
+
+    def may_borrow(self, now: float) -> bool:
+        """Return whether any address will do for this client."""
+        return self.exchange.policy.reserved is None or now >= self.since + RESERVED_WAIT_S
 
 
 class WaitQueue(Component):
@@ -62,8 +67,9 @@ class WaitQueue(Component):
         is_new = not self._rate_limits.is_known(exchange.chaddr, scope)
         kind = _RESERVED if exchange.policy.reserved is not None else _NEW if is_new else _KNOWN
         clients = self._queues.setdefault((scope, kind), {})
+        since = now
         if exchange.key in clients:
-            del clients[exchange.key]
+            since = clients.pop(exchange.key).since
         elif is_new and self._demand.total >= MAX_WAITING:
             self._replies.ignore(exchange.request, exchange.link, "too-many-waiting", now)
             return False
@@ -73,7 +79,7 @@ class WaitQueue(Component):
                 logging.INFO, "client-waiting", mac=mac_text(exchange.chaddr), network=str(exchange.policy.network),
                 link=exchange.link, **relayed(exchange.request),
             )  # fmt: skip
-        clients[exchange.key] = _Client(exchange, now + WAIT_LIFETIME_S)
+        clients[exchange.key] = _Client(exchange, since, now + WAIT_LIFETIME_S)
         self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", "no-free-address")
         self._borrow_at, self._borrow_every_s = now, BORROW_EVERY_S
         return True
@@ -118,19 +124,9 @@ class WaitQueue(Component):
             return
         self._borrow_every_s = min(MAX_BORROW_EVERY_S, 2 * self._borrow_every_s)
         for (scope, _), clients in self._queues.items():
-            first = next((each.exchange for each in clients.values() if not self._awaits_reserved(each.exchange)), None)
+            first = next((each.exchange for each in clients.values() if each.may_borrow(now)), None)
             if first is not None:
                 self._borrowing.borrow(first.request, first.link, first.key, scope, now)
-
-    def _awaits_reserved(self, exchange: Exchange) -> bool:
-        """Return whether the client will get its reserved address here, or from a peer that is claiming its block."""
-        reserved = exchange.policy.reserved
-        if reserved is None:
-            return False
-        index = self._context.pool.index_of(reserved)
-        replicas = self._replica_sets.get(index)
-        is_syncing = replicas is not None and replicas.syncing_since is not None
-        return is_syncing or self._table.state(index) is BlockState.TENTATIVE
 
     def deadline(self) -> float:
         """Return when a queued client expires or addresses are next borrowed, infinity if never."""
