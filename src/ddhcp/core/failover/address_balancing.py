@@ -58,7 +58,9 @@ class AddressBalancer(Component):
             if not self._can_allocate(replicas, peer, now):
                 continue
             # In a mesh the owner holds all free addresses, so that it can release the block.
-            collects = block is not None and block.is_claimed_by(peer.address) and not peer.partner_address
+            # Two members can each take the other for the owner, so addresses move to the senior one only.
+            is_owner = block is not None and block.is_claimed_by(peer.address)
+            collects = is_owner and not peer.partner_address and self._replica_sets.precedes(replicas, peer.address)
             # A partner keeps its share while its client link is down, since it may be the survivor when that returns.
             served = self._context.ever_served if peer.partner_address else self._context.served_addresses
             for address in leases.unbound_at(index, SELF):
