@@ -117,6 +117,8 @@ class OutageSequence:
             self._failure_log.fail(f"peer-down was refused although server {server} is off")
         self._serve()
         self._pair.start(server)
+        if not self._pair.run_until(lambda: self._pair.can_offer(server), NEW_CLIENT_TIMEOUT_S):
+            self._failure_log.fail(f"server {server} did not get free addresses back")
 
     def _full_disk(self, server: int) -> None:
         filler = self._pair.fill_disk(server)
