@@ -35,7 +35,7 @@ from ddhcp.store.history import read_history
 
 TESTS = Path(__file__).parent
 PROMISES = TESTS / "promises"
-RELEASES = ("9f28d78", "7812f38")
+RELEASES = ("9f28d78", "7812f38", "f7edac8")
 
 
 def promised(kind: str) -> Iterator[tuple[str, list[str]]]:
@@ -81,7 +81,7 @@ def test_commands_take_the_same_flags() -> None:
         assert {(command, word) for word in rest if word[0] == "-"} <= current
 
 
-@pytest.mark.parametrize("name", ["9f28d78/settings.toml", "7812f38/settings.toml", "7812f38/settings-etcd.toml"])
+@pytest.mark.parametrize("name", sorted(str(path.relative_to(PROMISES)) for path in PROMISES.glob("*/settings*.toml")))
 def test_every_setting_is_read(name: str) -> None:
     parse((PROMISES / name).read_bytes(), name)
 
@@ -166,6 +166,30 @@ def test_a_database_of_the_second_release_loads_completely(dump: str, tmp_path: 
             ("020000000009", 1798100000, 1798100300),
         ]
         assert found.skipped == 0
+
+
+def test_a_database_of_the_third_release_loads_completely(tmp_path: Path) -> None:
+    path = restore("f7edac8/store.sql", tmp_path)
+    own, partner = (bytes.fromhex(f"fe8000000000000000ddc0fffe02000{n}") for n in (0, 1))
+    for _ in ("migrate", "reopen"):
+        store = SqliteStore(path, Pool(0x0A000000, 16, 32))
+        found = store.load().start_event()
+        store.close()
+        assert (found.node.address, found.node.sequence, found.node.has_partner) == (own, 41, True)
+        assert [(x.address, x.name, x.partner_address, x.is_down) for x in found.peers] == [
+            (partner, "garage", 0x0A000003, True)
+        ]
+        assert [(x.index, x.epoch, x.founder) for x in found.replica_sets] == [(124, 7, own)]
+        members = found.replica_sets[0].members
+        assert [(x.node, x.rank, x.state, x.is_covered) for x in members] == [(b"", 0, 1, False), (partner, 1, 2, True)]
+        assert [(x.state, x.generation, x.allocator, x.is_pending, x.has_agreed) for x in found.leases] == [
+            ("leased", 4, partner, True, False),
+            ("expired", 2, b"", False, True),
+        ]
+        lease = found.leases[0]
+        assert (lease.term_s, lease.relay_info, lease.fqdn_flags) == (300, b"\1\2p7", 1)
+        assert lease.expires_at - members[1].lost_at == pytest.approx(310)
+        assert ([x.index for x in found.blocks], [x.index for x in found.claims]) == ([124], [44])
 
 
 def test_the_name_holders_file_loads_completely() -> None:
