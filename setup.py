@@ -27,10 +27,10 @@ SOURCE = Path("src/ddhcp")
 PACKAGES = ("core", "dhcp", "swarm")
 EXCLUDED = {"dhcp": "_aliases _formatting _option_definitions _option_encoding"}  # only used for the configuration
 MODULES = {
-    ".": "histogram",
     "daemon": "effect_runner",
     "daemon/links": "arp_probe client_link datagrams links receive_queue routed_link server_link",
     "daemon/logs": "event_log",
+    "primitives": "histogram",
     "store": "changes committer lease_rows",
     "sim": "outbox",  # subclasses a compiled class
 }

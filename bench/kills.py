@@ -27,10 +27,10 @@ from pathlib import Path
 
 from bench.network import CLIENTS_END, inside, realms
 from bench.servers import ADDRESS, INTERFACE, SWARM_INTERFACE
-from ddhcp.clock import boot_time
 from ddhcp.dhcp import DecodeError, Message, parse_udp_frame
 from ddhcp.dhcp_client import ClientState
 from ddhcp.store.database import SqliteStore
+from ddhcp.system.clock import boot_time
 from ddhcp.testbed import kernel
 from ddhcp.testbed.dhcpclient import DhcpClient, ServerReply
 from ddhcp.testbed.mesh import GRANTED

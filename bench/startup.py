@@ -13,13 +13,13 @@ from bench.core_cost import stored
 from bench.loadgen import process_cpu_s, resident_mb
 from bench.network import inside, realms
 from bench.servers import daemon_command
-from ddhcp.clock import boot_time
 from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.core import Pool
 from ddhcp.core.effects import SaveBlock, SaveLease
 from ddhcp.ctl.connection import CtlError, ask
 from ddhcp.store.database import SqliteStore
+from ddhcp.system.clock import boot_time
 
 GIVE_UP_S = 60.0
 _POLL_S = 0.002

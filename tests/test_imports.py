@@ -14,12 +14,11 @@ SOURCE = Path(__file__).resolve().parent.parent / "src"
 
 # The pure packages, and the project packages that each may import.
 PURE = {
-    "ddhcp.digests": (),
-    "ddhcp.pickling": (),
-    "ddhcp.dhcp": ("ddhcp.pickling",),
+    "ddhcp.primitives": (),
+    "ddhcp.dhcp": ("ddhcp.primitives",),
     "ddhcp.dhcp_client": ("ddhcp.dhcp",),
-    "ddhcp.swarm": ("ddhcp.pickling", "ddhcp.digests"),
-    "ddhcp.core": ("ddhcp.pickling", "ddhcp.digests", "ddhcp.dhcp", "ddhcp.swarm"),
+    "ddhcp.swarm": ("ddhcp.primitives",),
+    "ddhcp.core": ("ddhcp.primitives", "ddhcp.dhcp", "ddhcp.swarm"),
 }
 
 # The layers of each package, lowest first. Every subpackage must be listed; unlisted modules are above all layers.
@@ -34,8 +33,12 @@ LAYERS = {
 }
 # The same, for packages whose unlisted modules include shared definitions that any layer may import.
 SUBPACKAGE_LAYERS = {
-    "ddhcp": "dhcp swarm core control_protocol settings store ctl daemon migrate plan sim testbed",
-    "ddhcp.core": "compat state membership ownership replication bindings failover roaming clients",
+    "ddhcp": (
+        "primitives system console dhcp swarm core control_protocol settings store ctl daemon migrate plan sim testbed"
+    ),
+    "ddhcp.core": (
+        "identity compat state membership ownership replication bindings failover roaming clients inspection dispatch"
+    ),
 }
 
 # Standard modules allowed in pure code: no clock, global randomness, I/O, threads or global state.

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.optional_dependencies import install_hint
+from ddhcp.console.optional_dependencies import install_hint
 
 ROOT = Path(__file__).resolve().parent.parent
 COMMANDS = sorted(tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["scripts"])

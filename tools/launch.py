@@ -14,7 +14,7 @@ def main() -> int:
     """Run the command named by the first argument, and return its exit status."""
     name = sys.argv[1]
     sys.path.insert(0, str(ROOT / "src"))
-    from ddhcp.optional_dependencies import install_hint
+    from ddhcp.console.optional_dependencies import install_hint
 
     scripts = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["scripts"]
     module, _, function = scripts[name].partition(":")

@@ -10,10 +10,10 @@ import pytest
 from bench.kills import Client, Tally, check
 
 from bench import kills
-from ddhcp.clock import boot_time
 from ddhcp.core.effects import SaveLease
 from ddhcp.core.records import StoredLease
 from ddhcp.store.database import SqliteStore
+from ddhcp.system.clock import boot_time
 
 KILLS = 20
 

@@ -22,6 +22,6 @@ def test_unfrozen_values_hash_by_their_fields() -> None:
 
 
 def test_frozen_values_can_be_copied_and_pickled() -> None:
-    """The compiled build needs ``ddhcp.pickling`` for this."""
+    """The compiled build needs ``ddhcp.primitives.pickling`` for this."""
     config = NodeConfig(pool=Pool(0x0A000000, 24, 32))
     assert copy.deepcopy(config) == pickle.loads(pickle.dumps(config)) == config

@@ -19,10 +19,10 @@ from typing import Any
 
 import pytest
 
+from ddhcp.console.output import EXIT_BROKEN_PIPE
 from ddhcp.control_protocol.protocol import ERROR_PREFIX, Command, Request
 from ddhcp.ctl import main as ctl
 from ddhcp.ctl.formatting import duration, safe
-from ddhcp.output import EXIT_BROKEN_PIPE
 from support.ctl_daemon import Daemon
 
 CAPTURES = Path(__file__).parent.parent / "captures"

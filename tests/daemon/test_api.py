@@ -17,8 +17,8 @@ from hypothesis import strategies as st
 
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
-from ddhcp.core.inspection import MAX_BLOCKS_SCANNED, in_order
-from ddhcp.core.peer import HELLO_ATTEMPTS
+from ddhcp.core.identity.peer import HELLO_ATTEMPTS
+from ddhcp.core.inspection.tables import MAX_BLOCKS_SCANNED, in_order
 from ddhcp.core.policy import Policy, Reservation
 from ddhcp.daemon.api.commands import API_VERSION, MAX_PAGE, Answer, Api, RequestError
 from ddhcp.daemon.api.health import DaemonState
@@ -26,7 +26,7 @@ from ddhcp.daemon.http.metrics import exposition
 from ddhcp.daemon.logs.recent import MAX_EVENTS, RecentEvents
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from ddhcp.histogram import COMMIT_BOUNDS_S, Histogram
+from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, Histogram
 from ddhcp.swarm import SwarmCodec
 from support.shared_config import config_manager
 from support.virtual_swarm import VirtualSwarm

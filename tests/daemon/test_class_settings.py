@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from ddhcp.console.errors import StartError
 from ddhcp.core.policy import AddressRange, Policy, Sent
-from ddhcp.errors import StartError
 from ddhcp.settings import Settings, combine, parse
 from ddhcp.settings.policy import make_policy
 from ddhcp.settings.render import effective

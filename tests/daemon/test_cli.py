@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from ddhcp.console.errors import StartError
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.daemon.cli import build_parser, default_store_path, parse
 from ddhcp.daemon.core_config import key_source, node_config
 from ddhcp.daemon.main import main
-from ddhcp.errors import StartError
 from ddhcp.settings import DEFAULT_PATH, Settings, dhcp, schema
 
 SHORT = (

@@ -6,10 +6,10 @@ import shlex
 
 import pytest
 
+from ddhcp.console.errors import StartError
 from ddhcp.core import Pool
 from ddhcp.daemon.cli import default_store_path, parse
 from ddhcp.daemon.main import main
-from ddhcp.errors import StartError
 
 _BAD = [
     "--frobnicate", "surplus", "-c", "-i", "-b", "-b 8", "-b -1", "-b five", "-b 1.5", "-b 1_0", "-b \u0663",

@@ -14,12 +14,12 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.clock import boot_time
 from ddhcp.core.effects import ForgetLease, SaveBlock, SaveLease, SendMulticast
 from ddhcp.core.records import StoredBlock, StoredLease
 from ddhcp.store.committer import Batch, Committer
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.writer import Writer, WriterThread, make_writer
+from ddhcp.system.clock import boot_time
 
 TIMEOUT_S = 30
 _WRITER = """

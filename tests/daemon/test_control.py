@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from ddhcp.console.errors import StartError
 from ddhcp.control_protocol.protocol import MAX_REQUEST, Command, Request
 from ddhcp.daemon.control_socket.server import MAX_CONNECTION_S, MAX_CONNECTIONS, ControlSocket
 from ddhcp.daemon.runtime.deferred import Deferred
-from ddhcp.errors import StartError
 
 LONG = "x" * (4 << 20)  # more than a socket buffers
 TIMEOUT_S = 10

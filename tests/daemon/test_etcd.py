@@ -14,13 +14,13 @@ from typing import ClassVar
 
 import pytest
 
+from ddhcp.console.errors import StartError
 from ddhcp.core import Pool
 from ddhcp.core.effects import AskRegistry
 from ddhcp.daemon.registry import Etcd, EtcdError
 from ddhcp.daemon.registry.etcd import KeyRange
 from ddhcp.daemon.registry.node_address import parse_address
 from ddhcp.daemon.registry.session import Session
-from ddhcp.errors import StartError
 from ddhcp.settings import Settings, combine, parse
 from ddhcp.testbed.waiting import wait_until
 

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.clock import boot_time
+from ddhcp.console.errors import StartError
 from ddhcp.daemon.hooks import Hooks, parse_command
 from ddhcp.daemon.hooks.queue import MAX_QUEUED
 from ddhcp.daemon.hooks.runner import MAX_RUN_S, MAX_RUNNING
 from ddhcp.daemon.logs.event_log import MAX_ITEMS, MAX_LINES_PER_EVENT, EventLog
 from ddhcp.daemon.logs.setup import make_handler
-from ddhcp.errors import StartError
+from ddhcp.system.clock import boot_time
 
 TIMEOUT_S = 10
 

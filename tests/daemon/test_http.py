@@ -19,7 +19,7 @@ from typing import Any
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from ddhcp.clock import boot_time
+from ddhcp.console.errors import StartError
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.daemon.api.commands import Api
@@ -33,10 +33,10 @@ from ddhcp.daemon.http.middleware import MAX_BODY, host_is_known
 from ddhcp.daemon.http.service import HttpServer
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.recent import RecentEvents
-from ddhcp.errors import StartError
-from ddhcp.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
+from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 from ddhcp.settings.listen_address import ListenAddress, parse_listen
 from ddhcp.swarm import SwarmCodec
+from ddhcp.system.clock import boot_time
 from support.bridged import BridgedNode
 
 POOL = Pool(0x0A000000, 20, 32)

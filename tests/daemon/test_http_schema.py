@@ -33,7 +33,7 @@ from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.runtime.deferred import Deferred
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c
-from ddhcp.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
+from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 from ddhcp.settings.listen_address import parse_listen
 from support.shared_config import config_manager
 

@@ -11,7 +11,6 @@ from typing import Any, cast
 
 import pytest
 
-from ddhcp.clock import boot_time
 from ddhcp.core import Node
 from ddhcp.core import events as e
 from ddhcp.core.effects import Effect, ForgetLease, Log, Stopped, StoreEffect
@@ -21,6 +20,7 @@ from ddhcp.daemon.loop import Loop
 from ddhcp.store.committer import Committer
 from ddhcp.store.database import MemoryStore, SqliteStore
 from ddhcp.store.writer import Writer
+from ddhcp.system.clock import boot_time
 from support.shared_config import unstarted_manager
 
 

@@ -17,7 +17,7 @@ from grafana_foundation_sdk.models.dashboard import Dashboard
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.daemon.api.health import PROBLEM_NAMES
 from ddhcp.daemon.http.metrics import exposition
-from ddhcp.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
+from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
 
 ROOT = Path(__file__).parents[2]
 RULES = ROOT / "packaging" / "prometheus" / "ddhcp.rules.yml"

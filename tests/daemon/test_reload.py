@@ -12,13 +12,13 @@ from pathlib import Path
 
 import pytest
 
+from ddhcp.console.errors import SettingsError
 from ddhcp.daemon.cli import parse
 from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.hooks import parse_command
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.process.sd_notify import ServiceManager
 from ddhcp.daemon.reload import Change, Reloader, ReloadRunner
-from ddhcp.errors import SettingsError
 from ddhcp.settings import Settings, dhcp, schema
 
 NETWORK = IPv4Network("10.0.0.0/16")

@@ -11,11 +11,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ddhcp.console.errors import SettingsError, StartError
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import policy as core
 from ddhcp.daemon.cli import parse as parse_command_line
 from ddhcp.daemon.core_config import node_config
-from ddhcp.errors import SettingsError, StartError
 from ddhcp.settings import Setting, Settings, dhcp, load, parse, schema
 from ddhcp.settings.line_numbers import lines_of_keys
 from ddhcp.settings.policy import make_policy

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from ddhcp.clock import boot_time
+from ddhcp.console.errors import StartError
 from ddhcp.core.effects import (
     ForgetBlock,
     ForgetClaim,
@@ -25,11 +25,11 @@ from ddhcp.core.effects import (
     StoreEffect,
 )
 from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
-from ddhcp.errors import StartError
 from ddhcp.store.committer import MAX_WAITING, Batch, Committer
 from ddhcp.store.contents import StoreContents
 from ddhcp.store.database import Handover, MemoryStore, SqliteStore
 from ddhcp.store.writer import WriterThread
+from ddhcp.system.clock import boot_time
 
 TIMEOUT_S = 10
 

@@ -16,9 +16,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ddhcp.console.errors import StartError
 from ddhcp.core.effects import ForgetBlock, ForgetLease, SaveBlock, SaveLease, StoreEffect, key_of
 from ddhcp.core.records import StoredBlock, StoredLease
-from ddhcp.errors import StartError
 from ddhcp.store import database as module
 from ddhcp.store.database import MemoryStore, SqliteStore
 

@@ -14,6 +14,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ddhcp.console.errors import StartError
 from ddhcp.core.effects import (
     ForgetBlock,
     ForgetClaim,
@@ -27,7 +28,6 @@ from ddhcp.core.effects import (
     key_of,
 )
 from ddhcp.core.records import StoredBlock, StoredClaim, StoredLease, StoredPeer
-from ddhcp.errors import StartError
 from ddhcp.store import database as store_module
 from ddhcp.store.changes import pack, unpack
 from ddhcp.store.database import SqliteStore

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
+from ddhcp.console.errors import StartError
 from ddhcp.core import Node, Pool
 from ddhcp.core import events as e
 from ddhcp.daemon.api.subnets import subnet_problems, subnet_rows
 from ddhcp.daemon.core_config import node_config, pool_network
 from ddhcp.daemon.links.client_link import client_link
 from ddhcp.daemon.links.interfaces import Interface
-from ddhcp.errors import StartError
 from ddhcp.settings.loader import parse
 from ddhcp.store.database import SqliteStore
 from ddhcp.store.location import find_store, link_legacy_store, stored_pool

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from ddhcp.clock import boot_time
 from ddhcp.daemon.runtime.timer import BootTimer
+from ddhcp.system.clock import boot_time
 
 TIMEOUT_S = 30
 

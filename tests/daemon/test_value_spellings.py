@@ -6,9 +6,9 @@ from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 
+from ddhcp.console.errors import SettingsError
 from ddhcp.core import policy as core
 from ddhcp.daemon.api.rows import parse_mac
-from ddhcp.errors import SettingsError
 from ddhcp.settings import Settings, dhcp, parse, schema
 from ddhcp.settings.policy import make_policy
 

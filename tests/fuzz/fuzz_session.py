@@ -18,7 +18,7 @@ from ddhcp import dhcp, swarm
 from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.peer import MAX_PEERS
+from ddhcp.core.identity.peer import MAX_PEERS
 from ddhcp.core.policy import (
     AddressRange,
     ClientClass,

@@ -18,6 +18,7 @@ from fuzz_session import fuzz_session
 from fuzz_source import Source
 
 from ddhcp import dhcp, swarm
+from ddhcp.console.errors import SettingsError, StartError
 from ddhcp.control_protocol import protocol
 from ddhcp.core import Node
 from ddhcp.core import effects as f
@@ -27,7 +28,6 @@ from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.effect_runner import EffectRunner
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.setup import EventFormatter
-from ddhcp.errors import SettingsError, StartError
 from ddhcp.settings import Settings, loader, schema
 from ddhcp.store.committer import Committer
 from ddhcp.store.database import MemoryStore

@@ -14,7 +14,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ddhcp.clock import wall_minus_boot
 from ddhcp.dhcp import hardware_identity
 from ddhcp.migrate import main as command
 from ddhcp.migrate.dnsmasq.config import Dnsmasq
@@ -26,6 +25,7 @@ from ddhcp.migrate.model import ImportFailed, ImportModel
 from ddhcp.migrate.writer import Overrides, write
 from ddhcp.settings import parse
 from ddhcp.store.database import SqliteStore
+from ddhcp.system.clock import wall_minus_boot
 
 CONFIGURATION = "dhcp-range=192.168.1.50,192.168.1.150,12h\ndhcp-host=02:00:5e:00:00:07,192.168.1.9\n"
 
@@ -206,7 +206,7 @@ def test_any_settings_of_kea_make_a_valid_file(document: dict[str, object]) -> N
 
 
 def test_a_long_import_shows_progress(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    monkeypatch.setattr("ddhcp.output.LOGGED_PROGRESS_S", 0.0)
+    monkeypatch.setattr("ddhcp.console.output.LOGGED_PROGRESS_S", 0.0)
     Path("dnsmasq.conf").write_text(CONFIGURATION)
     Path("leases").write_text(leases((60, "02:00:5e:00:00:01", "192.168.1.51")) * 1000)
     assert command.main(["dnsmasq.conf", "leases", "--store", "store.sqlite"]) == 0

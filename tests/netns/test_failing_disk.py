@@ -20,10 +20,10 @@ import pytest
 from bench.kills import Load, Tally, check, daemon
 from bench.network import CLIENTS_END, realms
 
-from ddhcp.clock import boot_time
 from ddhcp.control_protocol.classic_responses import parse_statistics
 from ddhcp.control_protocol.protocol import Command, Request
 from ddhcp.ctl.connection import CtlError, ask
+from ddhcp.system.clock import boot_time
 from ddhcp.testbed.waiting import wait_until
 
 pytestmark = pytest.mark.netns

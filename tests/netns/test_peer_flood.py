@@ -13,8 +13,8 @@ from bench.kills import Load, Tally, daemon
 from bench.network import CLIENTS_END, realms
 
 from bench import flood
-from ddhcp.clock import boot_time
 from ddhcp.swarm import command_of
+from ddhcp.system.clock import boot_time
 
 pytestmark = [pytest.mark.netns, pytest.mark.slow]
 

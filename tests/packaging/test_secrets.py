@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
+from ddhcp.console.errors import StartError
 from ddhcp.daemon.http.access import read_token
 from ddhcp.daemon.process.swarm_keys import load_keys
-from ddhcp.errors import StartError
 
 ROOT = Path(__file__).resolve().parents[2]
 SERVICE, OTHER_USER = 12345, 12346  # a user, and the group of the same number

@@ -8,13 +8,13 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
+from ddhcp.console.errors import StartError
 from ddhcp.core import Node, NodeConfig
 from ddhcp.core import events as e
 from ddhcp.daemon.core_config import node_config
 from ddhcp.daemon.runtime.deferred import Deferred, settled
 from ddhcp.daemon.shared_config.manager import ConfigManager, Runtime
 from ddhcp.daemon.shared_config.storage import ConfigFile
-from ddhcp.errors import StartError
 from ddhcp.settings import Settings
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from ipaddress import IPv4Address
 from typing import Any
 
-from ..durations import duration
+from ..console.durations import duration
 from .vendors import vendor_of
 
 Row = dict[str, Any]

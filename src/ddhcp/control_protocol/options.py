@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from ..console.durations import read_seconds
 from ..dhcp import OPTIONS, Kind, encode_option, option_code
-from ..durations import read_seconds
 from .protocol import LEASE_TIME_OPTION, parse_option_spec
 
 

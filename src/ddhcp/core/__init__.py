@@ -1,6 +1,6 @@
 """The pure core of a node: a state machine from events to effects (I/O actions)."""
 
-from ..pickling import register_frozen
+from ..primitives.pickling import register_frozen
 from . import config, effects, events, policy, pool, records, views
 from .config import NodeConfig
 from .errors import ConfigError

@@ -13,6 +13,7 @@ from . import events as e
 from .bindings.address_space import MAX_ON_HOLD
 from .compat.older_versions import is_upgrade
 from .config import NodeConfig
+from .dispatch.datagrams import PeerDispatcher
 from .effects import (
     Effect,
     SaveBlock,
@@ -25,15 +26,14 @@ from .effects import (
 )
 from .errors import ConfigError
 from .events import SwarmReceived
-from .inspection import Inspection
+from .inspection.subnets import SubnetInspection
+from .inspection.tables import Inspection
 from .membership.failure_detection import BEACON
-from .peer_dispatch import PeerDispatcher
 from .policy import Reservation
 from .records import StoredBlock, StoredClaim, StoredLease, StoredPeer
 from .state.blocks import UNKNOWN_ADDRESS, BlockState
 from .state.decision_log import Decisions
 from .state.internal_events import AddressesFree, PeerChanged
-from .subnet_inspection import SubnetInspection
 from .views import BlockView, NetworkView, NodeView
 from .wiring import Components
 

@@ -44,6 +44,7 @@ from .failover.address_balancing import AddressBalancer
 from .failover.address_takeover import AddressTakeover
 from .failover.claim_takeover import ClaimTakeover
 from .failover.supervisor import Supervisor
+from .identity.peer import Peer
 from .membership.address_usage import AddressUsage
 from .membership.claim_sync import ClaimSync
 from .membership.discovery import PeerDiscovery
@@ -71,7 +72,6 @@ from .ownership.peer_claims import PeerClaims
 from .ownership.relayed_claims import RelayedClaims
 from .ownership.spare_addresses import SpareAddresses
 from .ownership.unreachable_owners import UnreachableOwners
-from .peer import Peer
 from .replication.data_loss import DataLoss
 from .replication.lease_sync import Channels
 from .replication.replica_selection import ReplicaSelector

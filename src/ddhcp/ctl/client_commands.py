@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 
-from ..durations import duration
+from ..console.durations import duration
 from .change_report import confirmations, print_lines
 from .client_lookup import ClientLookup
 from .config_commands import change, read_input

@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Any, NoReturn
 
-from .. import output
+from ..console import output
+from ..console.durations import duration
 from ..control_protocol.client_search import about, address_of, name_filter, only_address, with_location, with_vendor
 from ..control_protocol.protocol import Command, Request
-from ..durations import duration
 from .connection import CtlError, find_socket
 from .daemon_client import MAX_PAGE_SIZE, Daemon, UnsupportedByClassic, map_of_blocks
 from .lease_commands import (

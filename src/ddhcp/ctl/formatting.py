@@ -7,7 +7,7 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from ..durations import duration
+from ..console.durations import duration
 
 if TYPE_CHECKING:
     from rich.console import Console, Group, RenderableType

@@ -9,11 +9,11 @@ from collections.abc import Sequence
 
 from ddhcp import __version__
 
-from .. import output
+from ..console import output
+from ..console.optional_dependencies import install_hint
 from ..control_protocol.classic_responses import Parser as AnswerParser
 from ..control_protocol.classic_responses import parse_blocks, parse_options, parse_statistics
 from ..control_protocol.protocol import MAX_LOG_LEVEL, Command, Request, default_socket_path, lease_time_request
-from ..optional_dependencies import install_hint
 from .arguments import Parser, add_subcommands
 from .commands import EXIT_FAILURE, run
 from .connection import CLASSIC_SOCKET_PATH, CtlError, ask, collect, find_socket, printable

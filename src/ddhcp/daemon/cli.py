@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from .. import __version__, build
+from ..console.errors import StartError
 from ..control_protocol.protocol import LEASE_TIME_OPTION, RUNTIME_DIR_VARIABLE, default_socket_path
 from ..core import Pool
-from ..errors import StartError
 from ..settings import DEFAULT_PATH, Setting, Settings, combine, dhcp, load, names, schema
 from ..settings.options import parse_option
 from ..settings.value_types import BadValue, ListOf, ValueType

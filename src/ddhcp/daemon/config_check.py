@@ -9,12 +9,12 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from ..console.errors import SettingsError, StartError
 from ..core import Node
 from ..core.clients.subnets.client_policy import EXPECTED
 from ..core.events import ClientLinkUp
 from ..core.views import NetworkView
 from ..dhcp import option_name
-from ..errors import SettingsError, StartError
 from ..settings import Settings, dhcp, locate_problems, names, schema, with_error_source
 from ..settings.config_warnings import config_warnings
 from ..settings.listen_address import parse_listen

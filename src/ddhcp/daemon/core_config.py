@@ -10,11 +10,11 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
+from ..console.errors import StartError
 from ..core import ConfigError, NodeConfig, Pool, PoolError
 from ..core import config as defaults
 from ..core.policy import Network, Policy
 from ..core.pool import MIN_PREFIX_LEN
-from ..errors import StartError
 from ..settings import Settings, dhcp, failover, names, raise_problems, schema, with_error_source
 from ..settings.policy import make_policy, pool_problems
 from ..settings.router_checks import router_problems

@@ -7,13 +7,13 @@ from collections.abc import Callable, MutableMapping
 from time import perf_counter
 from typing import Final, Protocol
 
-from ..clock import boot_time
 from ..core import effects as f
 from ..core import events as e
 from ..core.outbox import Outbox
-from ..histogram import HANDLING_BOUNDS_S, Histogram
+from ..primitives.histogram import HANDLING_BOUNDS_S, Histogram
 from ..store.committer import Committer
 from ..store.database import Store
+from ..system.clock import boot_time
 from .hooks import Hooks
 from .logs.event_log import EventLog
 

@@ -15,7 +15,6 @@ from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING
 
-from ..clock import boot_time, wall_minus_boot
 from ..core import Node, NodeConfig
 from ..core import effects as f
 from ..core import events as e
@@ -24,6 +23,7 @@ from ..store.committer import Committer
 from ..store.contents import StoreContents
 from ..store.database import Store
 from ..store.writer import Writer
+from ..system.clock import boot_time, wall_minus_boot
 from .api.history import History
 from .api.request_queue import RequestQueue
 from .cluster.legacy_reservations import migrate_hosts
@@ -165,11 +165,11 @@ class Loop:
         self._watch(self._signals.fileno(), self._on_signal)
 
     def open_control(self, path: Path) -> None:
-        """Listen for control requests. Raises :class:`~ddhcp.errors.StartError`."""
+        """Listen for control requests. Raises :class:`~ddhcp.console.errors.StartError`."""
         self._control = ControlSocket(path, self._selector, self._control_handler.answer)
 
     def open_http(self, listen: ListenAddress, names: tuple[str, ...], access: Access) -> None:
-        """Start the HTTP server. Raises :class:`~ddhcp.errors.StartError`."""
+        """Start the HTTP server. Raises :class:`~ddhcp.console.errors.StartError`."""
         from .http.service import HttpServer
 
         request_queue = self._open_request_queue()

@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from .. import __version__
+from ..console.errors import StartError
 from ..control_protocol.protocol import RUNTIME_DIR_VARIABLE, default_socket_path
 from ..core import Node, NodeConfig, Pool
-from ..errors import StartError
 from ..settings import Settings, dhcp, schema
 from ..settings.names import publishes_names
 from ..store.database import MemoryStore, SqliteStore

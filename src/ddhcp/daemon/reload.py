@@ -6,8 +6,8 @@ import logging
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from ..console.errors import StartError
 from ..core import NodeConfig
-from ..errors import StartError
 from ..settings import Entries, Settings, schema
 from .logs.event_log import EventLog
 from .process.sd_notify import ServiceManager

@@ -5,7 +5,7 @@
 :func:`format_option` convert option values from and to text. Protocol numbers are in :mod:`ddhcp.dhcp.constants`.
 """
 
-from ..pickling import register_frozen
+from ..primitives.pickling import register_frozen
 from . import constants
 from ._bootp import build_bootp_reply, parse_bootp
 from ._delivery import Delivery, delivery

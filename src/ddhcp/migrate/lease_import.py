@@ -7,13 +7,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from ..clock import boot_time, wall_minus_boot
 from ..core import NodeConfig
 from ..core.effects import SaveBlock, SaveLease, StoreEffect
 from ..core.records import StoredBlock, StoredLease
 from ..dhcp import Message, identity
 from ..dhcp import constants as c
 from ..store.database import SqliteStore
+from ..system.clock import boot_time, wall_minus_boot
 from .model import Lease
 from .rules import INFINITE_S
 
@@ -38,7 +38,7 @@ class LeaseCounts:
 def import_leases(leases: Iterable[Lease], config: NodeConfig, path: Path) -> LeaseCounts:
     """Write the imported leases to the store at ``path``, except where another client has a longer lease.
 
-    Raises :class:`~ddhcp.errors.StartError` if a daemon has the store open, OSError or sqlite3.Error.
+    Raises :class:`~ddhcp.console.errors.StartError` if a daemon has the store open, OSError or sqlite3.Error.
     """
     result, now, to_boot = LeaseCounts(), boot_time(), wall_minus_boot()
     store = SqliteStore(path, config.pool)

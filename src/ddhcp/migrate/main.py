@@ -14,11 +14,12 @@ from dataclasses import asdict
 from ipaddress import IPv4Interface, IPv4Network
 from pathlib import Path
 
-from .. import __version__, output
+from .. import __version__
+from ..console import output
+from ..console.errors import StartError
 from ..core import NodeConfig
 from ..daemon.cli import default_store_path
 from ..daemon.core_config import node_config
-from ..errors import StartError
 from ..settings import Settings, dhcp, load, parse, schema
 from .host_network import local_host_network
 from .lease_import import LeaseCounts, import_leases

@@ -9,8 +9,9 @@ import sys
 import textwrap
 from collections.abc import Sequence
 
-from .. import __version__, output
-from ..durations import read_seconds
+from .. import __version__
+from ..console import output
+from ..console.durations import read_seconds
 from .sizing import Demand, Plan, PlanError, make_plan
 
 _EXAMPLES = (

@@ -6,7 +6,7 @@ import ipaddress
 import re
 from dataclasses import dataclass
 
-from ..durations import whole_number
+from ..console.durations import whole_number
 from .value_types import MAX_EXCERPT, BadValue, excerpt
 
 MAX_OCTETS = 255  # the maximum option length

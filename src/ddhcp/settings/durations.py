@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from ..console.durations import read_seconds
 from ..core.policy import INFINITE_LEASE_S
-from ..durations import read_seconds
 from .value_types import BadValue, excerpt
 
 _INFINITE_WORDS = ("infinite", "infinity", "forever", "never", "unlimited")

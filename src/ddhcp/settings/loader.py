@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TypeVar
 
-from ..errors import SettingsError, StartError
+from ..console.errors import SettingsError, StartError
 from .bounded_read import read_bounded
 from .line_numbers import line_of, lines_of_keys
 from .options import OPTIONS, code_of, is_option
@@ -122,7 +122,7 @@ class _Reader:
 
 
 def load(path: Path) -> Settings:
-    """Load a configuration file. Raises :class:`~ddhcp.errors.StartError` with one line per error."""
+    """Load a configuration file. Raises :class:`~ddhcp.console.errors.StartError` with one line per error."""
     try:
         data = read_bounded(path, MAX_FILE_BYTES)
     except ValueError as error:
@@ -131,7 +131,7 @@ def load(path: Path) -> Settings:
 
 
 def parse(data: bytes, source: str) -> Settings:
-    """Parse the content of the configuration file named ``source``. Raises :class:`~ddhcp.errors.SettingsError`."""
+    """Parse the content of the configuration file named ``source``. Raises ``SettingsError``."""
     import tomllib  # lazy, for faster startup without a file
 
     try:
@@ -154,7 +154,7 @@ def parse(data: bytes, source: str) -> Settings:
 
 
 def combine(from_file: Settings, from_flags: Settings) -> Settings:
-    """Override the file's settings with the flags, and validate. Raises :class:`~ddhcp.errors.SettingsError`."""
+    """Override the file's settings with the flags, and validate. Raises ``SettingsError``."""
     settings = from_file.overridden_by(from_flags, [setting for setting in SETTINGS if setting.merges])
     problems = [problem for check in CHECKS for problem in check(settings)]
     settings.file, settings.lines = from_file.file, from_file.lines
@@ -163,7 +163,7 @@ def combine(from_file: Settings, from_flags: Settings) -> Settings:
 
 
 def raise_problems(settings: Settings, problems: Sequence[Problem]) -> None:
-    """Raise :class:`~ddhcp.errors.SettingsError` for any configuration ``problems``, with their locations."""
+    """Raise ``SettingsError`` for any configuration ``problems``, with their locations."""
     if problems:
         raise _invalid_settings(settings, problems)
 

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Generic, Protocol, TypeVar
 
-from ..durations import whole_number
+from ..console.durations import whole_number
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)

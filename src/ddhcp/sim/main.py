@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import TextIO
 
-from .. import output
+from ..console import output
 from ..core import ConfigError, PoolError
 from ..core.pool import dotted
 from .campaign import Campaign

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from ..core.effects import Effect, Key, StoreEffect, key_of
-from ..histogram import COMMIT_BOUNDS_S, Histogram
+from ..primitives.histogram import COMMIT_BOUNDS_S, Histogram
 from .database import Store
 from .writer import CommitResult, Writer, WriterExited
 

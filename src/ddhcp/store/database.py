@@ -15,10 +15,10 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Protocol
 
-from ..clock import boot_id, boot_time, wall_minus_boot
+from ..console.errors import StartError
 from ..core.effects import StoreEffect
 from ..core.pool import Pool
-from ..errors import StartError
+from ..system.clock import boot_id, boot_time, wall_minus_boot
 from .changes import Changes, insert_leases
 from .contents import StoreContents, read_clock, read_contents
 from .pool_change import BlockKeys, PoolRow, migrate_to_pool, read_pool, row_of, save_pool

@@ -19,9 +19,9 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import NoReturn, Protocol
 
-from .. import libc, syscalls
 from ..core.effects import StoreEffect, key_of
-from ..gil import shorten_switch_interval
+from ..system import libc, syscalls
+from ..system.gil import shorten_switch_interval
 from .changes import pack, unpack
 from .database import Handover, SqliteStore
 

@@ -13,7 +13,7 @@ import struct
 from dataclasses import dataclass, field
 from typing import Final
 
-from ..digests import blake2b, compare_digest
+from ..primitives.digests import blake2b, compare_digest
 from . import constants as c
 from ._errors import DecodeError
 from ._extensions import VERSION

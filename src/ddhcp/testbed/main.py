@@ -6,7 +6,7 @@ import argparse
 import sys
 from collections.abc import Sequence
 
-from ..optional_dependencies import install_hint
+from ..console.optional_dependencies import install_hint
 from . import programs
 
 _EPILOG = """\

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from .. import syscalls
+from ..system import syscalls
 
 MARK = "DDHCP_TESTBED"  # environment variable that marks the testbed's processes and their children
 MOUNT_MARK = "ddhcp-testbed"  # mount source that marks the testbed's mount namespaces

@@ -11,7 +11,7 @@ import signal
 import stat
 from pathlib import Path
 
-from .. import syscalls
+from ..system import syscalls
 from . import kernel
 from .network import TestbedError
 

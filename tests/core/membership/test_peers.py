@@ -6,8 +6,8 @@ from itertools import pairwise
 
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
+from ddhcp.core.identity.peer import HELLO_ATTEMPTS, MAX_PEERS
 from ddhcp.core.membership.discovery import ANSWERED_WITHIN_S
-from ddhcp.core.peer import HELLO_ATTEMPTS, MAX_PEERS
 from ddhcp.core.state.peers import KNOWN_FOR_S, RESCAN_S, Peers
 from ddhcp.swarm import RENEWLEASE, Extension, Hello, ReplicateAck, SwarmCodec, read_extension
 from support.swarm_helpers import CONFIG, PEER, POOL, claimed

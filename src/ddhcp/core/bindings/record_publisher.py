@@ -8,7 +8,7 @@ from typing import Final
 
 from ..effects import RunHook, SaveLease
 from ..formatting import mac_text
-from ..peer import address_text
+from ..identity.peer import address_text
 from ..pool import dotted
 from ..replication.data_loss import DataLoss
 from ..replication.lease_sync import Channels

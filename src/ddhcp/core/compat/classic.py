@@ -8,7 +8,7 @@ from typing import Final
 
 from ...swarm import AddressOrder, read_address, write_address
 from ...swarm.constants import CAN_SUBNETS
-from ..peer import HELLO_ATTEMPTS, Peer
+from ..identity.peer import HELLO_ATTEMPTS, Peer
 from ..pool import Pool
 
 CLASSIC_NEWCOMER_FACTOR: Final = 2.4  # refreshes per block timeout: a starting classic node listens for only one

@@ -10,7 +10,7 @@ import math
 from collections.abc import Callable
 from typing import Final
 
-from ...digests import blake2b
+from ...primitives.digests import blake2b
 from ...swarm import (
     CAN_KEEP,
     CAN_REPLICATE,
@@ -25,7 +25,7 @@ from ...swarm import (
 from ...swarm.constants import CAN_HANDOVER, CAN_SUBNETS
 from ..address_set import AddressSet
 from ..events import Start
-from ..peer import Peer
+from ..identity.peer import Peer
 from ..policy import Policy, network_of
 from ..pool import Pool
 

@@ -6,9 +6,9 @@ import math
 from typing import Final
 
 from ..bindings.record_publisher import Publisher
+from ..identity.peer import Peer
 from ..membership.ring_placement import Placement
 from ..ownership.block_claiming import BlockClaimer
-from ..peer import Peer
 from ..state.blocks import BlockState
 from ..state.component import Component, State
 from ..state.lease import SELF

@@ -8,8 +8,8 @@ from itertools import islice
 from typing import Final
 
 from ..bindings.expiry_agreement import ExpiryAgreement
+from ..identity.peer import Peer
 from ..ownership.allocation_holds import AllocationHolds
-from ..peer import Peer
 from ..replication.lease_sync import Channels
 from ..replication.replica_selection import ReplicaSelector
 from ..state.blocks import BlockState

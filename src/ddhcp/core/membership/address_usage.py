@@ -10,7 +10,7 @@ import math
 from typing import Final
 
 from ...swarm import CAN_SUBNETS, USAGES_PER_MESSAGE, Subnets
-from ..peer import Peer
+from ..identity.peer import Peer
 from ..state.blocks import BlockState
 from ..state.component import Component, State
 

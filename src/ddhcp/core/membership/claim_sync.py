@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 
-from ..peer import Peer
+from ..identity.peer import Peer
 from ..safeguards import Safeguard
 from ..state.component import Component, State
 from .reply_jitter import spread_s

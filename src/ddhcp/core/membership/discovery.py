@@ -28,7 +28,7 @@ from ...swarm import (
     Hello,
 )
 from ..compat.older_versions import HANDOVER_PROBE_S, is_handover_probe, note_plan_digests
-from ..peer import HELLO_ATTEMPTS, Peer
+from ..identity.peer import HELLO_ATTEMPTS, Peer
 from ..state.component import Component, State
 from .reply_jitter import MAX_SPREAD_S, spread_s
 

@@ -14,7 +14,7 @@ from ...dhcp.constants import SERVER_PORT
 from ...swarm import CAN_SYNC, ServedLink
 from ..effects import SendDhcp
 from ..events import ClientLink
-from ..peer import Peer
+from ..identity.peer import Peer
 from ..state.component import Component, State
 from ..state.failover_times import with_margin_s
 from ..state.internal_events import PeerChanged

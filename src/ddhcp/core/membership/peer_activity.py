@@ -6,7 +6,7 @@ import math
 from collections.abc import Sequence
 
 from ...swarm import Claim
-from ..peer import Peer
+from ..identity.peer import Peer
 from ..pool import Pool
 from ..state.claim_lifetime import longest_period_s, longest_silence_s
 from ..state.component import Component, State

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 
-from ..peer import Peer
+from ..identity.peer import Peer
 from ..pool import Pool
 from ..state.component import Component, State
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 
 from ..effects import ForgetPeer, SavePeer
-from ..peer import Peer
+from ..identity.peer import Peer
 from ..records import StoredPeer
 from ..safeguards import Safeguard
 from ..state.component import Component, State

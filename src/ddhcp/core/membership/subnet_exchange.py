@@ -15,7 +15,7 @@ from typing import Final
 from ...swarm import CAN_SUBNETS, SUBNETS_PER_MESSAGE, Hello, SubnetEntry, Subnets
 from ..address_set import AddressSet
 from ..compat.older_versions import implied_subnets
-from ..peer import Peer
+from ..identity.peer import Peer
 from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
 from .subnet_list import SubnetList, differences, summarise

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
-from ...digests import blake2b
+from ...primitives.digests import blake2b
 from ...swarm import PLAN_SIZE, SubnetEntry, pack_subnet
 from ..address_set import AddressSet
 from ..policy import Network, Policy, finder

@@ -9,9 +9,9 @@ consented or timed out (``claim_arbitration.py``).
 
 from __future__ import annotations
 
+from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
 from ..membership.persisted_claims import PersistedClaims
-from ..peer import Peer
 from ..state.blocks import Block
 from ..state.component import Component, State
 from ..state.internal_events import AddressesFree, UnknownLeasesExpired

@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from ...swarm import MAX_INQUIRIES_PER_PACKET
+from ..identity.peer import Peer
 from ..membership.startup_learning import LISTENED_S, Learning
-from ..peer import Peer
 from ..safeguards import Safeguard
 from ..state.blocks import Block, BlockEvent, BlockState
 from ..state.component import Component, State

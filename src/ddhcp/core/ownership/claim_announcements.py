@@ -13,9 +13,9 @@ from typing import Final, NamedTuple
 from ...swarm import CAN_HEARSAY, HEARD_CLAIM_SIZE, MAX_EXTENSION_TARGET, HeardClaim, Hearsay
 from ..compat.classic import classic_refresh_s
 from ..effects import SaveBlock
+from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
 from ..membership.reply_jitter import spread_s
-from ..peer import Peer
 from ..records import StoredBlock
 from ..safeguards import Safeguard
 from ..state.blocks import DRIFT, MAX_TIMEOUT_S, Block

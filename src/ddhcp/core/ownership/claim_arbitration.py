@@ -15,10 +15,10 @@ from itertools import islice
 from typing import Final
 
 from ...swarm import CAN_CONSENT, CAN_KEEP
+from ..identity.peer import Peer
 from ..membership.discovery import PeerDiscovery
 from ..membership.persisted_claims import PersistedClaims
 from ..membership.ring_placement import Placement
-from ..peer import Peer
 from ..records import StoredClaim
 from ..safeguards import Safeguard
 from ..state.blocks import ZERO_ID, Block

@@ -6,7 +6,7 @@ See also ``claim_arbitration.py``.
 from __future__ import annotations
 
 from ...swarm import Hello
-from ..peer import Peer
+from ..identity.peer import Peer
 from ..state.blocks import Block, BlockState
 from ..state.component import Component, State
 from .allocation_holds import AllocationHolds

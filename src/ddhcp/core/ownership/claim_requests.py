@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from ..identity.peer import Peer
 from ..membership.claim_sync import ClaimSync
 from ..membership.startup_learning import Learning
-from ..peer import Peer
 from ..safeguards import Safeguard
 from ..state.component import Component, State
 from .claim_announcements import Announcer

@@ -16,7 +16,7 @@ from typing import Final
 
 from ..effects import AskRegistry
 from ..events import RegistryAnswered
-from ..peer import MAX_PEERS
+from ..identity.peer import MAX_PEERS
 from ..state.blocks import DRIFT, UNKNOWN_ADDRESS, Block, BlockState
 from ..state.component import Component, State
 from ..views import RegistryView

@@ -10,8 +10,8 @@ from __future__ import annotations
 import logging
 import math
 
+from ..identity.peer import Peer
 from ..membership.ring_placement import Placement
-from ..peer import Peer
 from ..safeguards import Safeguard
 from ..state.blocks import DRIFT, TRANSIT_S, Block, BlockEvent, BlockState
 from ..state.claim_lifetime import signals_leases

@@ -9,8 +9,8 @@ import logging
 import math
 
 from ..effects import ForgetBlock
+from ..identity.peer import Peer
 from ..membership.persisted_claims import PersistedClaims
-from ..peer import Peer
 from ..records import StoredBlock, StoredClaim
 from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, Block, BlockEvent

@@ -11,10 +11,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from ...swarm import CAN_SUBNETS, Claim, HeardClaim, Hearsay
+from ..identity.peer import Peer
 from ..membership.claim_sync import ClaimSync
 from ..membership.peer_activity import PeerActivity
 from ..membership.persisted_claims import PersistedClaims
-from ..peer import Peer
 from ..records import StoredClaim
 from ..safeguards import Safeguard
 from ..state.blocks import MAX_TIMEOUT_S, TRANSIT_S, UNKNOWN_ADDRESS, ZERO_ID, Block, BlockEvent, BlockState

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from itertools import islice
 
 from ...swarm import CAN_REDIRECT, HeardClaim, Redirect
-from ..peer import Peer
+from ..identity.peer import Peer
 from ..safeguards import Safeguard
 from ..state.blocks import UNKNOWN_ADDRESS, ZERO_ID, Block, BlockState
 from ..state.component import Component, State

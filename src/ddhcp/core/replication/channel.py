@@ -7,7 +7,7 @@ from collections import OrderedDict, deque
 from typing import Final
 
 from ...swarm.sync import BlockSection, Sync
-from ..peer import Peer
+from ..identity.peer import Peer
 
 WINDOW: Final = 32  # unacknowledged segments; a burst that a socket buffer of default size holds
 ROUND_TRIP_STEP_S: Final = 0.5

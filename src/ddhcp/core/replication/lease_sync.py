@@ -11,8 +11,8 @@ from collections.abc import Collection
 from typing import Final
 
 from ...swarm.sync import IS_GONE, BlockSection, Sync
+from ..identity.peer import Peer
 from ..membership.failure_detection import FailureDetector
-from ..peer import Peer
 from ..state.blocks import TRANSIT_S
 from ..state.component import Component, State
 from ..state.internal_events import PeerChanged, RecordsStored

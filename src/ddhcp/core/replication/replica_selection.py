@@ -7,9 +7,9 @@ from typing import Final
 
 from ...swarm import CAN_SYNC
 from ...swarm.sync import MAX_MEMBERS
+from ..identity.peer import Peer
 from ..membership.failure_detection import FailureDetector
 from ..membership.ring_placement import Placement
-from ..peer import Peer
 from ..safeguards import Safeguard
 from ..state.blocks import BlockState
 from ..state.component import Component, State

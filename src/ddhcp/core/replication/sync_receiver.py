@@ -7,8 +7,8 @@ from typing import Final
 
 from ...swarm import sync as wire
 from ...swarm.sync import BlockSection, Sync
+from ..identity.peer import Peer
 from ..ownership.peer_claims import PeerClaims
-from ..peer import Peer
 from ..records import StoredMember, StoredReplicaSet
 from ..state.blocks import BlockState
 from ..state.component import Component, State

@@ -11,8 +11,8 @@ from typing import Final
 from ...dhcp import Message
 from ...swarm import CAN_KEEP, Found, Locate, WantedClient
 from ..bindings.granting import Granting
+from ..identity.peer import Peer
 from ..ownership.grant_authority import Authority
-from ..peer import Peer
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated
 from ..state.lease import OFFERED

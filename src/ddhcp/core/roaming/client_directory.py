@@ -15,8 +15,8 @@ from typing import Final
 
 from ...swarm import CAN_KEEP, LookupMessage
 from ..effects import Effect, ProlongLease, SaveLease
+from ..identity.peer import Peer
 from ..membership.ring_placement import Placement
-from ..peer import Peer
 from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.lease import LEASED, Lease

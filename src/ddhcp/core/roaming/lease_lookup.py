@@ -15,11 +15,11 @@ from ...dhcp.constants import DISCOVER
 from ...swarm import CAN_LOOKUP, Found, Locate, LookupMessage, Redirect, WantedClient
 from ..bindings.granting import OFFER_LIFETIME_S
 from ..compat.older_versions import may_be_upgrading
+from ..identity.peer import Peer
 from ..membership.reply_jitter import MAX_SPREAD_S
 from ..membership.ring_placement import Placement
 from ..ownership.grant_authority import Authority
 from ..ownership.relayed_claims import RelayedClaims
-from ..peer import Peer
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated
 from ..state.lease import DECLINED, HELD, MAX_UINT32, SELF, Lease, belongs

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from ...dhcp import Message
 from ...swarm import CAN_SURRENDER, Redirect, Surrender, SurrenderAck
 from ..bindings.termination import Termination
+from ..identity.peer import Peer
 from ..ownership.relayed_claims import RelayedClaims
-from ..peer import Peer
 from ..state.component import Component, State
 from ..state.lease import LEASED, is_held_by
 from .pending_requests import PendingRequests

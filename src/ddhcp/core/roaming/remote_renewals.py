@@ -17,10 +17,10 @@ from ...swarm import (
 from ..bindings.granting import Granting
 from ..bindings.termination import Termination
 from ..compat.classic import decode_address, is_classic
+from ..identity.peer import Peer
 from ..ownership.grant_authority import Authority
 from ..ownership.ownership import Ownership
 from ..ownership.relayed_claims import RelayedClaims
-from ..peer import Peer
 from ..safeguards import Safeguard
 from ..state.blocks import BlockState
 from ..state.component import Component, State

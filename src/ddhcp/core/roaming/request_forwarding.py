@@ -16,10 +16,10 @@ from ...swarm import (
 )
 from ..compat.classic import approved_lease_s, encode_address, learn_byte_order
 from ..compat.older_versions import STORES_REPLICAS
+from ..identity.peer import Peer
 from ..membership.ring_placement import REPLICAS_QUERIED, Placement
 from ..membership.startup_learning import Learning
 from ..ownership.grant_authority import Authority
-from ..peer import Peer
 from ..safeguards import Safeguard
 from ..state.component import Component, State
 from ..state.internal_events import RenewalAnswered

@@ -13,8 +13,8 @@ from functools import lru_cache
 from itertools import chain
 from typing import Final
 
-from ...digests import blake2b
-from ..peer import MAX_PEERS
+from ...primitives.digests import blake2b
+from ..identity.peer import MAX_PEERS
 
 POINTS: Final = 8  # per node; keeps most shares within a third of the mean
 RING_BITS: Final = 32

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from ...dhcp import Message
 from ...swarm.sync import BlockSection
-from ..peer import Peer
+from ..identity.peer import Peer
 
 
 @dataclass(slots=True, unsafe_hash=True)  # not frozen: created on the packet path

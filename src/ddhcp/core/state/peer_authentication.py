@@ -30,7 +30,7 @@ from ...swarm import (
     is_sealed,
     read_extension,
 )
-from ..peer import MAX_PEERS
+from ..identity.peer import MAX_PEERS
 from .limits import remember
 
 WINDOW = 1024  # anti-replay window; one sequence covers a sender's messages to all peers

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from ..address_set import AddressSet
 from ..compat.classic import ClassicPresence
 from ..compat.older_versions import OlderPeers
-from ..peer import MAX_PEERS, Peer
+from ..identity.peer import MAX_PEERS, Peer
 from ..pool import Pool
 
 MISSING_AFTER = 1.5  # refresh intervals of silence after which a peer counts as missing

@@ -8,7 +8,7 @@ from typing import Final
 
 from ...swarm.sync import MAX_MEMBERS
 from ..effects import ForgetLease, ForgetReplicaSet, SaveReplicaSet
-from ..peer import Peer
+from ..identity.peer import Peer
 from ..records import StoredMember, StoredReplicaSet
 from .blocks import TRANSIT_S
 from .context import Context

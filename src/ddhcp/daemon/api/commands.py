@@ -14,7 +14,6 @@ from ipaddress import AddressValueError, IPv4Address
 from typing import Protocol
 
 from ... import __version__, build
-from ...clock import boot_time
 from ...control_protocol.classic_responses import STATE_NAMES
 from ...control_protocol.protocol import MAX_OPTION_CODE, MAX_OPTION_LEN, MIN_OPTION_CODE
 from ...core import Node, Pool, dotted
@@ -24,6 +23,7 @@ from ...core.state.blocks import BlockState
 from ...core.state.lease import LeaseState
 from ...core.views import PeerView
 from ...dhcp.constants import CHADDR_SIZE, OPT_LEASE_TIME, OPT_SERVER_ID
+from ...system.clock import boot_time
 from ..cluster.dispatcher import ClusterDispatcher
 from ..host_names import HostNames
 from ..logs.recent import RecentEvents

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from ...console.durations import duration
 from ...core import Node, Pool, dotted
-from ...core.inspection import Inspection
+from ...core.inspection.tables import Inspection
 from ...core.records import StoredLease
 from ...core.state.blocks import BlockState
 from ...core.state.decision_log import Decision
 from ...core.state.lease import is_used_by
 from ...core.views import BlockView, Totals
-from ...durations import duration
 from .rows import address_text, block_row, mac_text, node_text
 
 LeaseRow = Callable[[StoredLease], dict[str, object]]

@@ -6,10 +6,10 @@ import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from ...console.durations import duration
 from ...core.pool import Pool
 from ...core.state.blocks import BlockState
 from ...core.views import NodeView, PeerView, RegistryView, Totals
-from ...durations import duration
 from ..logs.recent import RecentEvents
 from .rows import UNKNOWN, address_text
 

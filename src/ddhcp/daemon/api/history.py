@@ -11,11 +11,11 @@ from operator import itemgetter
 from pathlib import Path
 from typing import Any, Final
 
-from ...clock import boot_time
 from ...core import Node, dotted
 from ...core.effects import SavePast
 from ...core.records import StoredPast
 from ...store.history import MAX_ROWS, HistoryRow, read_history
+from ...system.clock import boot_time
 from ..cluster.dispatcher import ClusterDispatcher
 from ..runtime.background_task import BackgroundTasks
 from ..runtime.deferred import Deferred, both, settled

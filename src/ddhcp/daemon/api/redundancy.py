@@ -6,10 +6,10 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from ipaddress import ip_address
 
+from ...console.durations import duration
 from ...core import Node, dotted
 from ...core.events import DeclarePeerDown
 from ...core.views import RedundancyView, ReplicaPeerView
-from ...durations import duration
 from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, string_argument
 from .health import WARNING, Problem
 from .rows import address_text

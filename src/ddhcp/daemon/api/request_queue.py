@@ -13,7 +13,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from ...clock import boot_time
+from ...system.clock import boot_time
 from ..runtime.deferred import Deferred
 from .arguments import Answer, Arguments
 from .commands import Api

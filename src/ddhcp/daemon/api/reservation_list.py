@@ -5,8 +5,8 @@ from __future__ import annotations
 from itertools import islice
 from typing import Final
 
+from ...console.durations import duration
 from ...core import Node, dotted
-from ...durations import duration
 from ..logs.recent import RecentEvents
 from ..shared_config.entries import DENY, RESERVATION, reserved_address, try_parse
 from ..shared_config.manager import ConfigManager

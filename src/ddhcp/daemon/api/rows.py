@@ -5,8 +5,9 @@ from __future__ import annotations
 import math
 
 from ...control_protocol.classic_responses import STATE_NAMES
-from ...core import Pool, dotted, peer
-from ...core.inspection import Inspection
+from ...core import Pool, dotted
+from ...core.identity import peer
+from ...core.inspection.tables import Inspection
 from ...core.policy import Reservation
 from ...core.records import StoredLease
 from ...core.views import BlockView, PeerView, Sighting

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...core import Node
+from ...core.inspection.subnets import SubnetUsage
 from ...core.pool import dotted
-from ...core.subnet_inspection import SubnetUsage
 from .health import FAILING, WARNING, Problem
 from .rows import address_text
 

@@ -7,10 +7,10 @@ import logging
 from collections.abc import Callable, MutableMapping
 from typing import TYPE_CHECKING
 
-from ...clock import boot_time
 from ...control_protocol.protocol import Command, Request
 from ...core import Node
 from ...core import events as e
+from ...system.clock import boot_time
 from ..api.arguments import Answer, Arguments
 from ..api.commands import Api, check_option
 from ..api.health import DaemonState

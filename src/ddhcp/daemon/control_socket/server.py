@@ -10,8 +10,8 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
+from ...console.errors import StartError
 from ...control_protocol.protocol import ERROR_PREFIX, Request, parse_request, request_is_complete
-from ...errors import StartError
 from ..runtime.deferred import Deferred
 
 MAX_CONNECTIONS = 32  # idle connections are evicted beyond this

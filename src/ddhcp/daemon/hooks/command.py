@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from ...errors import StartError
+from ...console.errors import StartError
 
 SHELL = ("/bin/sh", "-e", "--")  # as in the classic daemon, scripts need no execute bit or shebang
 _HEAD = 256  # bytes that Linux reads to find a shebang (BINPRM_BUF_SIZE)

@@ -13,10 +13,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, BinaryIO
 
-from ... import syscalls
-from ...clock import boot_time
-from ...errors import StartError
+from ...console.errors import StartError
 from ...settings.hook_events import EVENTS
+from ...system import syscalls
+from ...system.clock import boot_time
 from ..logs.event_log import EventLog
 from .command import build_argv
 from .queue import LOW_PRIORITY, Call, HookQueue

@@ -9,7 +9,7 @@ import socket
 from collections.abc import Callable
 from functools import partial
 
-from ...errors import StartError
+from ...console.errors import StartError
 from ...settings.listen_address import ListenAddress
 from .connection_limits import ConnectionLimits, Evictable
 from .listeners import Listener, TcpListener, UnixListener, devices

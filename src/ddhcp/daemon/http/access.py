@@ -8,7 +8,7 @@ import ipaddress
 from dataclasses import dataclass
 from pathlib import Path
 
-from ...errors import StartError
+from ...console.errors import StartError
 from ...settings.listen_address import ListenAddress
 from ..process.secret_files import read_secret
 

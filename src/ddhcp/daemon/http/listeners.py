@@ -8,7 +8,7 @@ import os
 import socket
 from pathlib import Path
 
-from ...errors import StartError
+from ...console.errors import StartError
 from ..links.interfaces import interface_with_address
 
 BACKLOG = 64

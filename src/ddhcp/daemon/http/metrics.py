@@ -11,7 +11,7 @@ from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from ...histogram import Histogram
+from ...primitives.histogram import Histogram
 from ..api.health import PROBLEM_NAMES
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST

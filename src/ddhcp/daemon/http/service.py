@@ -9,10 +9,10 @@ from collections.abc import Mapping
 from importlib.util import find_spec
 from typing import Any
 
-from ...errors import StartError
-from ...gil import shorten_switch_interval
-from ...histogram import Histogram
+from ...console.errors import StartError
+from ...primitives.histogram import Histogram
 from ...settings.listen_address import ListenAddress
+from ...system.gil import shorten_switch_interval
 from ..api.request_queue import RequestQueue
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import MAX_REPORTED

@@ -12,7 +12,7 @@ from typing import Any
 import uvicorn
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from ...histogram import Histogram
+from ...primitives.histogram import Histogram
 from ..api.request_queue import RequestQueue
 from ..logs.recent import RecentEvents
 from .acceptor import Acceptor

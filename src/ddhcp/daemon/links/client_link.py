@@ -9,10 +9,10 @@ import struct
 import time
 from typing import Final
 
+from ...console.errors import StartError
 from ...core.effects import SendDhcp
 from ...core.events import ClientLink, DhcpReceived
 from ...dhcp import constants, udp_frame
-from ...errors import StartError
 from .datagrams import HEADER, STAMP, SendQueue, Slots, enable_timestamps, queueing_delay_s
 from .interfaces import Interface
 from .server_port import bind_server_port

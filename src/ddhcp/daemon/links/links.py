@@ -12,12 +12,12 @@ from dataclasses import replace
 from functools import partial
 from typing import Protocol
 
-from ...clock import boot_time
 from ...core import effects as f
 from ...core import events as e
 from ...core.events import Surroundings
-from ...core.peer import address_text
+from ...core.identity.peer import address_text
 from ...dhcp.constants import BROADCAST_ADDRESS
+from ...system.clock import boot_time
 from ..logs.event_log import EventLog
 from ..runtime.exception_guard import Callback
 from .arp_probe import ArpProber

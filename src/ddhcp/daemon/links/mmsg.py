@@ -6,7 +6,7 @@ import ctypes
 import errno
 import socket
 
-from ... import libc
+from ...system import libc
 
 _TRY_LATER = (errno.EAGAIN, errno.EINTR)
 

@@ -9,7 +9,7 @@ import socket
 from ipaddress import IPv6Address
 
 from ...core.effects import SendMulticast, SendUnicast
-from ...digests import blake2b
+from ...primitives.digests import blake2b
 from ...swarm import MULTICAST_PORT, UNICAST_PORT
 from .interfaces import Interface
 from .server_link import ServerLink, open_socket, socket_name

@@ -8,9 +8,9 @@ import struct
 import time
 from typing import Final
 
+from ...console.errors import StartError
 from ...core.effects import SendMulticast, SendUnicast
 from ...core.events import SwarmReceived
-from ...errors import StartError
 from ...swarm import DDHCP_GROUP, MAX_DATAGRAM, MULTICAST_GROUP, MULTICAST_PORT, UNICAST_PORT
 from .datagrams import STAMP, SendQueue, Slots, enable_timestamps, queueing_delay_s
 from .interfaces import Interface

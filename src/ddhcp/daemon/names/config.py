@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from ...errors import StartError
+from ...console.errors import StartError
 from ...settings import Settings, names, with_error_source
 from ..process.secret_files import creation_hint, read_secret
 from .ddns.reconciler import Updates

@@ -13,7 +13,7 @@ from queue import Empty, Queue
 from typing import TypeVar
 
 from ...core import Node
-from ...gil import shorten_switch_interval
+from ...system.gil import shorten_switch_interval
 from ..api.request_queue import Busy, RequestQueue
 from ..logs.event_log import EventLog
 from .collector import IDLE_FACTOR, NameCollector

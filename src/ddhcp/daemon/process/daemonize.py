@@ -8,7 +8,7 @@ import os
 import sys
 from pathlib import Path
 
-from ...errors import StartError
+from ...console.errors import StartError
 
 _READY = b"ready"
 _MAX_MESSAGE_BYTES = 4096

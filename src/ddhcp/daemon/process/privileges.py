@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from ... import libc
-from ...errors import StartError
+from ...console.errors import StartError
+from ...system import libc
 
 CAP_NET_BIND_SERVICE, CAP_NET_RAW = 10, 13  # linux/capability.h
 # Needed to reopen port 67 and the raw sockets whenever an interface returns.

@@ -7,7 +7,7 @@ import os
 import stat
 from pathlib import Path
 
-from ...errors import StartError
+from ...console.errors import StartError
 
 
 def read_secret(path: Path, description: str, generate_command: str, max_bytes: int) -> tuple[bytes, os.stat_result]:

@@ -7,7 +7,7 @@ import stat
 from collections.abc import Callable
 from pathlib import Path
 
-from ...errors import StartError
+from ...console.errors import StartError
 from ...swarm import MIN_KEY_BYTES, Key, KeyRing
 from .secret_files import creation_hint, read_secret
 

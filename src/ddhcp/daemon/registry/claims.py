@@ -9,7 +9,7 @@ from collections.abc import Container
 from dataclasses import dataclass
 from typing import Final
 
-from ...core.peer import address_text
+from ...core.identity.peer import address_text
 from ...core.pool import Pool
 from ..links.routed_link import mac_for
 from . import keys

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...core.peer import address_text
+from ...core.identity.peer import address_text
 from ...core.pool import Pool
 from . import keys
 from .claims import block_size_error

@@ -9,8 +9,8 @@ from base64 import b64encode
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from ...errors import StartError
-from ...optional_dependencies import install_hint
+from ...console.errors import StartError
+from ...console.optional_dependencies import install_hint
 
 try:
     from etcd3gw import Etcd3Client

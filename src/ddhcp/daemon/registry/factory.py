@@ -6,8 +6,8 @@ import ssl
 from pathlib import Path
 from urllib.parse import quote
 
+from ...console.errors import StartError
 from ...core.pool import Pool
-from ...errors import StartError
 from ...settings import Settings, schema
 from ..process.secret_files import read_secret
 from .client import RegistryClient

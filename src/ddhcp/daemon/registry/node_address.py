@@ -8,7 +8,7 @@ from ipaddress import IPv6Address
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from ...core.peer import address_text
+from ...core.identity.peer import address_text
 from ..links.routed_link import interface_for_address
 from .endpoint import EtcdError
 from .etcd import Etcd

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable
 from typing import Generic, TypeVar
 
-from ...gil import shorten_switch_interval
+from ...system.gil import shorten_switch_interval
 from .deferred import Deferred
 from .exception_guard import Callback
 

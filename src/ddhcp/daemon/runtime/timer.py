@@ -7,7 +7,7 @@ import os
 import struct
 import sys
 
-from ... import libc
+from ...system import libc
 
 _CLOCK_BOOTTIME = 7
 _NS_PER_S = 1_000_000_000

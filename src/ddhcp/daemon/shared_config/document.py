@@ -28,7 +28,7 @@ class Document:
 
 
 def read(text: str, source: str) -> Document:
-    """Parse and validate a configuration file. Raises :class:`~ddhcp.errors.SettingsError` with line numbers."""
+    """Parse and validate a configuration file. Raises ``SettingsError`` with line numbers."""
     import tomllib  # on demand: a daemon without a file starts faster
 
     settings = parse(text.encode(), source)

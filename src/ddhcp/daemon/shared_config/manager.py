@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from ...console.errors import StartError
 from ...core import Node, NodeConfig
-from ...errors import StartError
 from ...settings import Settings, schema
 from ..runtime.deferred import Deferred, settled
 from . import entries

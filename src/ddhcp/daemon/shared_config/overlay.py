@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from ...console.errors import StartError
 from ...core import NodeConfig
-from ...errors import StartError
 from ...settings import Entries, Entry, Settings, combine, dhcp
 from ...settings.loader import InvalidSettings
 from ...settings.options import code_of, is_option

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from ...digests import blake2b
+from ...primitives.digests import blake2b
 
 MAX_ENTRIES: Final = 32_768  # that an edit may leave; concurrent edits elsewhere are merged beyond this
 MAX_TOMBSTONES: Final = 32_768  # a node that missed more removals brings the oldest entries back

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from ...errors import StartError
+from ...console.errors import StartError
 from .records import EMPTY, RecordMap, decode, encode
 
 

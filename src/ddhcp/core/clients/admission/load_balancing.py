@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ....dhcp import constants as c
-from ....digests import blake2b
+from ....primitives.digests import blake2b
 from ....swarm import ServedLink
 from ...bindings.address_space import AddressSpace
 from ...events import ClientLink
-from ...peer import Peer
+from ...identity.peer import Peer
 from ...pool import dotted
 from ...state.component import Component, State
 from ..exchange import Exchange

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from ..swarm import (
+from ...swarm import (
     Challenge,
     DecodeError,
     Extension,
@@ -21,13 +21,13 @@ from ..swarm import (
     SurrenderAck,
     read_extension,
 )
-from ..swarm.sync import Sync
-from .compat.older_versions import RETIRED_MESSAGES
-from .effects import HeardMemo
-from .peer import Peer
+from ...swarm.sync import Sync
+from ..compat.older_versions import RETIRED_MESSAGES
+from ..effects import HeardMemo
+from ..identity.peer import Peer
+from ..wiring import Components
 from .pool_migration import rebase_extension
 from .unauthenticated_peers import UnauthenticatedPeers
-from .wiring import Components
 
 
 class ExtensionDispatcher:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final, TypeVar
 
-from ..swarm import (
+from ...swarm import (
     RELEASE,
     Found,
     Hearsay,
@@ -19,12 +19,12 @@ from ..swarm import (
     UpdateClaim,
     is_sealed,
 )
-from ..swarm.sync import Sync
-from .compat.older_versions import STORES_REPLICAS
-from .peer import Peer
-from .state.blocks import BlockState
-from .state.component import Component
-from .wiring import Components
+from ...swarm.sync import Sync
+from ..compat.older_versions import STORES_REPLICAS
+from ..identity.peer import Peer
+from ..state.blocks import BlockState
+from ..state.component import Component
+from ..wiring import Components
 
 SILENT_S: Final = 3600.0  # after this much silence, an authenticated peer without blocks may return without the key
 

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv6Address
 
-from ..swarm import AddressOrder
-from ..swarm.constants import CAN_SUBNETS
-from .address_set import AddressSet
-from .pool import Pool
+from ...swarm import AddressOrder
+from ...swarm.constants import CAN_SUBNETS
+from ..address_set import AddressSet
+from ..pool import Pool
 
 MAX_PEERS = 4096  # bounds memory under a flood of senders; long-silent peers are evicted
 HELLO_ATTEMPTS = 4  # unanswered HELLOs after which a peer is assumed to be classic

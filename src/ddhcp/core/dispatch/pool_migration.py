@@ -11,7 +11,7 @@ from collections import OrderedDict
 from dataclasses import replace
 from typing import Final
 
-from ..swarm import (
+from ...swarm import (
     CAN_SUBNETS,
     Claim,
     DecodeError,
@@ -24,13 +24,13 @@ from ..swarm import (
     decode,
     read_extension,
 )
-from ..swarm.constants import HELLO
-from .peer import MAX_PEERS, Peer
-from .pool import Pool, PoolError
-from .state.component import Component
-from .state.limits import remember
+from ...swarm.constants import HELLO
+from ..identity.peer import MAX_PEERS, Peer
+from ..pool import Pool, PoolError
+from ..state.component import Component
+from ..state.limits import remember
+from ..wiring import Components
 from .unauthenticated_peers import UnauthenticatedPeers
-from .wiring import Components
 
 _NO_BLOCK: Final = 0xFFFFFFFF
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass
 
-from ..dhcp import constants as c
-from .address_set import Span, merge_spans
-from .clients.subnets.network_options import addresses_in
-from .policy import Network
-from .pool import Pool
-from .state.component import Component
-from .wiring import Components
+from ...dhcp import constants as c
+from ..address_set import Span, merge_spans
+from ..clients.subnets.network_options import addresses_in
+from ..policy import Network
+from ..pool import Pool
+from ..state.component import Component
+from ..wiring import Components
 
 
 @dataclass(slots=True)

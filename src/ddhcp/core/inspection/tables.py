@@ -9,19 +9,19 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Collection, Iterator
 
-from ..swarm import CAN_TELL
-from .compat.classic import is_classic
-from .ownership.block_claiming import INQUIRIES
-from .peer import Peer
-from .policy import LONGEST_GRANT_S
-from .pool import Pool
-from .records import StoredLease
-from .state.blocks import Block, BlockState
-from .state.component import Component
-from .state.lease import DECLINED, LEASED, SELF
-from .state.replica_sets import NOBODY
-from .views import BlockView, Census, PeerView, RedundancyView, RegistryView, Sighting, Totals, Wait
-from .wiring import Components
+from ...swarm import CAN_TELL
+from ..compat.classic import is_classic
+from ..identity.peer import Peer
+from ..ownership.block_claiming import INQUIRIES
+from ..policy import LONGEST_GRANT_S
+from ..pool import Pool
+from ..records import StoredLease
+from ..state.blocks import Block, BlockState
+from ..state.component import Component
+from ..state.lease import DECLINED, LEASED, SELF
+from ..state.replica_sets import NOBODY
+from ..views import BlockView, Census, PeerView, RedundancyView, RegistryView, Sighting, Totals, Wait
+from ..wiring import Components
 
 MAX_BLOCKS_SCANNED = 16384  # block indices scanned per page: about a millisecond
 LATE_S = 1.0  # grace period before a peer is shown as silent

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from ..swarm import Claim, DecodeError, Extension, Inquire, LeaseMessage, UpdateClaim
-from .events import STALE_AFTER_S, SwarmReceived
-from .extension_dispatch import ExtensionDispatcher
-from .pool import Pool
+from ...swarm import Claim, DecodeError, Extension, Inquire, LeaseMessage, UpdateClaim
+from ..events import STALE_AFTER_S, SwarmReceived
+from ..pool import Pool
+from ..state.component import Component
+from ..wiring import Components
+from .extensions import ExtensionDispatcher
 from .pool_migration import PoolMigration
-from .state.component import Component
 from .unauthenticated_peers import UnauthenticatedPeers
-from .wiring import Components
 
 _BY_MULTICAST: Final = (UpdateClaim, Inquire)
 

@@ -1,0 +1,1 @@
+"""Text for operators that all commands share: durations, error messages and progress."""

@@ -1,0 +1,1 @@
+"""Authenticate and decode the messages of peers, and pass them to the components."""

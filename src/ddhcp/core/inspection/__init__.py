@@ -1,0 +1,1 @@
+"""Read-only queries about a node, for the management API."""

@@ -1,0 +1,1 @@
+"""Pure helpers without knowledge of DHCP: digests, a histogram, and pickling in the compiled build."""
