@@ -112,11 +112,10 @@ class Allocator(Component):
     def is_valid_for(self, address: int, exchange: Exchange) -> bool:
         """Return whether ``address`` is in the client's scope, and either dynamic or reserved for it."""
         plan = self._leases.plan
-        if plan.scope_count == 1:
-            return True
-        return plan.scope_at(address) == exchange.policy.scope and (
-            address == exchange.policy.reserved or plan.is_in_ranges(address)
-        )
+        if plan.scope_at(address) != exchange.policy.scope:
+            return False
+        reservation = plan.reservation(address)
+        return plan.is_in_ranges(address) if reservation is None else reservation is exchange.policy.reservation
 
     def ensure_supply(self, scope: int, now: float) -> None:
         """Probe a scope's free addresses in advance, and claim more blocks if they run short."""
