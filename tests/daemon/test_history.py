@@ -25,9 +25,7 @@ from ddhcp.daemon.api import history as module
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.api.history import PRUNE_INTERVAL_S, WRITE_INTERVAL_S, History
 from ddhcp.daemon.cluster.dispatcher import ClusterDispatcher
-from ddhcp.daemon.cluster.lease_query import BURST, REQUESTS_PER_S
 from ddhcp.daemon.cluster.messages import HISTORY_PER_MESSAGE, HistoryReply, HistoryRequest, read, write
-from ddhcp.daemon.cluster.poll import Polls
 from ddhcp.daemon.host_names import HostNames
 from ddhcp.daemon.runtime.background_task import BackgroundTasks
 from ddhcp.daemon.runtime.deferred import settled
@@ -182,24 +180,6 @@ def test_history_is_not_shared_without_a_swarm_key() -> None:
     node.api.cluster.read_history = lambda subject, at: pytest.fail("a stranger asked")
     request = HeardMemo(write(HistoryRequest(1, ADDRESS, 0)), cluster.swarm.addresses[0], is_trusted=True)
     node.api.cluster.receive(request, cluster.swarm.now)
-
-
-def test_polling_a_thousand_nodes_is_rate_limited() -> None:
-    polls: Polls[int] = Polls()
-    asked: list[tuple[bytes, int]] = []
-    nodes = [number.to_bytes(16, "big") for number in range(1000)]
-    ended: list[object] = []
-    polls.begin(nodes, lambda node, number: asked.append((node, number)), 0.0).then(ended.append)
-    assert len(asked) == BURST
-    now = 0.0
-    while not ended:
-        for node, number in asked[-BURST:]:
-            polls.handle_reply(node, number, 1)
-        now = polls.deadline()
-        polls.run(now)
-    assert len(asked) == len(set(asked)) == 1000
-    assert now >= 1000 / REQUESTS_PER_S - 1
-    assert polls.deadline() == math.inf
 
 
 @pytest.mark.parametrize("subject", [ADDRESS, PHONE])

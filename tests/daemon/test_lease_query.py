@@ -8,8 +8,9 @@ import random
 import pytest
 
 from ddhcp.daemon.cluster import lease_query
-from ddhcp.daemon.cluster.lease_query import BURST, MIN_PAUSE_S, REQUESTS_PER_S, LeaseQuery, QueryResult, Target
+from ddhcp.daemon.cluster.lease_query import MIN_PAUSE_S, LeaseQuery, QueryResult, Target
 from ddhcp.daemon.cluster.messages import UNKNOWN_S, Client, ClientsReply, ClientsRequest
+from ddhcp.daemon.cluster.requests import BURST, REQUESTS_PER_S
 
 PAGE = 20
 DELAY_S = 0.02

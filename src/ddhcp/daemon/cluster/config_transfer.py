@@ -5,7 +5,6 @@ The receiver requests windows of chunks and merges only a complete snapshot, so 
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final
@@ -15,12 +14,12 @@ from ..shared_config.entries import is_basic_record
 from ..shared_config.manager import ConfigManager
 from ..shared_config.records import decode, encode
 from .messages import CHUNK_BYTES, ConfigChunk, ConfigRequest, Send
+from .requests import END, Outcome, Requests
 
 WINDOW_BYTES: Final = 16 * CHUNK_BYTES  # sent per request
 MAX_SNAPSHOT_BYTES: Final = 8 << 20
 MAX_SNAPSHOTS: Final = 8  # cached for receivers in different states
-RETRY_S: Final = 0.25
-MAX_RETRIES: Final = 20  # without progress
+TIMEOUTS_S: Final = (0.25,) * 20  # per window; each attempt fills some of the gaps that loss has left
 
 Digests = tuple[int, ...]
 
@@ -71,13 +70,11 @@ class SnapshotServer:
 class _Download:
     source: bytes
     digests: Digests
-    on_merged: Callable[[], None]
+    number: int = 0  # of the open request; chunks do not carry it
     checksum: int | None = None
     data: bytearray = field(default_factory=bytearray)
     early: dict[int, bytes] = field(default_factory=dict)  # chunks of the window that follow a gap, by offset
     window_end: int = 0
-    retries: int = 0
-    retry_at: float = math.inf
 
 
 class SnapshotClient:
@@ -87,6 +84,7 @@ class SnapshotClient:
         self._manager = manager
         self._send = send
         self._download: _Download | None = None
+        self._requests: Requests[ConfigChunk] = Requests(TIMEOUTS_S)
 
     @property
     def is_busy(self) -> bool:
@@ -95,26 +93,34 @@ class SnapshotClient:
 
     def fetch(self, source: bytes, on_merged: Callable[[], None], now: float) -> None:
         """Start a download of a peer's shared configuration."""
-        self._download = _Download(source, self._manager.shared.digests, on_merged)
-        self._request(self._download, now)
+        download = self._download = _Download(source, self._manager.shared.digests)
+
+        def request(number: int, cursor: int) -> None:
+            download.number, download.window_end = number, len(download.data) + WINDOW_BYTES
+            self._send(source, ConfigRequest(download.digests, len(download.data)))
+
+        def finish(outcome: Outcome | Exception) -> None:
+            self._download = None
+            if outcome is Outcome.COMPLETE:
+                self._merge(bytes(download.data), on_merged)
+
+        self._requests.fetch(source, request, lambda chunk, *_: self._accept(download, chunk), now).then(finish)
 
     def handle_chunk(self, source: bytes, chunk: ConfigChunk, now: float) -> None:
         """Store a chunk of a peer's configuration snapshot; request more, or merge the snapshot once complete."""
-        download = self._download
-        if download is None or source != download.source or chunk.size > MAX_SNAPSHOT_BYTES:
-            return
+        if self._download is not None and chunk.size <= MAX_SNAPSHOT_BYTES:
+            self._requests.handle_reply(source, self._download.number, chunk, now)
+
+    def _accept(self, download: _Download, chunk: ConfigChunk) -> int | None:
         if chunk.checksum != download.checksum:  # the first chunk, or the sender's records changed
             download.checksum, download.data, download.early = chunk.checksum, bytearray(), {}
         if 0 <= chunk.offset - len(download.data) < WINDOW_BYTES and chunk.offset % CHUNK_BYTES == 0:
             download.early[chunk.offset] = chunk.data
         while data := download.early.pop(len(download.data), b""):
             download.data += data
-            download.retries = 0
         if len(download.data) >= chunk.size:
-            self._download = None
-            self._merge(bytes(download.data), download.on_merged)
-        elif len(download.data) >= download.window_end:
-            self._request(download, now)
+            return END
+        return len(download.data) if len(download.data) >= download.window_end else None
 
     def _merge(self, snapshot: bytes, on_merged: Callable[[], None]) -> None:
         has_key = self._manager.has_key
@@ -123,19 +129,8 @@ class SnapshotClient:
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to retry a configuration download."""
-        return self._download.retry_at if self._download else math.inf
+        return self._requests.deadline()
 
     def run(self, now: float) -> None:
         """Repeat an unanswered request for a peer's configuration, or give up."""
-        download = self._download
-        if download is None or now < download.retry_at:
-            return
-        download.retries += 1
-        if download.retries > MAX_RETRIES:
-            self._download = None
-        else:
-            self._request(download, now)
-
-    def _request(self, download: _Download, now: float) -> None:
-        download.retry_at, download.window_end = now + RETRY_S, len(download.data) + WINDOW_BYTES
-        self._send(download.source, ConfigRequest(download.digests, len(download.data)))
+        self._requests.run(now)

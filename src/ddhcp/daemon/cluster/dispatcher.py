@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import random
 from collections.abc import Callable, Iterator
 from typing import Final
@@ -19,7 +18,7 @@ from .config_sync import SMALL_SWARM, ConfigSync
 from .confirmation import Confirmations
 from .lease_query import LeaseQuery, Target
 from .lease_responder import LeaseResponder
-from .poll import Polls
+from .requests import Replays, Requests, TokenBucket
 
 WAIT_S: Final = 1.5  # for slow nodes in a lease query; the caller then asks again
 REPLIES_PER_S: Final = 200  # each costs about 0.1 ms and at most 1.1 kB
@@ -52,10 +51,12 @@ class ClusterDispatcher:
         self._sync = ConfigSync(config, self._send, self._reachable, random.Random())
         self.confirmations = Confirmations(config, self._sync)
         self._responder = LeaseResponder(node, names)
-        self._history_polls: Polls[tuple[HistoryRow, ...]] = Polls()
-        self._lease_polls: Polls[m.LeaseReply] = Polls()
+        self._history_polls: Requests[tuple[HistoryRow, ...]] = Requests()
+        self._lease_polls: Requests[m.LeaseReply] = Requests()
+        self._releases: Replays[m.LeaseReply] = Replays()
         self._timed = (self.lease_query, self._sync, self.confirmations, self._history_polls, self._lease_polls)
-        self._tokens, self._filled_at = float(BURST), -math.inf
+        self._bucket = TokenBucket(REPLIES_PER_S, BURST)
+        self._now = 0.0  # of the last message received, for the requests that follow from it
         self._waiting: list[tuple[float, Deferred[float]]] = []  # for the end of a lease query, with their deadlines
 
     def deadline(self) -> float:
@@ -74,6 +75,7 @@ class ClusterDispatcher:
             message = m.read(effect.data)
         except m.MessageError:
             return
+        self._now = now
         if not self._admit(message, now):
             return
         if effect.is_trusted and (self.shares_leases or not isinstance(message, m.ClientsRequest)):
@@ -83,15 +85,9 @@ class ClusterDispatcher:
 
     def _admit(self, message: m.Message, now: float) -> bool:
         """Rate-limit the management requests of all peers with one token bucket."""
-        self._tokens = min(BURST, self._tokens + (now - self._filled_at) * REPLIES_PER_S)
-        self._filled_at = now
         is_reply = isinstance(message, m.ConfigSummary) and not message.wants_reply
         is_ignored = isinstance(message, m.ReservationsDigest) and message.is_fallback
-        cost = 0 if is_reply or is_ignored else _COSTS.get(type(message), 0)
-        if self._tokens < cost:
-            return False
-        self._tokens -= cost
-        return True
+        return self._bucket.take(now, 0 if is_reply or is_ignored else _COSTS.get(type(message), 0))
 
     def _dispatch(self, source: bytes, message: m.Message, now: float) -> None:
         match message:
@@ -100,16 +96,16 @@ class ClusterDispatcher:
             case m.ClientsReply():
                 self.lease_query.handle_reply(source, message, now)
                 self._settle(now)
-            case m.LeaseRequest():
-                self._reply_lease(source, message, now)
+            case m.LeaseRequest(release=b""):
+                self._send(source, self._reply_lease(message, now))
+            case m.LeaseRequest() as release:
+                self._send(source, self._releases.once(source, release, lambda: self._reply_lease(release, now), now))
             case m.LeaseReply():
-                self._lease_polls.handle_reply(source, message.number, message)
-                self._lease_polls.run(now)
+                self._lease_polls.handle_reply(source, message.number, message, now)
             case m.HistoryRequest():
                 self._reply_history(source, message)
             case m.HistoryReply():
-                self._history_polls.handle_reply(source, message.number, message.rows)
-                self._history_polls.run(now)
+                self._history_polls.handle_reply(source, message.number, message.rows, now)
             case _:
                 self._sync.handle(source, message, now)
                 if isinstance(message, m.ConfigSummary):
@@ -156,7 +152,7 @@ class ClusterDispatcher:
         peers = self._reachable(now)
         if len(peers) > SMALL_SWARM:
             peers = self._remote_owner(address, now)
-        poll = self._lease_polls.begin(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
+        poll = self._lease_polls.poll(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
 
         def choose(found: tuple[dict[bytes, m.LeaseReply], set[bytes]]) -> tuple[bytes, m.Client] | None:
             replies, _ = found
@@ -171,8 +167,10 @@ class ClusterDispatcher:
         """Return whether ``mac`` no longer leases ``address``; False if the node responsible does not reply."""
         if (client := self._responder.active(address, now)) is not None:
             return settled(client.mac != mac)
-        owner = self._remote_owner(address, now)
-        poll = self._lease_polls.begin(owner, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
+        return self._is_gone(self._remote_owner(address, now), address, mac, now)
+
+    def _is_gone(self, peers: list[bytes], address: int, mac: bytes, now: float) -> Deferred[bool]:
+        poll = self._lease_polls.poll(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
 
         def is_over(reply: m.LeaseReply) -> bool:
             return not reply.is_private and all(lease.mac != mac for lease in reply.clients)
@@ -189,22 +187,32 @@ class ClusterDispatcher:
         if not holder:
             self._feed(e.EndLease(client.address))
             return settled(True)
-        poll = self._lease_polls.begin(
-            [holder], lambda peer, number: self._send(peer, m.LeaseRequest(number, client.address, client.mac)), now
-        )
-        return poll.map(lambda found: any(reply.clients for reply in found[0].values()))
+        sent = 0
 
-    def _reply_lease(self, source: bytes, request: m.LeaseRequest, now: float) -> None:
+        def request(peer: bytes, number: int) -> None:
+            nonlocal sent
+            sent += 1
+            self._send(peer, m.LeaseRequest(number, client.address, client.mac))
+
+        def confirm(found: tuple[dict[bytes, m.LeaseReply], set[bytes]]) -> Deferred[bool]:
+            reply = found[0].get(holder)
+            if reply is None or reply.clients or sent == 1:
+                return settled(reply is not None and bool(reply.clients))
+            # Version 0.3 does not repeat a lost confirmation: it finds no lease the second time.
+            return self._is_gone([holder], client.address, client.mac, self._now)
+
+        return self._lease_polls.poll([holder], request, now).chain(confirm)
+
+    def _reply_lease(self, request: m.LeaseRequest, now: float) -> m.LeaseReply:
         if not self.shares_leases:
-            self._send(source, m.LeaseReply(request.number, is_private=True))
-            return
+            return m.LeaseReply(request.number, is_private=True)
         client = self._responder.active(request.address, now)
         if client is not None and request.release:
             if client.mac == request.release and self._config.is_enabled:
                 self._feed(e.EndLease(request.address))
             else:
                 client = None
-        self._send(source, m.LeaseReply(request.number, (client,) if client else ()))
+        return m.LeaseReply(request.number, (client,) if client else ())
 
     # --- history --------------------------------------------------------------------------------
 
@@ -218,7 +226,7 @@ class ClusterDispatcher:
     ) -> Deferred[tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]]:
         """Query all peers for the lease history of an IPv4 or MAC address."""
         peers = self._reachable(now) if self.shares_history else []
-        return self._history_polls.begin(peers, lambda peer, n: self._send(peer, m.HistoryRequest(n, subject, at)), now)
+        return self._history_polls.poll(peers, lambda peer, n: self._send(peer, m.HistoryRequest(n, subject, at)), now)
 
     def _reply_history(self, source: bytes, request: m.HistoryRequest) -> None:
         def reply(rows: list[HistoryRow] | Exception) -> None:

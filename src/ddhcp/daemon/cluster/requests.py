@@ -1,0 +1,216 @@
+"""Requests and paged transfers between daemons: numbering, pacing, retransmission and giving up.
+
+Nothing here knows a message format or reads a clock. The caller supplies a function that sends a request, passes in
+the replies, and calls ``run`` at ``deadline``. For use in the event loop's thread only.
+"""
+
+from __future__ import annotations
+
+import enum
+import math
+import random
+from collections import deque
+from collections.abc import Callable, Hashable, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final, Generic, TypeVar
+
+from ..runtime.deferred import Deferred, settled
+
+REQUESTS_PER_S: Final = 160  # of one kind; replies stay below 1.5 Mbit/s, and 1,000 nodes take about 10 s
+BURST: Final = 16  # requests
+TIMEOUTS_S: Final = (0.4, 0.8, 1.2)  # per attempt at one page
+MAX_PAGES: Final = 8192  # per transfer
+MAX_POLLS: Final = 64  # concurrent
+REPLAY_S: Final = 30.0  # for which a reply is remembered; well beyond the last retransmission
+MAX_REPLAYS: Final = 8192  # more than peers may request in that time
+END: Final = 0  # the cursor that follows the last page, and that of the first
+_ROUNDING: Final = 0.001  # of a token
+
+R = TypeVar("R")
+Address = bytes  # of a peer
+
+
+class Outcome(enum.Enum):
+    """How a transfer from a peer ended."""
+
+    COMPLETE = "complete"
+    SILENT = "silent"  # no valid reply to any attempt at one page
+    ENDLESS = "endless"  # more than MAX_PAGES
+
+
+class TokenBucket:
+    """Limits messages to ``rate`` tokens per second, with bursts of ``burst``."""
+
+    def __init__(self, rate: float, burst: float) -> None:
+        self._rate = rate
+        self._burst = self._tokens = burst
+        self._filled_at = -math.inf
+
+    def take(self, now: float, cost: float = 1) -> bool:
+        """Spend ``cost`` tokens if there are that many; return whether there were."""
+        self._tokens = min(self._burst, self._tokens + (now - self._filled_at) * self._rate)
+        self._filled_at = now
+        if self._tokens < cost - _ROUNDING:
+            return False
+        self._tokens -= cost
+        return True
+
+    def ready_at(self) -> float:
+        """Return when the bucket next holds one token."""
+        return self._filled_at + max(0.0, 1 - self._tokens) / self._rate
+
+
+@dataclass(slots=True, eq=False)
+class _Transfer(Generic[R]):
+    peer: Address
+    send: Callable[[int, int], None]
+    accept: Callable[[R, int, float], int | None]
+    attempts: int  # at the current page
+    number: int = 0  # of the current page's request, the same in each attempt, so that a late reply counts
+    cursor: int = END
+    pages: int = 0
+    done: Deferred[Outcome] = field(default_factory=Deferred)
+
+
+class Requests(Generic[R]):
+    """The open requests of one kind, whose replies have type ``R``. ``timeouts_s`` has an entry per attempt."""
+
+    def __init__(self, timeouts_s: Sequence[float] = TIMEOUTS_S) -> None:
+        self._timeouts_s = timeouts_s
+        self._bucket = TokenBucket(REQUESTS_PER_S, BURST)
+        self._number = random.getrandbits(32)  # peers may still remember the requests of this node's last run
+        self._open: dict[int, _Transfer[R]] = {}  # by number; each is either queued or in flight
+        self._queue: deque[_Transfer[R]] = deque()
+        self._in_flight: dict[_Transfer[R], float] = {}  # with the time at which the attempt fails
+        self._polls = 0
+
+    def fetch(
+        self,
+        peer: Address,
+        send: Callable[[int, int], None],
+        accept: Callable[[R, int, float], int | None],
+        now: float,
+        *,
+        is_doubtful: bool = False,
+    ) -> Deferred[Outcome]:
+        """Fetch pages from a peer, one at a time. ``send(number, cursor)`` sends the request for a page.
+
+        ``accept(reply, cursor, now)`` takes a page and returns the next cursor, END after the last page, or None to
+        go on waiting. A peer that ``is_doubtful`` is probably down, and gets one attempt at the first page.
+        """
+        transfer = _Transfer(peer, send, accept, len(self._timeouts_s) - 1 if is_doubtful else 0)
+        self._queue.append(self._numbered(transfer))
+        self._send_queued(now)
+        return transfer.done
+
+    def poll(
+        self, peers: Sequence[Address], send: Callable[[Address, int], None], now: float
+    ) -> Deferred[tuple[dict[Address, R], set[Address]]]:
+        """Get one reply from each peer. ``send(peer, number)`` sends the request.
+
+        The result is the replies, and the peers that sent none. Raises ValueError if too many polls are in progress.
+        """
+        replies: dict[Address, R] = {}
+
+        def accept(peer: Address, reply: R, cursor: int, now: float) -> int:
+            replies[peer] = reply
+            return END
+
+        silent = self.fetch_all(peers, lambda peer, number, cursor: send(peer, number), accept, now)
+        return silent.map(lambda found: (replies, found))
+
+    def fetch_all(
+        self,
+        peers: Sequence[Address],
+        send: Callable[[Address, int, int], None],
+        accept: Callable[[Address, R, int, float], int | None],
+        now: float,
+    ) -> Deferred[set[Address]]:
+        """Like :meth:`fetch` for several peers; the callbacks get the peer first.
+
+        The result is the peers whose transfer is incomplete. Raises ValueError if too many polls are in progress.
+        """
+        if self._polls >= MAX_POLLS:
+            raise ValueError("too many queries are in progress; try again in a moment")
+        waiting, incomplete = set(peers), set[Address]()
+        if not waiting:
+            return settled(incomplete)
+        self._polls += 1
+        result: Deferred[set[Address]] = Deferred()
+
+        def finish(peer: Address, outcome: Outcome | Exception) -> None:
+            waiting.remove(peer)
+            if outcome is not Outcome.COMPLETE:
+                incomplete.add(peer)
+            if not waiting:
+                self._polls -= 1
+                result.settle(incomplete)
+
+        for peer in dict.fromkeys(peers):
+            self.fetch(peer, partial(send, peer), partial(accept, peer), now).then(partial(finish, peer))
+        return result
+
+    def handle_reply(self, source: Address, number: int, reply: R, now: float) -> None:
+        """Pass a reply to the transfer that waits for it. Unsolicited and repeated replies are dropped."""
+        transfer = self._open.get(number)
+        if transfer is None or transfer.peer != source:
+            return
+        cursor = transfer.accept(reply, transfer.cursor, now)
+        if cursor is None:
+            return
+        del self._open[number]
+        if self._in_flight.pop(transfer, None) is None:  # a late reply: the next attempt is queued
+            self._queue.remove(transfer)
+        transfer.cursor, transfer.attempts, transfer.pages = cursor, 0, transfer.pages + 1
+        if cursor == END or transfer.pages >= MAX_PAGES:
+            transfer.done.settle(Outcome.COMPLETE if cursor == END else Outcome.ENDLESS)
+        else:
+            self._queue.appendleft(self._numbered(transfer))  # finish one peer before starting another
+            self._send_queued(now)
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due to send, repeat or give up a request; infinity if never."""
+        send_at = self._bucket.ready_at() if self._queue else math.inf
+        return min(send_at, min(self._in_flight.values(), default=math.inf))
+
+    def run(self, now: float) -> None:
+        """Send queued requests, repeat unanswered ones, and give up on silent peers."""
+        failed = []
+        for transfer in [each for each, until in self._in_flight.items() if until <= now]:
+            del self._in_flight[transfer]
+            if transfer.attempts < len(self._timeouts_s):
+                self._queue.append(transfer)
+            else:
+                failed.append(self._open.pop(transfer.number))
+        self._send_queued(now)
+        for transfer in failed:
+            transfer.done.settle(Outcome.SILENT)
+
+    def _numbered(self, transfer: _Transfer[R]) -> _Transfer[R]:
+        transfer.number = self._number = (self._number + 1) & 0xFFFFFFFF
+        self._open[transfer.number] = transfer
+        return transfer
+
+    def _send_queued(self, now: float) -> None:
+        while self._queue and self._bucket.take(now):
+            transfer = self._queue.popleft()
+            self._in_flight[transfer] = now + self._timeouts_s[transfer.attempts]
+            transfer.attempts += 1
+            transfer.send(transfer.number, transfer.cursor)
+
+
+class Replays(Generic[R]):
+    """Remembers the replies to requests that change something, so that a retransmission does not act twice."""
+
+    def __init__(self) -> None:
+        self._replies: dict[tuple[Address, Hashable], tuple[float, R]] = {}  # oldest first, with their expiry
+
+    def once(self, source: Address, request: Hashable, act: Callable[[], R], now: float) -> R:
+        """Return the reply of ``act()``, or the earlier one if the peer has sent this request before."""
+        replies, key = self._replies, (source, request)
+        while replies and (len(replies) > MAX_REPLAYS or next(iter(replies.values()))[0] <= now):
+            del replies[next(iter(replies))]
+        if key not in replies:
+            replies[key] = (now + REPLAY_S, act())
+        return replies[key][1]

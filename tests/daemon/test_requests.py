@@ -1,0 +1,108 @@
+"""Requests between daemons: pacing, retransmission, and acting only once."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+
+import pytest
+from test_api import lease
+from test_shared_config import Cluster
+from test_shared_reservations import PHONE, pass_time
+
+from ddhcp.core.effects import HeardMemo
+from ddhcp.daemon.cluster import messages as m
+from ddhcp.daemon.cluster import requests as module
+from ddhcp.daemon.cluster.requests import BURST, MAX_POLLS, REQUESTS_PER_S, TIMEOUTS_S, Requests
+
+
+def test_polling_a_thousand_nodes_is_rate_limited() -> None:
+    requests: Requests[int] = Requests()
+    asked: list[tuple[bytes, int]] = []
+    nodes = [number.to_bytes(16, "big") for number in range(1000)]
+    ended: list[object] = []
+    requests.poll(nodes, lambda node, number: asked.append((node, number)), 0.0).then(ended.append)
+    assert len(asked) == BURST
+    now = 0.0
+    while True:
+        for node, number in asked[-BURST:]:
+            requests.handle_reply(node, number, 1, now)
+        if ended:
+            break
+        now = requests.deadline()
+        requests.run(now)
+    assert len(asked) == len(set(asked)) == 1000
+    assert now >= 1000 / REQUESTS_PER_S - 1
+    assert requests.deadline() == math.inf
+
+
+def test_a_request_is_repeated_with_its_number_until_the_peer_counts_as_silent() -> None:
+    requests: Requests[int] = Requests()
+    numbers: list[int] = []
+    ended: list[object] = []
+    requests.poll([b"a"], lambda node, number: numbers.append(number), 0.0).then(ended.append)
+    requests.handle_reply(b"stranger", numbers[0], 1, 0.0)
+    while not ended:
+        requests.run(requests.deadline())
+    assert numbers == numbers[:1] * len(TIMEOUTS_S)
+    assert ended == [({}, {b"a"})]
+
+
+def test_concurrent_polls_are_limited() -> None:
+    requests: Requests[int] = Requests()
+    for _ in range(MAX_POLLS):
+        requests.poll([b"a"], lambda *_: None, 0.0)
+    with pytest.raises(ValueError, match="too many"):
+        requests.poll([b"a"], lambda *_: None, 0.0)
+    while (now := requests.deadline()) < math.inf:
+        requests.run(now)
+    requests.poll([b"a"], lambda *_: None, 60.0)
+
+
+def intercept(cluster: Cluster, node: int, is_lost: Callable[[HeardMemo], bool]) -> None:
+    dispatcher = cluster.hosts[node].api.cluster
+    receive = dispatcher.receive
+    dispatcher.receive = lambda effect, now: None if is_lost(effect) else receive(effect, now)  # type: ignore[method-assign]
+
+
+@pytest.mark.parametrize("remembers", [True, False], ids=["current", "0.3"])
+@pytest.mark.parametrize("lost", range(4))
+def test_a_release_is_confirmed_whichever_datagram_is_lost(
+    lost: int, remembers: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if not remembers:
+        monkeypatch.setattr(module, "REPLAY_S", 0.0)
+    cluster = Cluster()
+    address, seen = lease(cluster.swarm, 2, 2), []
+
+    def is_lost(memo: HeardMemo) -> bool:
+        if (
+            not isinstance(m.read(memo.data), m.LeaseRequest | m.LeaseReply)
+            or memo.source == cluster.swarm.addresses[1]
+        ):
+            return False
+        seen.append(memo)
+        return len(seen) == lost + 1
+
+    for node in (0, 2):
+        intercept(cluster, node, is_lost)
+    assert cluster.run(0, "release", address=address)["mac"] == PHONE
+    assert len(seen) > 4
+    assert cluster.run(2, "leases", state="leased")["leases"] == []
+
+
+def test_a_repeated_release_spares_the_clients_new_lease() -> None:
+    cluster = Cluster()
+    address, heard = lease(cluster.swarm, 2, 2), list[HeardMemo]()
+
+    def note(memo: HeardMemo) -> bool:
+        if getattr(m.read(memo.data), "release", b""):
+            heard.append(memo)
+        return False
+
+    intercept(cluster, 2, note)
+    cluster.run(0, "release", address=address)
+    pass_time(cluster, 1)
+    assert lease(cluster.swarm, 2, 2) == address
+    cluster.hosts[2].api.cluster.receive(heard[0], cluster.swarm.now)
+    assert [row["address"] for row in cluster.run(2, "leases", state="leased")["leases"]] == [address]
