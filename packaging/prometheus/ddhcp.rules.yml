@@ -30,6 +30,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} leaves clients unanswered"
           description: "ddhcpctl status on that node gives the reason, and ddhcpctl explain the details for a client."
+      - alert: DdhcpClientsRefused
+        expr: ddhcp_problem{name="clients-refused"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing clients"
+          description: "They get one NAK after another, and no lease. ddhcpctl status on that node gives the reason; check the ranges, classes and reservations that apply to them."
+      - alert: DdhcpAddressesContested
+        expr: ddhcp_problem{name="addresses-contested"} == 1
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} knows addresses that two clients hold"
+          description: "Servers leased them while they were not in contact. ddhcpctl status names the clients; reconnect them, or wait until they renew."
       - alert: DdhcpPeerUnreachable
         expr: ddhcp_peer_state{state="unreachable"} == 1
         for: 2m

@@ -26,6 +26,7 @@ from .effects import (
 )
 from .errors import ConfigError
 from .events import SwarmReceived
+from .inspection.service import ServiceInspection
 from .inspection.subnets import SubnetInspection
 from .inspection.tables import Inspection
 from .membership.failure_detection import BEACON
@@ -46,7 +47,7 @@ class Node:
 
     Pass every event to :meth:`handle` with the monotonic time in seconds, perform the effects in order, and send
     :class:`~ddhcp.core.events.Wake` at :meth:`deadline`. The same ``rng`` seed and events give the same effects.
-    ``inspect`` and ``subnets`` provide read-only queries.
+    ``inspect``, ``subnets`` and ``service`` provide read-only queries.
     """
 
     def __init__(self, config: NodeConfig, rng: random.Random) -> None:
@@ -59,6 +60,7 @@ class Node:
         self._server = components.server
         self.inspect = Inspection(components)
         self.subnets = SubnetInspection(components)
+        self.service = ServiceInspection(components)
         self._deadline = math.inf
         self._is_deadline_known = False
         self._has_stopped = False

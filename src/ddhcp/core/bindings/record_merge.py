@@ -41,6 +41,8 @@ class RecordMerger(Component):
         if order and ours is not None and self._is_duplicate(ours, record):
             index = self._context.pool.index_of(record.address)
             self._context.log(logging.WARNING, "addresses-contested", block=index, addresses=1)
+            until = min(ours.expires_at, now + record.remaining_s)
+            self._decisions.outcomes.contest(record.address, (ours.chaddr, record.chaddr), until, now)
         if order < 0:
             if (
                 ours is not None

@@ -6,6 +6,8 @@ from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Final
 
+from .outcomes import Outcomes
+
 MAX_CLIENTS: Final = 4096  # the least recently seen client is evicted first
 KEPT_PER_CLIENT: Final = 8  # decisions; some 200 bytes each, so that all together stay below 7 MB
 
@@ -35,9 +37,10 @@ class Decision:
 class Decisions:
     """The latest request outcomes by hardware address (chaddr, 16 bytes)."""
 
-    __slots__ = ("_latest",)
+    __slots__ = ("_latest", "outcomes")
 
     def __init__(self) -> None:
+        self.outcomes = Outcomes()
         # In LRU order. Repeatedly removing the first entry of a plain dict takes linear time.
         self._latest: OrderedDict[bytes, list[_Entry]] = OrderedDict()
 
@@ -49,6 +52,7 @@ class Decisions:
 
         Repeats are only counted, so that they do not displace its history.
         """
+        self.outcomes.note(chaddr, at, message, outcome, reason, address)
         latest = self._latest
         kept = latest.get(chaddr)
         if kept is None:
@@ -73,25 +77,6 @@ class Decisions:
     def of(self, chaddr: bytes) -> list[Decision]:
         """Return the recorded request outcomes for a client, oldest first."""
         return [Decision(*entry) for entry in self._latest.get(chaddr, ())]
-
-    def repeated(self, reasons: frozenset[str], since: float, times: int) -> list[tuple[bytes, Decision]]:
-        """Return the clients active after ``since`` whose last ``times`` messages ended in one of ``reasons``.
-
-        Each comes with its latest decision, the most recent client first.
-        """
-        found: list[tuple[bytes, Decision]] = []
-        for chaddr in reversed(self._latest):
-            kept, count = self._latest[chaddr], 0
-            if kept[-1][0] < since:
-                break
-            for entry in reversed(kept):
-                if entry[3] not in reasons:
-                    break
-                if entry[3] == kept[-1][3]:  # one message can lead to decisions with different reasons
-                    count += entry[5]
-            if count >= times:
-                found.append((chaddr, Decision(*kept[-1])))
-        return found
 
     def about(self, address: int) -> list[tuple[bytes, Decision]]:
         """Return the latest request outcomes for an address with their clients, oldest first. Scans the whole table."""

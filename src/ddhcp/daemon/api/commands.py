@@ -46,7 +46,7 @@ from .config_commands import ConfigCommands
 from .explain import explain_address, explain_client
 from .health import FAILING, DaemonState, problems, worst_level
 from .lease_list import LeaseList
-from .redundancy import declare_peer_down, redundancy_problems, redundancy_status, unanswered_problems
+from .redundancy import declare_peer_down, redundancy_problems, redundancy_status
 from .reservation_list import MAX_SHOWN, ReservationList
 from .rows import (
     address_text,
@@ -55,6 +55,7 @@ from .rows import (
     peer_row,
     reservation_row,
 )
+from .service import service_problems
 from .subnets import subnet_problems, subnet_rows
 
 API_VERSION = 1
@@ -212,9 +213,9 @@ class Api:
         found = problems(view, inspect.address, totals, peers, daemon, self._recent, others, registry)
         usage = node.subnets.usage(now)
         found += self._config.problems() + subnet_problems(node, usage, now)
-        found.sort(key=lambda problem: problem.level != FAILING)
         redundancy = inspect.redundancy(now)
-        found += [*unanswered_problems(node, now), *redundancy_problems(redundancy)]
+        found += [*service_problems(node, usage, redundancy, now), *redundancy_problems(redundancy)]
+        found.sort(key=lambda problem: problem.level != FAILING)
         wait = inspect.wait(now)
         margin_s = inspect.promise_margin_s(now)
         return {

@@ -15,6 +15,7 @@ from .rows import UNKNOWN, address_text
 
 DISPUTED_WITHIN_S = 600.0  # how long a lost block is reported
 REPLACED_WITHIN_S = 86400.0  # how long a corrupt store is reported, unless a peer refills it
+MAX_NAMED = 4  # subnets, peers or clients in one message
 SILENT_AFTER = 3  # block timeouts of silence until a peer counts as absent
 
 PROBLEM_NAMES = (
@@ -24,6 +25,7 @@ PROBLEM_NAMES = (
     "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",
     "hook-failing", "names-failing", "ddns-failing", "reservations-overruled",
     "store-replaced", "interface-unserved", "relay-dropped", "config-not-saved", "config-rejected", "config-conflict",
+    "clients-refused", "addresses-contested",
 )  # fmt: skip
 
 WARNING, FAILING = "warning", "failing"
@@ -31,15 +33,20 @@ WARNING, FAILING = "warning", "failing"
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """A failed health check. ``name`` is a stable identifier; ``text`` gives the cause and remedy."""
+    """A failed health check. ``name`` is a stable identifier; ``text`` gives the cause and remedy.
+
+    ``example`` names clients, so it is left out of the ``summary``, which is shown without a token.
+    """
 
     name: str
     level: str
     text: str
+    example: str = ""
 
     def as_json(self) -> dict[str, object]:
         """Return the health problem in the API's format."""
-        return {"name": self.name, "level": self.level, "text": self.text}
+        text = f"{self.text} {self.example}".rstrip()
+        return {"name": self.name, "level": self.level, "text": text, "summary": self.text}
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +72,17 @@ class DaemonState:
     ddns_error: str | None = None
     ddns_backlog: int = 0
     was_store_corrupt: bool = False
+
+
+def counted(number: int, singular: str, plural: str = "") -> str:
+    """Format a number with its noun: "1 client", "1,200 clients"."""
+    return f"{number:,} {singular if number == 1 else plural or singular + 's'}"
+
+
+def listed(names: Sequence[str], total: int = 0) -> str:
+    """Join the first few of ``total`` names, and count the others."""
+    more = max(total, len(names)) - MAX_NAMED
+    return ", ".join(names[:MAX_NAMED]) + (f" and {more:,} more" if more > 0 else "")
 
 
 def worst_level(problems: Iterable[Problem]) -> str:

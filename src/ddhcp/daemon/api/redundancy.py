@@ -15,10 +15,6 @@ from .health import WARNING, Problem
 from .rows import address_text
 
 MAX_NAMED = 4  # peers listed in one message
-UNANSWERED_WITHIN_S = 70.0  # clients retransmit at least every 64 s (RFC 2131 4.1)
-UNANSWERED_TIMES = 3  # fewer are normal while a block is claimed, or when the partner answers
-# Reasons for not answering a client, other than the operator's policy or a client error.
-_UNANSWERED = frozenset({"no-free-address", "too-many-waiting", "not-promised", "owner-unknown", "other-node"})
 
 
 def redundancy_status(view: RedundancyView) -> dict[str, object]:
@@ -74,17 +70,6 @@ def redundancy_problems(view: RedundancyView) -> Iterator[Problem]:
             "recovering", WARNING,
             "This node lost data or was declared down. It renews leases, and allocates from the affected blocks again "
             f"in {duration(math.ceil(view.recovering_s))}. Until then new clients may need its peers.",
-        )  # fmt: skip
-
-
-def unanswered_problems(node: Node, now: float) -> Iterator[Problem]:
-    """Yield a problem if clients keep retransmitting because this node cannot serve them."""
-    if clients := node.decisions.repeated(_UNANSWERED, now - UNANSWERED_WITHIN_S, UNANSWERED_TIMES):
-        chaddr, decision = clients[0]
-        yield Problem(
-            "clients-unanswered", WARNING,
-            f"{len(clients)} client(s) keep retransmitting without a reply ({decision.reason}). See "
-            f"`ddhcpctl explain {chaddr[:6].hex(':')}`.",
         )  # fmt: skip
 
 

@@ -81,10 +81,12 @@ async def _liveness(queries: Queries, request: Request) -> Response:
 
 async def _readiness(queries: Queries, request: Request) -> Response:
     status = await queries.status()
-    failing = [problem for problem in status["problems"] if problem["level"] == "failing"]
+    public = [{"name": x["name"], "level": x["level"], "text": x["summary"]} for x in status["problems"]]
+    failing, warnings = ([x for x in public if x["level"] == level] for level in ("failing", "warning"))
     is_ready = not (failing or status["learning"] or status["stopping"])
     state = "stopping" if status["stopping"] else "learning" if status["learning"] else status["health"]
-    return _json({"ready": is_ready, "state": state, "problems": failing}, 200 if is_ready else 503)
+    answer = {"ready": is_ready, "state": state, "problems": failing} | ({"warnings": warnings} if warnings else {})
+    return _json(answer, 200 if is_ready else 503)
 
 
 async def _openapi(request: Request) -> Response:

@@ -41,7 +41,11 @@ OPTION_CODE = integer("DHCP option code", minimum=1, maximum=MAX_OPTION_CODE)
 ERROR = record("Error", error=record(kind=_IDENTIFIER, text=string("Human-readable message")))
 
 PROBLEM = record(
-    "Problem", name=_IDENTIFIER, level=string(enum=["warning", "failing"]), text=string("Cause and remedy")
+    "Problem",
+    name=_IDENTIFIER,
+    level=string(enum=["warning", "failing"]),
+    text=string("Cause and remedy"),
+    summary=string("The text without client data"),
 )
 CONFIG_STATE = record(
     "ConfigState",

@@ -1,0 +1,119 @@
+"""Read-only queries about what a node's clients get."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+from typing import Final
+
+from ..state.component import Component
+from ..state.lease import LEASED
+from ..state.outcomes import SAME_ATTEMPT_S, Attempts, Contest
+from ..wiring import Components
+
+RECENT_S: Final = 70.0  # clients retransmit at least every 64 s (RFC 2131 4.1)
+FAILURES: Final = 3  # fewer are normal after roaming, and while a block is claimed
+PATIENCE_S: Final = 10.0  # outlasts lookups at peers and conflict probes
+CLAIM_PATIENCE_S: Final = 45.0  # outlasts learning and a claim beside classic nodes
+MAX_LOOKUPS: Final = 32  # clients looked up in the lease table per list; each takes time for every subnet
+
+# Reasons for silence that lie with this node, and hit any client.
+_CANNOT_SERVE: Final = frozenset({"no-free-address", "too-many-waiting", "not-promised"})
+
+
+@dataclass(frozen=True, slots=True)
+class Unserved:
+    """Clients that keep trying in vain.
+
+    ``reason``: the most frequent one, as in the decision log. ``chaddr``: the latest client with that reason.
+    ``seconds``: the longest wait. ``is_failing``: this node is the cause, and at least half of the clients that
+    recently wanted an address got none.
+    """
+
+    clients: int
+    reason: str
+    chaddr: bytes
+    seconds: float
+    is_failing: bool
+
+
+@dataclass(frozen=True, slots=True)
+class ContestedAddress:
+    """An address with two clients for at most ``left_s``. ``chaddr``: the one that gets a NAK when it renews."""
+
+    address: int
+    chaddr: bytes
+    left_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceView:
+    """The clients that get no reply or only NAKs, None if there are none, and the addresses with two clients."""
+
+    unanswered: Unserved | None
+    refused: Unserved | None
+    contested: tuple[ContestedAddress, ...]
+
+    @property
+    def is_ok(self) -> bool:
+        """Whether every client that is entitled to an address gets one of its own."""
+        return self.unanswered is None and self.refused is None and not self.contested
+
+
+class ServiceInspection(Component):
+    """Judges a node by the outcomes of its clients' requests. Takes time for each client that lacks a lease."""
+
+    def __init__(self, components: Components) -> None:
+        super().__init__(components)
+        self._outcomes = components.decisions.outcomes
+        self._learning = components.learning
+
+    def view(self, now: float) -> ServiceView:
+        """Return what clients have got recently."""
+        is_claiming = self._learning.is_running or bool(self._table.claiming)
+        patience_s = CLAIM_PATIENCE_S if is_claiming else PATIENCE_S
+        unanswered: list[tuple[bytes, Attempts]] = []
+        refused: list[tuple[bytes, Attempts]] = []
+        for chaddr in reversed(self._outcomes.attempts):
+            found = self._outcomes.attempts[chaddr]
+            if found.at < now - RECENT_S:
+                break
+            if found.refusals >= FAILURES and found.refused_at >= now - RECENT_S:
+                refused.append((chaddr, found))
+            elif found.silences >= FAILURES and now >= found.since + patience_s:
+                unanswered.append((chaddr, found))
+        return ServiceView(self._summary(unanswered, now), self._summary(refused, now), self._contested(now))
+
+    def _summary(self, clients: list[tuple[bytes, Attempts]], now: float) -> Unserved | None:
+        # A peer may have served the client unnoticed: by Rapid Commit, or at another access point.
+        sample = [(chaddr, x) for chaddr, x in clients[:MAX_LOOKUPS] if not self._is_leased_since(chaddr, x.at)]
+        if not sample:
+            return None
+        clients = sample + clients[MAX_LOOKUPS:]
+        reason = Counter([x.reason for _, x in clients]).most_common(1)[0][0]
+        chaddr = next(each for each, x in clients if x.reason == reason)
+        failed = sum(x.is_offer_refused or x.reason in _CANNOT_SERVE for _, x in clients)
+        served = sum(at >= now - RECENT_S for at in self._outcomes.served_at)
+        seconds = now - min(x.since for _, x in clients)
+        return Unserved(len(clients), reason, chaddr, seconds, failed >= max(1, served))
+
+    def _is_leased_since(self, chaddr: bytes, since: float) -> bool:
+        """Return whether a replica has granted the client a lease at about ``since`` or later."""
+        lease = self._leases.of(b"", chaddr)
+        return lease is not None and lease.state is LEASED and lease.renewed_at > since - SAME_ATTEMPT_S
+
+    def _contested(self, now: float) -> tuple[ContestedAddress, ...]:
+        contests = {x.address: x for x in self._outcomes.contests.values() if x.until > now}
+        found = [self._open_contest(contests[address], now) for address in sorted(contests)]
+        return tuple(each for each in found if each is not None)
+
+    def _open_contest(self, contest: Contest, now: float) -> ContestedAddress | None:
+        """Describe a contest, unless the lease table shows that a peer has ended it."""
+        holder, scope = self._leases.binding(contest.address), self._leases.plan.scope_at(contest.address)
+        if holder is None or holder.chaddr not in contest.clients or scope is None:
+            return None
+        chaddr = contest.clients[holder.chaddr == contest.clients[0]]
+        other = self._leases.in_scope(scope, b"", chaddr)
+        if other is not None and other is not holder and other.state is LEASED and other.renewed_at > contest.since:
+            return None
+        return ContestedAddress(contest.address, chaddr, contest.until - now)

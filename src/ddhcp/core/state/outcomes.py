@@ -1,0 +1,133 @@
+"""Track the clients that fail to get an address, and those that share one. Affects no decision."""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict, deque
+from typing import Final
+
+from .limits import remember
+
+MAX_CLIENTS: Final = 4096  # per table; the least recently seen client is evicted first
+REMEMBERED_S: Final = 330.0  # between the attempts of one series; dhclient and Windows pause for five minutes
+SAME_ATTEMPT_S: Final = 1.0  # one message leads to several decisions, and may arrive through several relays
+
+# Reasons for silence towards a client that is entitled to an answer. The others are policy, or errors of the client.
+_UNANSWERED: Final = frozenset({"too-many-waiting", "not-promised", "owner-unknown", "discover-rate", "request-rate"})
+_PENDING: Final = frozenset({"asking", "checking"})
+
+
+class Attempts:
+    """One client's attempts since it last got a lease."""
+
+    __slots__ = (
+        "address", "at", "is_offer_refused", "offered", "reason", "refusals", "refused_at", "silences", "silent_at",
+        "since",
+    )  # fmt: skip
+
+    def __init__(self, now: float) -> None:
+        self.since = self.at = now  # the first failure, and the latest decision
+        self.offered = 0  # the address of the latest offer, until a NAK
+        self.silences = self.refusals = 0  # messages without a reply, and with a NAK
+        self.silent_at = self.refused_at = -math.inf  # when each was last counted
+        self.is_offer_refused = False  # this node refused an address that it had offered
+        self.reason = ""  # of the latest failure
+        self.address = 0  # requested in vain since the latest offer
+
+    def on_offer(self, address: int) -> None:
+        """Note an offer. It is the client's turn now, unless its request for the previous offer failed."""
+        if not self.offered or self.address != self.offered:
+            self.silences = 0
+            if not self.is_offer_refused:
+                self.refusals, self.reason = 0, ""
+        self.offered, self.address = address, 0
+
+    def on_silence(self, reason: str, address: int, now: float, *, is_pending: bool) -> None:
+        """Note a message without a reply. ``is_pending``: one may follow, so the reason tells little."""
+        if not self.silences and not self.refusals:
+            self.since = now
+        if now >= self.silent_at + SAME_ATTEMPT_S:
+            self.silences, self.silent_at = self.silences + 1, now
+        if not is_pending or not self.reason:
+            self.reason, self.address = reason, address
+
+    def on_refusal(self, reason: str, address: int, now: float) -> None:
+        """Note a NAK. A client starts over at once, so each refused offer counts, however fast they follow."""
+        if not self.silences and not self.refusals:
+            self.since = now
+        is_offer = address != 0 and address == self.offered
+        if is_offer or now >= self.refused_at + SAME_ATTEMPT_S:
+            self.refusals, self.refused_at = self.refusals + 1, now
+        self.is_offer_refused = self.is_offer_refused or is_offer
+        self.reason, self.address, self.offered, self.silences = reason or self.reason, address, 0, 0
+
+
+class Contest:
+    """An address that two clients hold. It lasts ``until`` the first of their leases ends."""
+
+    __slots__ = ("address", "clients", "since", "until")
+
+    def __init__(self, address: int, clients: tuple[bytes, bytes], since: float, until: float) -> None:
+        self.address = address
+        self.clients = clients
+        self.since = since
+        self.until = until
+
+
+class Outcomes:
+    """Follows each client, by chaddr, from its first attempt to its lease. Clients that only renew take no room."""
+
+    __slots__ = ("attempts", "contests", "served_at")
+
+    def __init__(self) -> None:
+        self.attempts: OrderedDict[bytes, Attempts] = OrderedDict()  # the most recently seen client last
+        self.contests: OrderedDict[bytes, Contest] = OrderedDict()  # under both of its clients
+        self.served_at: deque[float] = deque(maxlen=MAX_CLIENTS)  # when clients accepted an offer, of any server
+
+    def note(self, chaddr: bytes, now: float, message: str, outcome: str, reason: str, address: int) -> None:
+        """Record a decision about a client; the arguments are those of the decision log."""
+        if self.contests:
+            self._settle(chaddr, outcome, address)
+        if outcome == "granted":
+            found = self.attempts.pop(chaddr, None)
+            if message == "DISCOVER" or (found is not None and found.offered):
+                self.served_at.append(now)
+        elif reason == "other-server-chosen":
+            self.attempts.pop(chaddr, None)
+            self.served_at.append(now)
+        elif message not in ("DISCOVER", "REQUEST"):
+            return
+        elif outcome == "offered":
+            self._of(chaddr, now).on_offer(address)
+        elif outcome == "refused" or reason == "nak-rate":
+            self._of(chaddr, now).on_refusal(reason if outcome == "refused" else "", address, now)
+        elif outcome == "waiting" or outcome in _PENDING or reason in _UNANSWERED:
+            requested = address if message == "REQUEST" else 0
+            self._of(chaddr, now).on_silence(reason, requested, now, is_pending=outcome in _PENDING)
+        else:
+            self.attempts.pop(chaddr, None)
+
+    def _of(self, chaddr: bytes, now: float) -> Attempts:
+        found = self.attempts.get(chaddr)
+        if found is None or now > found.at + REMEMBERED_S:
+            found = Attempts(now)
+        found.at = now
+        remember(self.attempts, chaddr, found, MAX_CLIENTS)
+        return found
+
+    def contest(self, address: int, clients: tuple[bytes, bytes], until: float, now: float) -> None:
+        """Record that two clients hold ``address``, both at least ``until`` then."""
+        found = Contest(address, clients, now, until)
+        for chaddr in clients:
+            remember(self.contests, chaddr, found, MAX_CLIENTS)
+
+    def _settle(self, chaddr: bytes, outcome: str, address: int) -> None:
+        """End a client's contest if this decision shows that it no longer uses the address."""
+        found = self.contests.get(chaddr)
+        if found is None:
+            return
+        # A DISCOVER alone does not tell: the client that keeps the lease is offered the address again.
+        if outcome in (("refused", "ended") if address == found.address else ("offered", "waiting", "granted")):
+            for client in found.clients:
+                if self.contests.get(client) is found:
+                    del self.contests[client]

@@ -1,0 +1,110 @@
+"""The health problems that follow from what clients get: no reply, repeated NAKs, or another client's address."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+
+from ...console.durations import duration
+from ...core import Node, dotted
+from ...core.inspection.service import ContestedAddress, Unserved
+from ...core.inspection.subnets import SubnetUsage
+from ...core.views import RedundancyView
+from .health import FAILING, MAX_NAMED, WARNING, Problem, counted, listed
+from .rows import address_text, mac_text
+
+_NO_ADDRESS = ("no-free-address", "too-many-waiting")
+_OWNER_SILENT = "the node that owns the address does not answer. Check that node and the server link"
+_RATE_LIMITED = "a rate limit drops the requests. Find the host that floods this server, or raise the [limits]"
+# Cause and cure, by the reason in the decision log.
+_SILENCES = {
+    "not-promised": "this node cannot commit to a lease. Check its disk and the server link",
+    "owner-unknown": "no reachable node owns the requested address. Start its owner, or reconnect the client",
+    "owner-silent": _OWNER_SILENT,
+    "other-node": _OWNER_SILENT,
+    "discover-rate": _RATE_LIMITED,
+    "request-rate": _RATE_LIMITED,
+    "who-uses-it": "conflict detection does not finish. Look for two devices with one client identifier",
+}
+_REFUSALS = {
+    "wrong-network": "the address is not in the client's subnet",
+    "outside-ranges": "the address is outside the ranges",
+    "reserved-for-another": "the address is reserved for another client",
+    "another-reserved": "another address is reserved for the client",
+    "in-use": "another client holds the address",
+    "no-owner": "no node owns the address",
+    "owner-refused": "the node that owns the address refuses it",
+    "too-many-identities": "the MAC address has reached limits.identities-per-mac",
+}
+
+
+def service_problems(node: Node, usage: list[SubnetUsage], redundancy: RedundancyView, now: float) -> Iterator[Problem]:
+    """Yield the problems of clients that go unserved or share an address."""
+    view = node.service.view(now)
+    if view.unanswered is not None:
+        yield _unanswered(view.unanswered, [each for each in usage if each.is_served and each.size], redundancy)
+    if view.refused is not None:
+        yield _refused(view.refused)
+    if view.contested:
+        yield _contested(view.contested)
+
+
+def _unanswered(found: Unserved, usage: list[SubnetUsage], redundancy: RedundancyView) -> Problem:
+    is_failing = found.is_failing
+    if found.reason not in _NO_ADDRESS:
+        cause = _SILENCES.get(found.reason, f"{found.reason}. See the log")
+    elif full := [str(each.network) for each in usage if not each.free]:
+        cause = f"no address is free in {listed(full)}. Enlarge the range or shorten the leases"
+        is_failing = False  # pool-full rates that, by the share of subnets that are full
+    else:
+        cause = _unusable(sum(each.free for each in usage), redundancy)
+    return Problem(
+        "clients-unanswered", FAILING if is_failing else WARNING,
+        f"No reply to {counted(found.clients, 'client')} for {duration(int(found.seconds))}: {cause}.", _example(found),
+    )  # fmt: skip
+
+
+def _unusable(free: int, redundancy: RedundancyView) -> str:
+    """Say why a node cannot use the free addresses, and what helps."""
+    cause = f"this node cannot lease any of the {counted(free, 'free address', 'free addresses')}"
+    if silent := [
+        peer.name or str(address_text(peer.address)) for peer in redundancy.peers if peer.state == "unreachable"
+    ]:
+        return (
+            f"{cause} without {listed(silent)}. Restore contact, or run `ddhcpctl peer-down {silent[0]}` if it is off "
+            "and will stay off"
+        )
+    if wait_s := max(redundancy.recovering_s, redundancy.takeover_s):
+        return (
+            f"{cause} for another {duration(math.ceil(wait_s))}, as leases unknown to it may be running. Start the "
+            "server that has them, or add a range"
+        )
+    return (
+        f"{cause}. They belong to other nodes or classes, or cannot be stored. Check the other problems, `ddhcpctl "
+        "peers` and the classes' ranges"
+    )
+
+
+def _refused(found: Unserved) -> Problem:
+    cause = _REFUSALS.get(found.reason, "the address is not available")
+    return Problem(
+        "clients-refused", FAILING if found.is_failing else WARNING,
+        f"Repeated NAKs to {counted(found.clients, 'client')} for {duration(int(found.seconds))}: {cause}. Check the "
+        "ranges, classes and reservations on all servers; restart a client that insists on a wrong address.",
+        _example(found),
+    )  # fmt: skip
+
+
+def _example(found: Unserved) -> str:
+    return f"See `ddhcpctl explain {mac_text(found.chaddr)}`."
+
+
+def _contested(found: Sequence[ContestedAddress]) -> Problem:
+    clients = [f"{mac_text(each.chaddr)} ({dotted(each.address)})" for each in found[:MAX_NAMED]]
+    left = duration(math.ceil(max(each.left_s for each in found)))
+    return Problem(
+        "addresses-contested", WARNING,
+        f"{counted(len(found), 'address has', 'addresses have')} two clients, leased by servers that were not in "
+        f"contact. One of each pair gets another address when it renews, within {left}, or when it is reconnected.",
+        f"Reconnect {listed(clients, len(found))}.",
+    )  # fmt: skip
