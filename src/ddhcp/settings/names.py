@@ -1,7 +1,8 @@
-"""The settings of the hosts file (``[names]``) and of dynamic DNS (``[ddns]``)."""
+"""The settings of DNS answers and the hosts file (``[names]``) and of dynamic DNS (``[ddns]``)."""
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Mapping
 from ipaddress import ip_address
@@ -15,6 +16,8 @@ from .value_types import BOOLEAN, PATH, BadValue, Choice, OneOrMore, Text, excer
 
 MAX_DOMAIN = 180  # characters; with a host's label before it, a name has at most 253
 MAX_SERVERS = 8  # each one that is down can delay a batch of updates by a timeout
+MAX_LISTEN = 64  # addresses, each with a UDP and a TCP socket
+SUGGESTED_PORT = 1053  # leaves port 53 to a resolver on the same machine
 _DNS_PORT = 53
 _LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
 _DOMAIN = re.compile(rf"{_LABEL}(\.{_LABEL})*\.?", re.ASCII | re.IGNORECASE)
@@ -27,11 +30,20 @@ def check_domain(text: str) -> None:
         raise BadValue(f"{excerpt(text)} is not a domain name; write it as mesh.example.org")
 
 
-def parse_server(text: str) -> tuple[str, int]:
-    """Split HOST, HOST:PORT, [IPV6]:PORT, HOST#PORT or HOST@PORT into host and port. Raises BadValue."""
+def _split_address(text: str) -> tuple[str, int]:
     match = _WITH_PORT.fullmatch(text)
     host, port = (match[1] or match[3], int(match[2] or match[4])) if match else (text, _DNS_PORT)
-    host = host.removeprefix("[").removesuffix("]")
+    return host.removeprefix("[").removesuffix("]"), port
+
+
+def join_address(host: str, port: int) -> str:
+    """Write an address as HOST:PORT or [IPV6]:PORT."""
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def parse_server(text: str) -> tuple[str, int]:
+    """Split HOST, HOST:PORT, [IPV6]:PORT, HOST#PORT or HOST@PORT into host and port. Raises BadValue."""
+    host, port = _split_address(text)
     try:
         is_valid = not ip_address(host).is_multicast
     except ValueError:
@@ -39,6 +51,19 @@ def parse_server(text: str) -> tuple[str, int]:
     if not is_valid or not 0 < port < 65536:
         raise BadValue(f"{excerpt(text)} is not a server address; write it as 10.0.0.53 or ns.example.org:5353")
     return host, port
+
+
+def parse_listen(text: str) -> tuple[str, int]:
+    """Split a DNS listen address like :func:`parse_server`, but accept no host name. Raises BadValue."""
+    host, port = _split_address(text)
+    with contextlib.suppress(ValueError):
+        if not (address := ip_address(host)).is_multicast and 0 < port < 65536:
+            return str(address), port
+    raise BadValue(f"{excerpt(text)} is not an address to listen on; write it as 10.0.0.2:1053 or [fd00::2]:1053")
+
+
+def _check_listen(text: str) -> None:
+    parse_listen(text)
 
 
 def _check_server(text: str) -> None:
@@ -55,6 +80,11 @@ DOMAIN: Setting[str | None] = Setting(
     "DNS domain of clients whose subnet sets no domain-name option; also the default of that option",
     "the global domain-name option", example="mesh.example.org", flags=("--domain",),
     flag_help="default domain for the hosts file, dynamic DNS and option 15",
+)  # fmt: skip
+LISTEN: Setting[tuple[str, ...]] = Setting(
+    "names.listen", OneOrMore(Text("an IP address, optionally with :PORT", "ADDRESS", _check_listen), MAX_LISTEN), (),
+    "Where this node answers DNS queries for the names of all nodes' clients; the default port is 53",
+    "none: no queries are answered", example=f"10.0.0.2:{SUGGESTED_PORT}",
 )  # fmt: skip
 FORMAT = Setting(
     "names.format",
@@ -81,7 +111,7 @@ DDNS_OVERRIDE_NO_UPDATE = Setting(
     "ddns.override-no-update", BOOLEAN, False, "Update DNS even if the client asks for no updates (option 81)"
 )
 SETTINGS: tuple[Setting[object], ...] = (
-    FILE, DOMAIN, FORMAT,
+    LISTEN, FILE, DOMAIN, FORMAT,
     DDNS_SERVERS, DDNS_KEY_FILE, DDNS_TTL, DDNS_REVERSE, DDNS_OVERRIDE_CLIENT_UPDATE, DDNS_OVERRIDE_NO_UPDATE,
 )  # fmt: skip
 

@@ -349,7 +349,7 @@ TABLES = {
     "store": "Lease persistence.",
     "control": "The control socket.",
     "http": "Metrics, JSON API and dashboard.",
-    "names": "Host names of clients, and a hosts file for a name server.",
+    "names": "Host names of clients: DNS answers, and a hosts file for a name server.",
     "ddns": "Dynamic DNS updates (RFC 2136).",
     "process": "Daemonizing and privileges.",
     "log": "Log level, format and destination.",

@@ -1,0 +1,35 @@
+"""The DNS listen address, and the rules that forward queries to it."""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Network
+
+import pytest
+
+from ddhcp.settings.forwarding_rules import RESOLVERS, forwarding_rule, reverse_zones
+from ddhcp.settings.names import parse_listen
+from ddhcp.settings.value_types import BadValue
+
+
+def test_listen_addresses() -> None:
+    assert [parse_listen(text) for text in ("10.0.0.2", "10.0.0.2#54", "[FD00::2]:54", "::")] == [
+        ("10.0.0.2", 53), ("10.0.0.2", 54), ("fd00::2", 54), ("::", 53),
+    ]  # fmt: skip
+    for text in ("53", ":53", "eth0", "ns.example:53", "10.0.0.2:0", "10.0.0.2:65536", "224.0.0.251"):
+        with pytest.raises(BadValue, match="write it as"):
+            parse_listen(text)
+
+
+@pytest.mark.parametrize(
+    ("network", "zones"),
+    [("10.0.0.0/8", ["10"]), ("10.2.0.0/15", ["2.10", "3.10"]), ("10.0.2.0/23", ["2.0.10", "3.0.10"]),
+     ("10.0.1.128/25", ["1.0.10"])],
+)  # fmt: skip
+def test_reverse_zones_end_on_an_octet(network: str, zones: list[str]) -> None:
+    assert reverse_zones([IPv4Network(network)]) == [f"{zone}.in-addr.arpa" for zone in zones]
+
+
+@pytest.mark.parametrize("resolver", RESOLVERS)
+def test_a_rule_names_every_domain_and_server(resolver: str) -> None:
+    rule = forwarding_rule(resolver, ["Home.Example.", "iot"], [IPv4Network("10.0.0.0/24")], ["10.0.0.2:54", "fd00::3"])
+    assert all(word in rule for word in ("home.example", "iot", "10.0.0.2", "54", "fd00::3"))
