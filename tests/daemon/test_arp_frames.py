@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from scapy.layers.l2 import ARP, Ether
 
-from ddhcp.daemon.links.arp_probe import parse_sender, probe_frame
+from ddhcp.daemon.links.arp_probe import own_address_near, parse_sender, probe_frame
+from ddhcp.daemon.links.interfaces import Interface
 
 OURS, THEIRS = bytes.fromhex("02000000aa01"), bytes.fromhex("020000000001")
 ADDRESS = 0x0A000005
@@ -19,6 +20,14 @@ def test_a_probe_has_a_zero_sender_address() -> None:
     assert (frame[ARP].hwsrc, frame[ARP].hwdst) == (OURS.hex(":"), "00:00:00:00:00:00")
 
 
+@pytest.mark.parametrize(
+    ("target", "sender"), [(ADDRESS, "10.0.0.1"), (0x0A010005, "10.1.0.1"), (0x0A020005, "0.0.0.0")]
+)
+def test_an_ordinary_request_is_from_the_own_address_in_that_network(target: int, sender: str) -> None:
+    interface = Interface("eth0", 2, OURS, 1500, True, (0x0A000001, 24), None, ((0x0A0000FE, 24), (0x0A010001, 16)))
+    assert Ether(probe_frame(OURS, target, own_address_near(interface, target)))[ARP].psrc == sender
+
+
 def arp(**fields: object) -> bytes:
     return bytes(Ether(src=THEIRS.hex(":"), dst=OURS.hex(":")) / ARP(hwsrc=THEIRS.hex(":"), **fields))
 
@@ -27,8 +36,8 @@ def arp(**fields: object) -> bytes:
     ("frame", "user"),
     [
         (arp(op=2, psrc="10.0.0.5", pdst="0.0.0.0"), (ADDRESS, THEIRS)),
-        (arp(op=1, psrc="10.0.0.5", pdst="10.0.0.1"), (ADDRESS, THEIRS)),
-        (arp(op=1, psrc="10.0.0.5", pdst="10.0.0.5"), (ADDRESS, THEIRS)),
+        (arp(op=1, psrc="10.0.0.5", pdst="10.0.0.1"), None),
+        (arp(op=1, psrc="10.0.0.5", pdst="10.0.0.5"), None),
         (arp(op=1, psrc="0.0.0.0", pdst="10.0.0.5"), None),
         (arp(op=2, psrc="0.0.0.0", pdst="10.0.0.5"), None),
         (arp(op=3, psrc="10.0.0.5", pdst="10.0.0.5"), None),

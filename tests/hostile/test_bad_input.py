@@ -370,6 +370,7 @@ def test_random_identifiers_under_one_mac() -> None:
     segment = Segment(Policy(limits=Limits(discover_per_s=0, identities_per_mac=8)))
     for number in range(300):
         segment.send(discover(1, o61=b"\0" + number.to_bytes(4, "big")), wait_s=0)
+    segment.pass_time(1)  # some offers wait for their probe
     assert len(segment.node.leases()) == 8
     assert still_serves(segment)
 

@@ -51,4 +51,6 @@ def test_a_free_address_is_offered_after_the_probe(make_mesh: Callable[[int], Me
     assert mesh.wait_for_lease(client, PATIENCE_S) == TAKEN
     probes = [frame for frame in capture.frames() if frame[12:14] == b"\x08\x06" and frame[38:42] == b"\x0a\0\7\7"]
     capture.close()
-    assert any(frame[28:32] == bytes(4) for frame in probes), "RFC 5227: the sender address is zero"
+    from_server = [frame for frame in probes if frame[22:28].hex(":") != mac]
+    assert from_server
+    assert all(frame[28:32] != bytes(4) for frame in from_server), "RFC 5227 2.1.1: the client would see a conflict"

@@ -97,16 +97,19 @@ class ProbeAddress:
     """Send an ARP probe (RFC 5227) for ``address`` on client interface ``link``; if that is "", an ICMP echo request.
 
     A reply within ``timeout_s`` is reported as :class:`~ddhcp.core.events.AddressProbed`; a timeout need not be.
+    ``is_ordinary``: send an ordinary ARP request from the interface's address, which no host takes for a conflict.
     """
 
     link: str
     address: int
     timeout_s: float
+    is_ordinary: bool = False
 
-    def __init__(self, link: str, address: int, timeout_s: float) -> None:
+    def __init__(self, link: str, address: int, timeout_s: float, is_ordinary: bool = False) -> None:
         self.link = link
         self.address = address
         self.timeout_s = timeout_s
+        self.is_ordinary = is_ordinary
 
 
 @dataclass(slots=True, frozen=True)

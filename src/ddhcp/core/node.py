@@ -73,7 +73,7 @@ class Node:
             e.SwarmReceived: PeerDispatcher(components).receive,
             e.ClientLinkUp: self._on_client_link_up,
             e.ClientLinkDown: self._on_client_link_down,
-            e.AddressProbed: components.probes.probed,
+            e.AddressProbed: components.conflicts.probed,
             e.SetOption: self._on_set_option,
             e.RemoveOption: self._on_remove_option,
             e.EndLease: self._on_end_lease,

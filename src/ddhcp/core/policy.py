@@ -44,7 +44,7 @@ class Probe(enum.Enum):
     """Which addresses are probed, by ARP or ICMP echo, before they are offered (RFC 2131 3.1).
 
     ALWAYS: any that is new to the client. REUSED: those that another client had, or whose block came from another
-    node. On client links a few free addresses are probed in advance, unless this is NEVER.
+    node. Only with ALWAYS are free addresses probed in advance.
     """
 
     NEVER = "never"
@@ -351,6 +351,7 @@ class Conflicts:
     ``probation_s``: how long a declined or conflicting address is quarantined.
     ``declines_per_client``: the DECLINEs honoured per client in ``probation_s``.
     ``max_declined_share``: the fraction of addresses that DECLINEs can quarantine.
+    ``probes_per_s``: the most probes in any second, on all links together; 0 for no limit.
     """
 
     probe: Probe = Probe.ALWAYS
@@ -358,8 +359,11 @@ class Conflicts:
     probation_s: int = DEFAULT_DECLINE_PROBATION_S
     declines_per_client: int = 3
     max_declined_share: float = 0.1
+    probes_per_s: int = 0
 
     def __post_init__(self) -> None:
+        if self.probes_per_s < 0 or self.probes_per_s == 1:
+            raise ConfigError(f"probes per second must be at least 2, or 0 for no limit, not {self.probes_per_s}")
         if not 0 < self.probe_timeout_s <= MAX_PROBE_TIMEOUT_S:
             raise ConfigError(f"probe timeout {self.probe_timeout_s:g} s is not between 0 and {MAX_PROBE_TIMEOUT_S} s")
         if not 1 <= self.probation_s <= 86400:

@@ -203,7 +203,7 @@ class Components(State):
         admission = self.admission = Admission(self, policies, self.relays, rate_limits, self.load_balancer, replies)
 
         # clients: conflict detection
-        probes = self.probes = ArpProbes(self, ProxyArpDetector(self, termination, policies))
+        probes = ArpProbes(self, ProxyArpDetector(self, termination, policies))
         probed, duplicate_ids = ProbedAddresses(self, probes, termination), DuplicateClientIds(self, probes)
         conflicts = self.conflicts = ConflictDetector(self, termination, probes, probed, duplicate_ids)
 

@@ -157,7 +157,12 @@ PROBE = Setting(
 )  # fmt: skip
 PROBE_TIMEOUT = Setting(
     "conflicts.probe-timeout", Number(0.01, policy.MAX_PROBE_TIMEOUT_S), _conflicts.probe_timeout_s,
-    "Seconds to wait for a reply to a conflict probe", reloadable=True,
+    "Seconds that an offer waits for a reply to its conflict probe; a later reply counts for 2 s", reloadable=True,
+)  # fmt: skip
+PROBES_PER_SECOND = Setting(
+    "conflicts.probes-per-second", Integer(0, 1_000_000), _conflicts.probes_per_s,
+    "Maximum conflict probes in any second on all links together, for switches that limit ARP; new clients wait "
+    "their turn. 0: no limit but two per new client", reloadable=True,
 )  # fmt: skip
 PROBATION = Setting(
     "conflicts.probation", Seconds(1, 86400), _conflicts.probation_s,
@@ -194,7 +199,8 @@ LIMITS: dict[str, Setting[float]] = {
 SETTINGS: tuple[Setting[object], ...] = (
     RANGES, *_GLOBAL_PROFILE, IGNORE_CLIENT_ID, ECHO_CLIENT_ID, AUTHORITATIVE, RAPID_COMMIT, DENY, RELAYS,
     SUBNET_SELECTION, RELAY_INTERFACES, LEASEQUERY_SOURCES,
-    GLOBAL_OPTIONS, PROBE, PROBE_TIMEOUT, PROBATION, DECLINES_PER_CLIENT, MAX_DECLINED_SHARE, *LIMITS.values(),
+    GLOBAL_OPTIONS, PROBE, PROBE_TIMEOUT, PROBES_PER_SECOND, PROBATION, DECLINES_PER_CLIENT, MAX_DECLINED_SHARE,
+    *LIMITS.values(),
 )  # fmt: skip
 
 # --- hosts, classes, subnets --------------------------------------------------------------------------

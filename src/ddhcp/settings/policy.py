@@ -84,6 +84,7 @@ def _read(settings: Settings) -> tuple[core.Policy | None, list[Problem]]:
             conflicts=core.Conflicts(
                 probe=core.Probe(settings[dhcp.PROBE]),
                 probe_timeout_s=settings[dhcp.PROBE_TIMEOUT],
+                probes_per_s=settings[dhcp.PROBES_PER_SECOND],
                 probation_s=settings[dhcp.PROBATION],
                 declines_per_client=settings[dhcp.DECLINES_PER_CLIENT],
                 max_declined_share=settings[dhcp.MAX_DECLINED_SHARE],

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from ddhcp.core import NodeConfig, Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
+from ddhcp.core.clients.conflicts.probed_addresses import REPROBE_S
 from ddhcp.core.policy import INFINITE_LEASE_S, AddressRange, ClientClass, Network, Policy, Profile, Reservation, Subnet
 from ddhcp.core.state.address_plan import AddressPlan
 from ddhcp.dhcp import Message
@@ -249,7 +250,7 @@ def test_a_reservation_outside_the_pool_gets_the_mask_of_the_secondary_interface
 def test_only_a_new_address_is_pinged_behind_a_relay() -> None:
     segment = Segment(Policy(subnets=(LAB,)))
     offers = [segment.send(discover(1, giaddr=LAB.network.prefix + 1), wait_s=5)[0].address for _ in range(2)]
-    assert [x.address for x in segment.effects if isinstance(x, f.ProbeAddress) and not x.link] == offers[:1]
+    assert [x.address for x in segment.effects if isinstance(x, f.ProbeAddress) and not x.link].count(offers[1]) == 1
 
 
 @pytest.mark.parametrize("delay_s", [0, 0.1])
@@ -269,9 +270,10 @@ def test_a_reload_renumbers_scopes_while_a_client_waits(delay_s: float, kept: li
 def test_a_reload_renumbers_scopes_during_a_probe() -> None:
     segment = Segment(Policy(subnets=(*TINY, LAB)))
     segment.send(discover(1, giaddr=LAB.network.prefix + 1), wait_s=5)
+    segment.pass_time(REPROBE_S)  # so that no address is probed ahead
     message = discover(2, giaddr=LAB.network.prefix + 1).encode()
     effects = segment.node.handle(e.DhcpReceived(segment.link.name, message, 0, 0), segment.now)
-    (probe,) = [each for each in effects if isinstance(each, f.ProbeAddress)]
+    probe = next(each for each in effects if isinstance(each, f.ProbeAddress))
     segment.feed(e.Reconfigure(replace(segment.config, policy=Policy(subnets=(LAB,)))))
     segment.feed(e.AddressProbed("", probe.address, True, mac(2)))
     assert segment.replies[-1].address == probe.address

@@ -9,7 +9,8 @@ import pytest
 from ddhcp.core import Pool
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
-from ddhcp.core.clients.conflicts.probed_addresses import BATCH, MIN_STOCK, REPROBE_S
+from ddhcp.core.clients.conflicts.probe_sender import BATCH
+from ddhcp.core.clients.conflicts.probed_addresses import MIN_STOCK, REPROBE_S
 from ddhcp.core.policy import DEFAULT_PROBE_TIMEOUT_S, Network, Policy, Subnet
 from ddhcp.dhcp import Message
 from ddhcp.dhcp import constants as c

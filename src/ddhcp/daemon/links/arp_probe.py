@@ -22,16 +22,16 @@ _IPV4 = 0x0800
 _BROADCAST = b"\xff" * 6
 _BATCH = 64  # probes sent with one system call
 _SO_ATTACH_FILTER = 26
-# Classic BPF (code, jump if true, jump if false, constant). It drops the probes of other servers, which in a burst
-# would crowd real replies out of the receive buffer.
-_HAS_SENDER = (
-    (0x20, 0, 0, 28),  # load the sender's IP address
-    (0x15, 0, 1, 0),  # if it is 0.0.0.0,
+# Classic BPF (code, jump if true, jump if false, constant). It drops ARP requests: in a burst, those of other servers
+# would crowd the replies out of the receive buffer.
+_IS_REPLY = (
+    (0x28, 0, 0, 20),  # load the operation
+    (0x15, 1, 0, _REPLY),  # unless it is a reply,
     (0x06, 0, 0, 0),  # drop the frame,
     (0x06, 0, 0, _FRAME_SIZE),  # else accept it
 )
 # Not a local variable: compiled code would free the buffer before the kernel reads it.
-_FILTER = ctypes.create_string_buffer(b"".join([struct.pack("HBBI", *step) for step in _HAS_SENDER]))
+_FILTER = ctypes.create_string_buffer(b"".join([struct.pack("HBBI", *step) for step in _IS_REPLY]))
 
 
 class ArpProber:
@@ -45,7 +45,7 @@ class ArpProber:
         self._pending: OrderedDict[int, float] = OrderedDict()  # timeouts by address, the oldest probe first
         self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
         try:
-            header = struct.pack("HP", len(_HAS_SENDER), ctypes.addressof(_FILTER))
+            header = struct.pack("HP", len(_IS_REPLY), ctypes.addressof(_FILTER))
             self._socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, header)
             self._socket.bind((interface.name, _ETH_P_ARP))
         except OSError:
@@ -57,12 +57,14 @@ class ArpProber:
         """The descriptor to watch for ARP replies."""
         return self._socket.fileno()
 
-    def probe(self, effect: ProbeAddress, now: float) -> None:
-        """Queue an ARP probe for :meth:`flush`."""
+    def probe(self, effect: ProbeAddress, interface: Interface, now: float) -> None:
+        """Queue an ARP probe for :meth:`flush`. ``interface``: its current state."""
+        self._interface = interface
         self._expire(now)
         self._pending[effect.address] = now + effect.timeout_s
         self._pending.move_to_end(effect.address)
-        self._requests.add(probe_frame(self._interface.mac or bytes(6), effect.address))
+        sender = own_address_near(interface, effect.address) if effect.is_ordinary else 0
+        self._requests.add(probe_frame(interface.mac or bytes(6), effect.address, sender))
 
     def flush(self) -> list[OSError]:
         """Send the queued ARP probes and return the errors."""
@@ -94,17 +96,23 @@ class ArpProber:
         self._socket.close()
 
 
-def probe_frame(mac: bytes, address: int) -> bytes:
-    """Build an ARP probe (RFC 5227 2.1.1). Its sender address is 0.0.0.0, so no cache learns from it."""
-    arp = _ARP.pack(1, _IPV4, 6, 4, _REQUEST, mac, 0, bytes(6), address)
+def own_address_near(interface: Interface, address: int) -> int:
+    """Return the interface's first address in the network of ``address``, or 0: hosts may not answer any other."""
+    own = (interface.ipv4, *interface.more_ipv4) if interface.ipv4 else ()
+    return next((each for each, prefix_len in own if not (each ^ address) >> (32 - prefix_len)), 0)
+
+
+def probe_frame(mac: bytes, address: int, sender: int = 0) -> bytes:
+    """Build an ARP request. Without ``sender`` it is a probe (RFC 5227 2.1.1), from which no cache learns."""
+    arp = _ARP.pack(1, _IPV4, 6, 4, _REQUEST, mac, sender, bytes(6), address)
     return _ETHERNET.pack(_BROADCAST, mac, _ETH_P_ARP) + arp
 
 
 def parse_sender(frame: bytes, own_mac: bytes) -> tuple[int, bytes] | None:
-    """Return the IPv4 and hardware address of an ARP frame's sender; None for own or malformed frames and probes.
+    """Return the IPv4 and hardware address of an ARP reply's sender; None for own or malformed frames and requests.
 
-    A probe does not show that its target is in use: other DHCP servers on the link probe the same reserved addresses. A
-    host that probes for itself at that moment sees this server's probe and backs off (RFC 5227 2.1.1).
+    A host that has the address replies. A request soon after a probe is more likely from the client that has just got
+    it, and a Wi-Fi repeater would forward that under its own hardware address.
     """
     if len(frame) < _FRAME_SIZE:
         return None
@@ -113,6 +121,6 @@ def parse_sender(frame: bytes, own_mac: bytes) -> tuple[int, bytes] | None:
         frame, _ETHERNET.size
     )
     is_arp = (ethertype, hardware, protocol, hardware_size, protocol_size) == (_ETH_P_ARP, 1, _IPV4, 6, 4)
-    if not is_arp or sender_mac == own_mac or operation not in (_REQUEST, _REPLY):
+    if not is_arp or sender_mac == own_mac or operation != _REPLY:
         return None
     return (sender, sender_mac) if sender else None

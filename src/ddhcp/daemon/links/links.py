@@ -170,7 +170,7 @@ class Links:
         if prober is None:
             prober = self._probers[effect.link] = ArpProber(sockets.interface)
             self._watch(prober.fileno(), partial(self._on_arp, effect.link))
-        prober.probe(effect, now)
+        prober.probe(effect, sockets.interface, now)
 
     def _on_icmp(self, prober: IcmpProber, now: float) -> None:
         try:

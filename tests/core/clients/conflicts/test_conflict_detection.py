@@ -13,6 +13,7 @@ from support.segment import SERVER, Segment, address, discover, mac, request, sa
 SMALL, LARGE = Pool(address("10.0.0.0"), 28, 16), Pool(address("10.0.0.0"), 25, 128)
 PRINTER = b"\x02\xee\0\0\0\1"
 RELAY = address("10.9.0.1")
+ROUND_S = REPROBE_S + 5  # until the whole stock has been probed again
 
 
 def states(segment: Segment) -> dict[int, str]:
@@ -30,7 +31,7 @@ def test_addresses_that_answer_arp_are_not_leased():
     used = {LARGE.prefix + n: PRINTER[:5] + bytes((n,)) for n in range(2, 90) if n % 3}
     segment = Segment(pool=LARGE)
     segment.answers_for = used.get
-    segment.pass_time(REPROBE_S)
+    segment.pass_time(ROUND_S)
     got = [segment.lease(client) for client in range(1, 40)]
     assert not used.keys() & set(got)
     assert len(set(got)) == 39
@@ -41,7 +42,7 @@ def test_a_host_found_by_arp_may_lease_the_address_it_uses():
     clients = {LARGE.prefix + 10 + n: mac(n) for n in range(1, 60)}
     segment = Segment(pool=LARGE)
     segment.answers_for = clients.get
-    segment.pass_time(REPROBE_S)
+    segment.pass_time(ROUND_S)
     for client in range(60, 90):
         segment.lease(client)  # new clients make the node probe more addresses
     assert "declined" in states(segment).values()
@@ -72,7 +73,7 @@ def test_probe_conflicts_do_not_count_towards_the_clients_decline_limit():
     used = {SMALL.prefix + n: PRINTER[:5] + bytes((n,)) for n in range(2, 14)}
     segment = Segment(pool=SMALL)
     segment.answers_for = used.get
-    segment.pass_time(REPROBE_S)
+    segment.pass_time(ROUND_S)
     assert segment.lease(1) == SMALL.prefix + 14
     assert {lease.chaddr[:6] for lease in segment.node.leases() if lease.state == "declined"} <= set(used.values())
 
@@ -81,7 +82,7 @@ def test_conflicting_addresses_are_probed_again_when_the_pool_is_exhausted():
     used = {SMALL.prefix + n: PRINTER[:5] + bytes((n,)) for n in range(2, 15)}
     segment = Segment(pool=SMALL)
     segment.answers_for = used.get
-    segment.pass_time(REPROBE_S)
+    segment.pass_time(ROUND_S)
     assert segment.send(discover(1)) == []
     del used[SMALL.prefix + 5]
     segment.pass_time(61)
@@ -114,7 +115,7 @@ def test_an_idle_network_gets_few_probes():
 def test_proxy_arp_does_not_exhaust_the_pool():
     segment = Segment(pool=SMALL)
     segment.answers_for = lambda asked: PRINTER
-    segment.pass_time(REPROBE_S)
+    segment.pass_time(ROUND_S)
     got = {segment.lease(client) for client in range(1, 14)}
     assert len(got) == 13
     (told,) = segment.logged("proxy-arp")
@@ -124,9 +125,9 @@ def test_proxy_arp_does_not_exhaust_the_pool():
 def test_a_real_conflict_is_detected_despite_proxy_arp():
     segment = Segment(pool=SMALL)
     segment.answers_for = lambda asked: PRINTER
-    segment.pass_time(REPROBE_S)
+    segment.pass_time(ROUND_S)
     segment.answers_for = lambda asked: mac(77) if asked == SMALL.prefix + 9 else PRINTER
-    segment.pass_time(REPROBE_S)
+    segment.pass_time(ROUND_S)
     got = {segment.lease(client) for client in range(1, 13)}
     assert SMALL.prefix + 9 not in got
 
@@ -135,7 +136,7 @@ def test_a_host_with_several_addresses_is_not_mistaken_for_proxy_arp():
     own = {LARGE.prefix + n for n in range(1, 13)}
     segment = Segment(pool=LARGE)
     segment.answers_for = lambda asked: PRINTER if asked in own else None
-    segment.pass_time(REPROBE_S)
+    segment.pass_time(ROUND_S)
     assert not own & {segment.lease(client) for client in range(1, 60)}
     assert not segment.logged("proxy-arp")
 
@@ -143,7 +144,7 @@ def test_a_host_with_several_addresses_is_not_mistaken_for_proxy_arp():
 def test_a_host_found_by_arp_can_lease_its_address_after_a_restart():
     segment = Segment(pool=SMALL)
     segment.answers_for = lambda asked: mac(5) if asked == SMALL.prefix + 5 else None
-    segment.pass_time(REPROBE_S)
+    segment.pass_time(ROUND_S)
     segment.lease(9)  # only blocks with leases are restored
     rows = {x.lease.address: x.lease for x in segment.effects if isinstance(x, f.SaveLease)}
     blocks = {x.block.index: x.block for x in segment.effects if isinstance(x, f.SaveBlock)}

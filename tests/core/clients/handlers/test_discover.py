@@ -54,7 +54,11 @@ def test_b3_i31_an_invalid_requested_address_is_ignored(hint: str) -> None:
 
 
 def test_b6_a_server_without_stored_leases_offers_the_same_address_again() -> None:
-    offered = [Segment().ask(discover(client)).address for client in (1, 2, 3, 1, 2, 3)]
+    offered = []
+    for client in (1, 2, 3, 1, 2, 3):
+        segment = Segment()
+        segment.pass_time(2)  # until its stock of probed addresses is complete
+        offered.append(segment.ask(discover(client)).address)
     assert offered[:3] == offered[3:]
     assert len(set(offered)) == 3
 

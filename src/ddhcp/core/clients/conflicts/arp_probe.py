@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
-import math
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from ...effects import ProbeAddress
 from ...events import AddressProbed
 from ...policy import Probe
 from ...safeguards import Safeguard
 from ...state.component import Component, State
 from ...state.limits import remember
+from ...state.timers import Timers
 from ..exchange import Exchange
+from .probe_sender import ProbeSender
 from .proxy_arp import ProxyArpDetector
 
 MAX_PROBES: Final = 8192  # concurrent probes; beyond that, addresses are offered unprobed
 FRESH_S: Final = 10.0  # how long a result is valid
+# An access point holds broadcasts until its next DTIM beacon, commonly for up to 0.3 s. An address is not offered
+# sooner than this after a probe in the form of RFC 5227.
+BROADCAST_DELAY_S: Final = 0.5
+MAX_WAIT_S: Final = 8.0  # in the queue of a limited rate; the address is set aside for its client only a little longer
 NOBODY: Final = b""
 ROUTED: Final = ""  # in place of a link name: probe by ICMP echo
 
@@ -25,10 +29,10 @@ Callback = Callable[[float], None]  # called with the instant at which the probe
 
 
 class _Probe:
-    __slots__ = ("then", "until")
+    __slots__ = ("then", "unsent")
 
-    def __init__(self, until: float) -> None:
-        self.until = until
+    def __init__(self, unsent: int) -> None:
+        self.unsent = unsent  # on how many links it is still queued; the timeout runs from the last
         self.then: dict[bytes, Callback] = {}  # by client identity, b"" if none waits
 
 
@@ -38,16 +42,19 @@ class ArpProbes(Component):
     def __init__(self, state: State, proxy_arp: ProxyArpDetector) -> None:
         super().__init__(state)
         self._proxy_arp = proxy_arp
-        self._in_progress: OrderedDict[int, _Probe] = OrderedDict()
+        self.sender = ProbeSender(state)
+        self._in_progress: dict[int, _Probe] = {}
+        self._timeouts: Timers[int] = Timers()
         self._results: OrderedDict[int, tuple[float, bytes]] = OrderedDict()  # by address: time and responder
         self.links: Mapping[int, tuple[str, ...]] = {}
         self.configure()
 
     def configure(self) -> None:
-        """Apply the configured conflict probe mode and timeout."""
+        """Apply the configured conflict probe mode, timeout and rate."""
         conflicts = self._context.config.policy.conflicts
         self._is_enabled = conflicts.probe is not Probe.NEVER and self._context.has(Safeguard.PROBING)
         self._timeout_s = conflicts.probe_timeout_s
+        self.sender.configure()
 
     def __len__(self) -> int:
         return len(self._in_progress)
@@ -56,12 +63,16 @@ class ArpProbes(Component):
         """Return whether the addresses of a scope can be probed by ARP now."""
         return self._is_enabled and bool(self.links.get(scope)) and len(self._in_progress) < MAX_PROBES
 
+    def can_ping_scope(self, scope: int) -> bool:
+        """Return whether a scope is behind a relay, and its addresses can be probed by ICMP echo now."""
+        return self._is_enabled and not self.links.get(scope) and len(self._in_progress) < MAX_PROBES
+
     def can_probe_offer(self, exchange: Exchange, address: int) -> bool:
         """Return whether ``address`` can be probed for conflicts before it is offered to a client."""
         giaddr, policy = exchange.request.giaddr, exchange.policy
         if not giaddr:
             return self.can_probe_scope(policy.scope)
-        if not self._is_enabled or len(self._in_progress) >= MAX_PROBES or self.links.get(policy.scope):
+        if not self.can_ping_scope(policy.scope):
             return False
         # An echo reply does not identify its sender, which could be the client itself.
         lease = self._leases.at(address)
@@ -77,16 +88,52 @@ class ArpProbes(Component):
         pending = self._in_progress.get(address)
         return pending is not None and any(pending.then)
 
-    def probe(self, address: int, scope: int, now: float, then: Callback, client: bytes = b"") -> None:
-        """Probe ``address`` for a conflict, then call ``then``. Of several calls for one ``client`` the last counts."""
+    def probe(self, address: int, scope: int, now: float, then: Callback, client: bytes) -> None:
+        """Probe ``address`` for a conflict, then call ``then``. Of several calls for one ``client`` the last counts.
+
+        If the rate limit would delay the probe too long, nothing happens until the client retransmits.
+        """
         pending = self._in_progress.get(address)
-        if pending is None:
-            pending = self._in_progress[address] = _Probe(now + self._timeout_s)
-            self._results.pop(address, None)
-            self._context.count("dhcp.probes")
-            for link in self.links.get(scope) or (ROUTED,):
-                self._context.effects.append(ProbeAddress(link, address, self._timeout_s))
-        pending.then[client] = then
+        if pending is None and self.sender.wait_s(now) > MAX_WAIT_S:
+            self._context.count("dhcp.drop.probe-rate")
+            self._leases.taint(address)  # or the retransmission would pass for that of a client that has its offer
+            return
+        (pending or self._start(address, scope, now, is_idle=False)).then[client] = then
+
+    def probe_ahead(self, address: int, scope: int, now: float, then: Callback, *, is_idle: bool) -> None:
+        """Probe an address for which no client waits, then call ``then``. ``is_idle``: no client caused this."""
+        (self._in_progress.get(address) or self._start(address, scope, now, is_idle=is_idle)).then[b""] = then
+
+    def recheck(self, address: int, scope: int, now: float) -> None:
+        """Ask for an address without waiting, so that any answer is a late one."""
+        self._enqueue(address, scope, is_idle=False)
+        self._send(now)
+
+    def is_in_progress(self, address: int) -> bool:
+        """Return whether a probe of ``address`` is queued or has yet to time out."""
+        return address in self._in_progress
+
+    def _start(self, address: int, scope: int, now: float, *, is_idle: bool) -> _Probe:
+        pending = self._in_progress[address] = _Probe(self._enqueue(address, scope, is_idle=is_idle))
+        self._results.pop(address, None)
+        self._send(now)
+        return pending
+
+    def _enqueue(self, address: int, scope: int, *, is_idle: bool) -> int:
+        self._context.count("dhcp.probes")
+        links = self.links.get(scope) or (ROUTED,)
+        for link in links:
+            self.sender.add(link, address, is_idle=is_idle)
+        return len(links)
+
+    def _send(self, now: float) -> None:
+        while (sent := self.sender.send(now)) is not None:
+            pending = self._in_progress.get(sent.address)
+            if pending is not None:
+                pending.unsent -= 1
+                if pending.unsent <= 0:
+                    wait_s = self._timeout_s if sent.is_ordinary else max(self._timeout_s, BROADCAST_DELAY_S)
+                    self._timeouts.set(sent.address, now + wait_s)
 
     def note(self, address: int, responder: bytes, now: float) -> None:
         """Cache which device uses ``address``, as the result of a conflict probe."""
@@ -96,30 +143,34 @@ class ArpProbes(Component):
         """Discard the cached conflict probe result of an address that is about to be used."""
         self._results.pop(address, None)
 
-    def probed(self, event: AddressProbed, now: float) -> None:
-        """Handle the result of an address conflict probe."""
-        if event.in_use and event.link != ROUTED and self._proxy_arp.is_answer_void(event, now):
-            return
+    def probed(self, event: AddressProbed, now: float) -> bool:
+        """Handle the result of a conflict probe. Returns whether it is a late answer, for which nobody waits."""
+        if event.in_use and event.link != ROUTED:
+            is_void = self._proxy_arp.is_answer_void(event, now, self.sender)
+            self._send(now)
+            if is_void:
+                return False
         if event.address in self._in_progress:
             self._finish(event.address, event.mac if event.in_use else NOBODY, now)
+            return False
+        if event.in_use and event.address in self._results:
+            self.note(event.address, event.mac, now)
+        return event.in_use
 
     def _finish(self, address: int, responder: bytes, now: float) -> None:
         pending = self._in_progress.pop(address)
+        self._timeouts.cancel(address)
         self.note(address, responder, now)
         for then in list(pending.then.values()):
             then(now)
 
     def deadline(self) -> float:
-        """Return when the next conflict probe or proxy ARP test times out, infinity if never."""
-        # All probes have the same timeout, so the oldest expires first.
-        at = next(iter(self._in_progress.values())).until if self._in_progress else math.inf
-        return min(at, self._proxy_arp.deadline())
+        """Return when the next probe is sent or times out, or a proxy ARP test does; infinity if never."""
+        return min(self._timeouts.next_at(), self.sender.deadline(), self._proxy_arp.deadline())
 
     def run(self, now: float) -> None:
-        """Finish the conflict probes that have timed out."""
+        """Send the queued conflict probes that are due, and finish those that have timed out."""
         self._proxy_arp.run(now)
-        while self._in_progress:
-            address, pending = next(iter(self._in_progress.items()))
-            if pending.until > now:
-                return
+        self._send(now)
+        while (address := self._timeouts.pop(now)) is not None:
             self._finish(address, NOBODY, now)

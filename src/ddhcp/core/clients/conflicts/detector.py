@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ...bindings.termination import Termination
+from ...events import AddressProbed
 from ...policy import Probe
 from ...state.component import Component, State
-from ...state.lease import Lease, belongs
+from ...state.lease import LEASED, OFFERED, Lease, belongs
 from ..exchange import Exchange
-from .arp_probe import NOBODY, ArpProbes, Callback
+from .arp_probe import NOBODY, ROUTED, ArpProbes, Callback
 from .duplicate_client_id import DuplicateClientIds
+from .probe_sender import ANSWER_WINDOW_S
 from .probed_addresses import ProbedAddresses
 
 
@@ -66,6 +68,8 @@ class ConflictDetector(Component):
 
     def probe(self, exchange: Exchange, address: int, now: float, then: Callback) -> None:
         """Probe an address for a client, and call ``then`` when the result is known."""
+        if not self._probes.is_in_progress(address):
+            self._probed.charge(exchange.policy.scope)
         self._probes.probe(address, exchange.policy.scope, now, then, exchange.key)
 
     def confirm_offer(self, exchange: Exchange, address: int, now: float) -> bool:
@@ -112,6 +116,27 @@ class ConflictDetector(Component):
         """Discard the conflict probe result of an address that has just been leased."""
         self._probes.forget(address)
 
+    # --- answers --------------------------------------------------------------------------------
+
+    def probed(self, event: AddressProbed, now: float) -> None:
+        """Handle the result of a conflict probe. An answer counts even after the wait for it has ended."""
+        address = event.address
+        if not self._probes.probed(event, now) or (scope := self._leases.plan.scope_at(address)) is None:
+            return
+        lease = self._leases.at(address)
+        if self._leases.is_free(address):
+            self._probed.found_in_use(address, scope, event.mac, now)
+        elif lease is not None and self._contradicts(event, lease, now):
+            self._termination.quarantine_conflict(address, event.mac, now)
+
+    @staticmethod
+    def _contradicts(answer: AddressProbed, lease: Lease, now: float) -> bool:
+        """Return whether a late answer is from another device than the client that has just been given the address."""
+        if answer.link == ROUTED:
+            return lease.state is OFFERED  # after the ACK, the echo reply may be the client's own
+        is_new = lease.state is OFFERED or (lease.state is LEASED and now - lease.granted_at <= ANSWER_WINDOW_S)
+        return is_new and not lease.chaddr.startswith(answer.mac)
+
     # --- duplicate client identifiers -----------------------------------------------------------
 
     def probe_holder(self, exchange: Exchange, lease: Lease, now: float, then: Callback) -> bool:
@@ -129,7 +154,9 @@ class ConflictDetector(Component):
 
     def take_probed(self, exchange: Exchange, now: float) -> int | None:
         """Return a free address that was probed in advance, if there is one for the client."""
-        return None if exchange.request.giaddr else self._probed.take(exchange.key, exchange.policy.scope, now)
+        scope = exchange.policy.scope
+        is_probed = self._probes.can_ping_scope(scope) if exchange.request.giaddr else self.can_probe(exchange)
+        return self._probed.take(exchange.key, scope, now) if is_probed else None
 
     def probe_ahead(self, scope: int, now: float) -> None:
         """Probe free addresses of a scope for conflicts in advance, if few probed ones are left."""

@@ -12,60 +12,78 @@ from functools import partial
 from typing import Final
 
 from ...bindings.termination import Termination
+from ...policy import Probe
 from ...state.component import Component, State
 from ...state.demand import MAX_BURST, BurstDetector
-from ...state.lease import ASSIGNED, DECLINED
 from ...state.timers import Timers
 from .arp_probe import FRESH_S, NOBODY, ArpProbes
+from .probe_sender import BATCH
 
-MIN_STOCK: Final = 8  # probed addresses per directly attached scope, unless more spares are configured
-REPROBE_S: Final = 600.0  # a ready address is probed again after this
-# Probes leave in paced batches that fit into a socket's send buffer: a dropped probe would pass for an unanswered one.
-BATCH: Final = 192
-BATCH_GAP_S: Final = 0.008
+MIN_STOCK: Final = 8  # probed addresses per scope, unless more spares are configured
+REPROBE_S: Final = 600.0  # a probed address is ready for this long
+PROBES_PER_CLIENT: Final = 2  # one replaces the address that it takes, the other lets the stock grow in a burst
+CREDIT_S: Final = 1.0  # how long after the last new client its probes may be spent
 _crc32: Final = zlib.crc32
 
 
 class _Stock:
-    """The pre-probed addresses of one scope.
+    """The pre-probed addresses of one scope."""
 
-    ``ready``: with the instant of their probe. ``known``: ready or being probed.
-    """
-
-    __slots__ = ("burst", "known", "ready")
+    __slots__ = ("answered", "burst", "credit", "credit_until", "known", "ready")
 
     def __init__(self) -> None:
-        self.ready: OrderedDict[int, float] = OrderedDict()
-        self.known: set[int] = set()
+        self.ready: OrderedDict[int, float] = OrderedDict()  # with the instant of their probe, oldest first
+        self.answered: set[int] = set()  # free, but they answered an echo request
+        self.known: set[int] = set()  # ready, answered or being probed
         self.burst = BurstDetector()
+        self.credit = 0  # probes that new clients have earned and not used
+        self.credit_until = -math.inf
+
+    def __len__(self) -> int:
+        return len(self.known) - len(self.answered)
 
 
 class ProbedAddresses(Component):
-    """Keeps a stock of probed addresses that grows during a burst. Addresses found in use are taken out of service."""
+    """Keeps a stock of probed addresses per scope, which grows during a burst.
+
+    New clients pay for the probes. Beyond that, only the directly attached scopes are topped up, slowly and in turn.
+    """
 
     def __init__(self, state: State, arp_probes: ArpProbes, termination: Termination) -> None:
         super().__init__(state)
         self._arp_probes = arp_probes
         self._termination = termination
         self._stocks: dict[int, _Stock] = {}
+        self._short: OrderedDict[int, None] = OrderedDict()  # attached scopes that may need topping up, in turn
+        self._top_up_at = -math.inf
         self._next_batch: Timers[int] = Timers()
-        self._reprobe_at = math.inf
+        self._expiries: Timers[int] = Timers()
 
     def configure(self) -> None:
         """Discard the pre-probed addresses, because the address ranges or the conflict policy may have changed."""
         self._stocks.clear()
-        self._reprobe_at = math.inf
+        self._short.clear()
+        self._next_batch, self._expiries = Timers(), Timers()
+        self._is_enabled = self._context.config.policy.conflicts.probe is Probe.ALWAYS
         self._min_stock = min(MAX_BURST, max(MIN_STOCK, self._context.config.spare_leases))
+
+    def _stock(self, scope: int) -> _Stock:
+        stock = self._stocks.get(scope)
+        if stock is None:
+            stock = self._stocks[scope] = _Stock()
+        return stock
 
     def take(self, client: bytes, scope: int, now: float) -> int | None:
         """Return a probed address for a new client, None if none is ready.
 
         A hash of the client selects it from a small stock, so that a server without its store tends to repeat itself.
         """
-        stock = self._stocks.get(scope)
-        if stock is None or not self._arp_probes.can_probe_scope(scope):
+        if not self._is_enabled or not self._leases.free_in_scope(scope):
             return None
+        stock = self._stock(scope)
         stock.burst.add(1, now)
+        stock.credit = min(MAX_BURST, PROBES_PER_CLIENT + (stock.credit if now <= stock.credit_until else 0))
+        stock.credit_until = now + CREDIT_S
         ready = stock.ready
         while ready:
             address = list(ready)[_crc32(client) % len(ready)] if len(ready) <= MIN_STOCK else next(iter(ready))
@@ -73,67 +91,123 @@ class ProbedAddresses(Component):
             stock.known.discard(address)
             former = self._leases.at(address)  # a lease since the probe voids its result
             if self._leases.is_free(address) and (former is None or former.expires_at <= probed_at):
-                if now - probed_at > FRESH_S:  # the client gets it, and is moved if it turns out to be in use
-                    self._arp_probes.probe(address, scope, now, partial(self._on_probed_late, address))
+                if now - probed_at > FRESH_S and self._arp_probes.sender.room(now):
+                    # A host may have been switched on since. Its answer normally arrives before the client's REQUEST.
+                    stock.credit -= 1
+                    self._arp_probes.recheck(address, scope, now)
                 self._arp_probes.note(address, NOBODY, now)
                 return address
         return None
 
+    def charge(self, scope: int) -> None:
+        """Deduct a probe for which a client waits from those that it has earned."""
+        stock = self._stocks.get(scope)
+        if stock is not None and stock.credit:
+            stock.credit -= 1
+
     def fill(self, scope: int, now: float) -> None:
         """Probe more free addresses for conflicts if a scope has few pre-probed ones left."""
-        if scope in self._next_batch or not self._arp_probes.can_probe_scope(scope):
+        if not self._is_enabled:
             return
-        stock = self._stocks.get(scope)
+        is_attached = self._arp_probes.can_probe_scope(scope)
+        stock = self._stock(scope) if is_attached else self._stocks.get(scope)
         if stock is None:
-            stock = self._stocks[scope] = _Stock()
-        wanted, known = max(self._min_stock, stock.burst.expected(now)), len(stock.known)
-        count = min(BATCH, wanted - known)
-        if count < min(BATCH, wanted // 2) or self._leases.free_in_scope(scope) <= known:
             return
+        if stock.credit and now <= stock.credit_until and scope not in self._next_batch:
+            self._spend_credit(stock, scope, now)
+        if is_attached and len(stock) < min(self._min_stock, self._leases.free_in_scope(scope)):
+            self._short[scope] = None
+            self._top_up_at = max(self._top_up_at, now)
+
+    def _spend_credit(self, stock: _Stock, scope: int, now: float) -> None:
+        wanted = min(max(self._min_stock, stock.burst.expected(now)), self._leases.free_in_scope(scope))
+        count = min(BATCH, stock.credit, wanted - len(stock))
+        if count < max(1, min(BATCH, len(stock) // 4)):  # finding addresses costs a pass over the stock
+            return
+        probes = self._arp_probes
+        if not probes.can_probe_scope(scope) and not probes.can_ping_scope(scope):
+            return
+        room = probes.sender.room(now)
+        sent = self._probe_some(stock, scope, min(count, room), now, is_idle=False) if room else 0
+        stock.credit -= sent
+        if sent == room:
+            self._next_batch.set(scope, probes.sender.room_at())
+
+    def _probe_some(self, stock: _Stock, scope: int, count: int, now: float, *, is_idle: bool) -> int:
         addresses = self._leases.some_free(scope, count, stock.known)
         stock.known.update(addresses)
         for address in addresses:
-            self._arp_probes.probe(address, scope, now, partial(self._on_probed, stock, scope, address))
-        if len(addresses) == BATCH:
-            self._next_batch.set(scope, now + BATCH_GAP_S)
+            then = partial(self._on_probed, stock, scope, address)
+            self._arp_probes.probe_ahead(address, scope, now, then, is_idle=is_idle)
+        return len(addresses)
+
+    def _top_up(self, now: float) -> None:
+        """Probe one address of the scope whose turn it is, on all of its links."""
+        scope = self._short.popitem(last=False)[0]
+        stock = self._stock(scope)
+        is_short = self._arp_probes.can_probe_scope(scope) and len(stock) < self._min_stock
+        if is_short and self._probe_some(stock, scope, 1, now, is_idle=True):
+            self.fill(scope, now)
 
     def _on_probed(self, stock: _Stock, scope: int, address: int, now: float) -> None:
+        if stock is not self._stocks.get(scope):
+            return  # configured anew meanwhile
+        responder_mac = self._arp_probes.responder(address, now)
         if not self._leases.is_free(address):
             stock.known.discard(address)
-        elif responder_mac := self._arp_probes.responder(address, now):
-            stock.known.discard(address)
-            self._termination.quarantine_conflict(address, responder_mac, now)
             self.fill(scope, now)
+        elif responder_mac:
+            self.found_in_use(address, scope, responder_mac, now)
         else:
             stock.ready[address] = now
             self._termination.note_unused(address)
-            self._reprobe_at = min(self._reprobe_at, now + REPROBE_S)
+            self._expire_by(scope, now + REPROBE_S)
 
-    def _on_probed_late(self, address: int, now: float) -> None:
-        """Handle the probe result for an address that was offered meanwhile, for which its client may have answered."""
-        responder_mac, lease = self._arp_probes.responder(address, now), self._leases.at(address)
-        is_its_own = (
-            lease is not None and lease.state in ASSIGNED and lease.chaddr[: len(responder_mac or b"")] == responder_mac
-        )
-        if responder_mac and not is_its_own and (lease is None or lease.state is not DECLINED):
+    def found_in_use(self, address: int, scope: int, responder_mac: bytes, now: float) -> None:
+        """Take a free address for which a device answered out of the stock, and out of service if that is safe."""
+        stock = self._stock(scope)
+        stock.ready.pop(address, None)
+        if self._arp_probes.links.get(scope):
+            stock.known.discard(address)
             self._termination.quarantine_conflict(address, responder_mac, now)
+        else:
+            # An echo reply does not identify its sender, so a quarantine would also refuse the address to the device
+            # that has it: a client of the previous server, for example.
+            stock.known.add(address)
+            stock.answered.add(address)
+            self._arp_probes.forget(address)
+            self._expire_by(scope, now + REPROBE_S)
+        self.fill(scope, now)
+
+    def _expire_by(self, scope: int, at: float) -> None:
+        if scope not in self._expiries:
+            self._expiries.set(scope, at)
+
+    def _expire(self, scope: int, now: float) -> None:
+        stock = self._stock(scope)
+        stock.known -= stock.answered
+        stock.answered.clear()
+        while stock.ready:
+            address, probed_at = next(iter(stock.ready.items()))
+            if probed_at + REPROBE_S > now:
+                self._expire_by(scope, probed_at + REPROBE_S)
+                break
+            del stock.ready[address]
+            stock.known.discard(address)
+        self.fill(scope, now)
+
+    def _next_top_up_at(self) -> float:
+        return max(self._top_up_at, self._arp_probes.sender.idle_at()) if self._short else math.inf
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next probe free addresses in advance, infinity if never."""
-        return min(self._reprobe_at, self._next_batch.next_at())
+        return min(self._expiries.next_at(), self._next_batch.next_at(), self._next_top_up_at())
 
     def run(self, now: float) -> None:
-        """Send the due batches of conflict probes, and replace addresses whose probe result is stale."""
-        while (due := self._next_batch.pop(now)) is not None:
-            self.fill(due, now)
-        if now < self._reprobe_at:
-            return
-        self._reprobe_at = math.inf
-        for scope, stock in self._stocks.items():
-            for address, probed_at in list(stock.ready.items()):
-                if probed_at + REPROBE_S > now:
-                    self._reprobe_at = min(self._reprobe_at, probed_at + REPROBE_S)
-                    break
-                del stock.ready[address]
-                stock.known.discard(address)
+        """Send the due conflict probes, and replace addresses whose probe result is stale."""
+        while (scope := self._next_batch.pop(now)) is not None:
             self.fill(scope, now)
+        while (scope := self._expiries.pop(now)) is not None:
+            self._expire(scope, now)
+        while self._next_top_up_at() <= now:
+            self._top_up(now)

@@ -9,16 +9,16 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from ...bindings.termination import Termination
-from ...effects import ProbeAddress
 from ...events import AddressProbed, ClientLink
 from ...formatting import mac_text
 from ...state.component import Component, State
+from ...state.lease import HELD
 from ...state.limits import remember
 from ..subnets.client_policy import PolicyResolver
+from .probe_sender import ANSWER_WINDOW_S, ProbeSender
 
 SUSPICIOUS: Final = 3  # addresses that one device answered for; a client has one
 SAMPLES: Final = 3  # scattered addresses with which a suspicious device is tested
-SAMPLE_WAIT_S: Final = 1.0  # timeout of those probes
 MAX_DEVICES: Final = 1024
 MAX_ADDRESSES: Final = 1024  # per device
 _STRIDE: Final = 0x9E3779B1  # odd, so that its multiples pass through every address of a network
@@ -26,12 +26,12 @@ _STRIDE: Final = 0x9E3779B1  # odd, so that its multiples pass through every add
 
 @dataclass(slots=True)
 class _Device:
-    """A device that has ``answered`` ARP probes.
+    """A device that has ``answered`` ARP probes: by address, whether a client had a lease of it then.
 
     It is tested after ``suspicious_at`` addresses, and is a proxy if it answers for all ``samples`` before ``until``.
     """
 
-    answered: dict[int, None] = field(default_factory=dict)
+    answered: dict[int, bool] = field(default_factory=dict)
     suspicious_at: int = SUSPICIOUS
     samples: set[int] = field(default_factory=set)
     until: float = math.inf
@@ -48,7 +48,7 @@ class ProxyArpDetector(Component):
         self._known: OrderedDict[bytes, None] = OrderedDict()
         self._tested: dict[bytes, _Device] = {}
 
-    def is_answer_void(self, event: AddressProbed, now: float) -> bool:
+    def is_answer_void(self, event: AddressProbed, now: float, sender: ProbeSender) -> bool:
         """Record an ARP reply. Returns whether to ignore it, as proxy ARP or as the reply to a proxy ARP test."""
         mac = event.mac
         if mac in self._known:
@@ -64,22 +64,24 @@ class ProxyArpDetector(Component):
                 self._recognise(mac, device, event.link, now)
             return True
         if len(device.answered) < MAX_ADDRESSES:
-            device.answered[event.address] = None
+            lease = self._leases.at(event.address)
+            is_leased = lease is not None and lease.state in HELD
+            device.answered[event.address] = is_leased or device.answered.get(event.address, False)
         link = self._policies.links.get(event.link)
         if len(device.answered) >= device.suspicious_at and not device.samples and link is not None:
-            self._test(mac, device, link, now)
+            self._test(mac, device, link, sender, now)
         return mac in self._known
 
-    def _test(self, mac: bytes, device: _Device, link: ClientLink, now: float) -> None:
+    def _test(self, mac: bytes, device: _Device, link: ClientLink, sender: ProbeSender, now: float) -> None:
         """Test a device for proxy ARP by probing addresses that it is unlikely to have."""
         device.samples = self._samples(device, link)
-        device.until = now + SAMPLE_WAIT_S
         if not device.samples:  # there is no other address in this network
             self._recognise(mac, device, link.name, now)
             return
         self._tested[mac] = device
         for address in sorted(device.samples):
-            self._context.effects.append(ProbeAddress(link.name, address, SAMPLE_WAIT_S))
+            sender.add(link.name, address)
+        device.until = now + sender.wait_s(now) + ANSWER_WINDOW_S
 
     @staticmethod
     def _samples(device: _Device, link: ClientLink) -> set[int]:
@@ -100,8 +102,9 @@ class ProxyArpDetector(Component):
         del self._devices[mac]
         remember(self._known, mac, None, MAX_DEVICES)
         self._context.log(logging.WARNING, "proxy-arp", mac=mac_text(mac), link=link)
-        for address in device.answered:
-            self._termination.end_quarantine(address, mac, now)
+        for address, is_leased in device.answered.items():
+            if not is_leased:  # else its client may use it until the quarantine ends
+                self._termination.end_quarantine(address, mac, now)
 
     def deadline(self) -> float:
         """Return when the next proxy ARP test times out, infinity if never."""

@@ -1,0 +1,85 @@
+"""Pace conflict probes: switches with ARP inspection shut down a port that sends too many."""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from typing import Final
+
+from ...effects import ProbeAddress
+from ...state.component import Component, State
+
+ANSWER_WINDOW_S: Final = 2.0  # RFC 5227 2.1.1, ANNOUNCE_WAIT; Wi-Fi devices in power save need most of a second
+# Each probe delays the next idle one, which no client caused, by this.
+# With the three of a proxy ARP test, that makes at most 10 in any second.
+IDLE_GAP_S: Final = 0.15
+MAX_IDLE_DELAY_S: Final = 2.0
+# Probes leave in batches that fit into a socket's send buffer: a dropped probe would pass for an unanswered one.
+BATCH: Final = 192
+BATCH_GAP_S: Final = 0.008
+
+
+class ProbeSender(Component):
+    """Sends probes in order and within the configured rate, which holds for any second and all links together."""
+
+    def __init__(self, state: State) -> None:
+        super().__init__(state)
+        self._queue: deque[ProbeAddress] = deque()
+        self._batch_ends_at = self._idle_at = -math.inf
+        self._left = 0  # probes that the current batch still has room for
+        self.configure()
+
+    def configure(self) -> None:
+        """Apply the configured rate."""
+        per_s = self._context.config.policy.conflicts.probes_per_s
+        if per_s:
+            self._batch = max(1, min(BATCH, int(per_s * BATCH_GAP_S)))
+            # A second may begin at the end of one batch and end at the beginning of another.
+            self._gap_s = 1 / (per_s // self._batch - 1)
+        else:
+            self._batch, self._gap_s = BATCH, BATCH_GAP_S
+        self._left = min(self._left, self._batch)
+
+    def room(self, now: float) -> int:
+        """Return how many probes would leave at once."""
+        if self._queue:
+            return 0
+        return self._batch if now >= self._batch_ends_at else self._left
+
+    def room_at(self) -> float:
+        """Return when there is room again, if there is none now and no more probes are queued."""
+        return self._batch_ends_at + len(self._queue) // self._batch * self._gap_s
+
+    def idle_at(self) -> float:
+        """Return the earliest instant for a probe that no client caused."""
+        return max(self._idle_at, self.room_at())
+
+    def wait_s(self, now: float) -> float:
+        """Return how long a new probe would be queued."""
+        return max(0.0, self.room_at() - now)
+
+    def add(self, link: str, address: int, *, is_idle: bool = False) -> None:
+        """Queue a probe for :meth:`send`.
+
+        Only an idle one has the form of RFC 5227. Any other is for an address that a client may have by the time an
+        access point passes the broadcast on, and the client would take that form for a conflict (RFC 5227 2.1.1).
+        """
+        self._queue.append(ProbeAddress(link, address, ANSWER_WINDOW_S, not is_idle))
+
+    def deadline(self) -> float:
+        """Return when the next queued probe may leave, infinity if there is none."""
+        return self._batch_ends_at if self._queue else math.inf
+
+    def send(self, now: float) -> ProbeAddress | None:
+        """Send and return the next queued probe, if there is room for it."""
+        if not self._queue:
+            return None
+        if now >= self._batch_ends_at:
+            self._batch_ends_at, self._left = now + self._gap_s, self._batch
+        if not self._left:
+            return None
+        self._left -= 1
+        self._idle_at = min(max(self._idle_at, now) + IDLE_GAP_S, now + MAX_IDLE_DELAY_S)
+        probe = self._queue.popleft()
+        self._context.effects.append(probe)
+        return probe

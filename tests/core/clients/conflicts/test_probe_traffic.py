@@ -1,0 +1,196 @@
+"""Conflict probes do not harm the network: how many there are, their form, and answers that come late."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+
+import pytest
+
+from ddhcp.core import Pool
+from ddhcp.core import effects as f
+from ddhcp.core import events as e
+from ddhcp.core.clients.conflicts.arp_probe import BROADCAST_DELAY_S
+from ddhcp.core.clients.conflicts.probed_addresses import MIN_STOCK, REPROBE_S
+from ddhcp.core.policy import Conflicts, Network, Policy, Probe, Subnet
+from ddhcp.dhcp import constants as c
+from support.segment import SERVER, SERVER_MAC, Segment, address, discover, mac, request, say
+
+POOL = Pool(address("10.0.0.0"), 16, 32)
+PRINTER, ANYBODY = b"\x02\xee\0\0\0\1", b"\xff" * 6
+REMOTE = Network(address("10.0.128.0"), 20)
+RELAY = address("10.0.128.1")
+
+
+class Wire(Segment):
+    """A node with a link to each of ``vlans`` subnets and one subnet behind a relay; records when it probes."""
+
+    def __init__(self, vlans=1, **conflicts):
+        self.probes, self.offered_at = [], {}
+        networks = [Network(POOL.prefix + (number << 11), 21) for number in range(vlans)]
+        subnets = tuple(Subnet(network) for network in (*networks, REMOTE))
+        policy = Policy(subnets=subnets, relays=(REMOTE,), conflicts=Conflicts(**conflicts))
+        super().__init__(policy, pool=POOL, link=e.ClientLink("client0", SERVER, 21, SERVER_MAC))
+        for number in range(1, vlans):
+            self.feed(e.ClientLinkUp(e.ClientLink(f"client{number}", SERVER + (number << 11), 21, SERVER_MAC)))
+
+    def feed(self, event):
+        before = len(self.replies)
+        effects = super().feed(event)
+        self.probes += [(self.now, x) for x in effects if isinstance(x, f.ProbeAddress)]
+        for reply in self.replies[before:]:
+            self.offered_at.setdefault(reply.address, []).append(self.now)
+        return effects
+
+    def peak(self):
+        """Return the most probes in any second."""
+        times = sorted(at for at, _ in self.probes)
+        return max(bisect_right(times, at + 0.999) - number for number, at in enumerate(times))
+
+    def arrive(self, clients, gap_s, giaddr=0):
+        """Let clients send one DISCOVER each, and return how many are answered at once."""
+        at_once = 0
+        for client in clients:
+            replies = self.send(discover(client, giaddr=giaddr), source=giaddr, wait_s=0)
+            at_once += any(reply.message.chaddr[:6] == mac(client) for reply in replies)
+            self.pass_time(gap_s)
+        return at_once
+
+
+@pytest.mark.parametrize("is_proxied", [False, True])
+def test_without_clients_all_links_together_get_at_most_ten_probes_a_second(is_proxied):
+    wire = Wire(vlans=12)
+    wire.answers_for = lambda asked: PRINTER[:5] + bytes((asked >> 11 & 0xFF,)) if is_proxied else None
+    wire.pass_time(2 * REPROBE_S)
+    assert {probe.link for _, probe in wire.probes} == {f"client{number}" for number in range(12)}
+    assert wire.peak() <= 10
+
+
+@pytest.mark.parametrize("giaddr", [0, RELAY])
+@pytest.mark.parametrize(("clients", "gap_s"), [(1, 0), (20, 30), (20, 0), (600, 0.002)])
+def test_a_new_client_causes_at_most_two_probes(clients, gap_s, giaddr):
+    wire = Wire()
+    wire.arrive(range(1, clients + 1), gap_s, giaddr)
+    wire.pass_time(5)
+    assert len(wire.replies) == clients
+    assert sum(probe.is_ordinary for _, probe in wire.probes) <= 2 * clients
+
+
+@pytest.mark.parametrize("gap_s", [0, 0.05, 0.3, 15])
+def test_no_client_meets_a_probe_that_it_would_take_for_a_conflict(gap_s):
+    """RFC 5227 2.1.1. An access point may pass a broadcast on after the ACK that followed it."""
+    wire = Wire(vlans=2)
+    for client in range(1, 40):
+        wire.send(discover(client), wait_s=0, link="client1")
+        wire.pass_time(gap_s)
+    wire.pass_time(5)
+    assert len(wire.replies) == 39
+    for at, probe in wire.probes:
+        if not probe.is_ordinary and probe.address in wire.offered_at:
+            assert not any(at - 10 < offered < at + BROADCAST_DELAY_S for offered in wire.offered_at[probe.address])
+
+
+@pytest.mark.parametrize("per_s", [2, 12, 300])
+def test_the_configured_rate_holds_and_every_offered_address_is_still_probed(per_s):
+    wire = Wire(vlans=3, probes_per_s=per_s)
+    clients = range(1, min(400, 12 * per_s))
+    for _ in range(5):  # those without an offer retransmit
+        served = {reply.message.chaddr[:6] for reply in wire.replies}
+        wire.arrive([client for client in clients if mac(client) not in served], 0)
+        wire.pass_time(8)
+    assert {reply.message.chaddr[:6] for reply in wire.replies} == {mac(client) for client in clients}
+    assert wire.peak() <= per_s
+    first_probed_at = {probe.address: at for at, probe in reversed(wire.probes)}
+    assert all(first_probed_at[offered] + 0.199 <= at[0] for offered, at in wire.offered_at.items())
+
+
+@pytest.mark.parametrize("giaddr", [0, RELAY])
+def test_with_reused_only_an_address_that_had_a_client_is_probed(giaddr):
+    wire = Wire(probe=Probe.REUSED)
+    wire.arrive(range(2, 40), 0.01, giaddr)
+    wire.pass_time(2 * REPROBE_S)
+    bound = wire.lease(1)
+    assert wire.probes == []
+    wire.send(say(c.RELEASE, 1, ciaddr=bound))
+    assert wire.ask(discover(50, o50=bound)).address == bound
+    assert [probe.address for _, probe in wire.probes] == [bound]
+
+
+# -- late answers --------------------------------------------------------------------------------------------
+
+
+def test_an_address_that_answers_late_leaves_the_stock():
+    wire = Wire()
+    _, probe = wire.probes[-1]
+    assert probe.timeout_s >= 2
+    wire.feed(e.AddressProbed(probe.link, probe.address, True, PRINTER))
+    wire.arrive(range(1, 70), 0.1)
+    wire.pass_time(1)
+    assert len(wire.offered_at) == 69
+    assert probe.address not in wire.offered_at
+
+
+@pytest.mark.parametrize("is_bound", [False, True])
+@pytest.mark.parametrize(("by", "verdict"), [(PRINTER, c.NAK), (mac(1), c.ACK)])
+def test_a_late_answer_of_another_device_moves_the_client(by, verdict, is_bound):
+    wire = Wire()
+    offered = wire.lease(1) if is_bound else wire.ask(discover(1)).address
+    wire.pass_time(0.4)
+    wire.feed(e.AddressProbed("client0", offered, True, by))
+    fields = {"ciaddr": offered} if is_bound else {"o50": offered, "o54": SERVER}
+    assert wire.ask(request(1, **fields)).kind == verdict
+
+
+def test_a_late_answer_does_not_end_an_older_lease():
+    """A Wi-Fi repeater answers for its clients with its own hardware address."""
+    wire = Wire()
+    bound = wire.lease(1)
+    wire.pass_time(10)
+    wire.feed(e.AddressProbed("client0", bound, True, PRINTER))
+    assert wire.ask(request(1, ciaddr=bound)).kind == c.ACK
+
+
+def test_a_slow_arp_proxy_does_not_free_the_addresses_of_clients():
+    wire = Wire()
+    bound = [wire.lease(client) for client in (1, 2, 3)]
+    wire.answers_for = lambda asked: PRINTER
+    for each in bound:
+        wire.feed(e.AddressProbed("client0", each, True, PRINTER))
+    assert wire.logged("proxy-arp")
+    assert not {wire.ask(discover(9 + n, o50=each)).address for n, each in enumerate(bound)} & set(bound)
+
+
+# -- behind a relay ------------------------------------------------------------------------------------------
+
+
+def test_relayed_clients_soon_stop_waiting_and_an_idle_subnet_is_not_pinged():
+    wire = Wire()
+    wire.arrive(range(1, 10), 1, RELAY)
+    assert wire.arrive(range(10, 10 + MIN_STOCK // 2), 0, RELAY) == MIN_STOCK // 2
+    wire.arrive(range(100, 500), 0.005, RELAY)
+    assert wire.arrive(range(500, 700), 0.005, RELAY) == 200
+    wire.pass_time(2)
+    wire.probes.clear()
+    wire.pass_time(3 * REPROBE_S)
+    assert all(probe.link for _, probe in wire.probes)
+
+
+def test_a_device_that_answers_a_ping_ahead_keeps_its_address():
+    wire = Wire()
+    wire.arrive([1], 4, RELAY)
+    wire.answers_for = lambda asked: ANYBODY
+    before = len(wire.probes)
+    wire.arrive([2], 1, RELAY)
+    wire.answers_for = lambda asked: None
+    used = wire.probes[before][1].address
+    assert wire.ask(request(77, ciaddr=used, giaddr=RELAY), source=RELAY).kind == c.ACK
+
+
+@pytest.mark.parametrize("is_bound", [False, True])
+def test_a_late_echo_reply_counts_until_it_may_be_the_clients_own(is_bound):
+    wire = Wire()
+    wire.arrive([1], 2.5, RELAY)
+    selecting = request(1, o50=wire.replies[-1].address, o54=SERVER, giaddr=RELAY)
+    if is_bound:
+        wire.ask(selecting, source=RELAY)
+    wire.feed(e.AddressProbed("", wire.replies[-1].address, True, ANYBODY))
+    assert wire.ask(selecting, source=RELAY).kind == (c.ACK if is_bound else c.NAK)
