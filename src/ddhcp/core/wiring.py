@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 
 from .bindings.address_space import AddressSpace
+from .bindings.eligibility import Eligibility
 from .bindings.expiry_agreement import ExpiryAgreement
 from .bindings.granting import Granting
 from .bindings.lead_time import AckGate
@@ -183,16 +184,24 @@ class Components(State):
         balancer = self.balancer = AddressBalancer(self, placement, claimer, publisher, takeover)
         self.supervisor = Supervisor(self, holds, channels, agreement, selector, claim_takeover, takeover, balancer)
 
+        # who may have an address; its conflict probes run on the client links
+        policies = self.policies = PolicyResolver(self)
+        probes = ArpProbes(self, ProxyArpDetector(self, termination, policies))
+        eligibility = Eligibility(self, authority, granting, probes)
+
         # roaming: clients whose address is another node's
         directory = self.directory = ClientDirectory(self, placement)
         forwarding = self.forwarding = Forwarding(self, placement, learning, authority)
-        self.renewals = RemoteRenewals(self, ownership, relayed, authority, granting, termination, forwarding)
-        borrowing = self.borrowing = AddressBorrowing(self, authority, granting)
-        lookup = self.lookup = Lookup(self, placement, authority, relayed, directory, borrowing)
+        self.renewals = RemoteRenewals(
+            self, ownership, relayed, authority, eligibility, probes, granting, termination, forwarding
+        )
+        borrowing = self.borrowing = AddressBorrowing(self, eligibility, probes, granting, termination)
+        lookup = self.lookup = Lookup(
+            self, placement, authority, eligibility, probes, granting, relayed, directory, borrowing
+        )
         release_forwarding = self.release_forwarding = ReleaseForwarding(self, relayed, termination, forwarding)
 
         # clients: classification and subnet selection, replies
-        policies = self.policies = PolicyResolver(self)
         exchanges = Exchanges(self, orphans, policies)
         replies = ReplySender(self)
 
@@ -203,13 +212,12 @@ class Components(State):
         admission = self.admission = Admission(self, policies, self.relays, rate_limits, self.load_balancer, replies)
 
         # clients: conflict detection
-        probes = ArpProbes(self, ProxyArpDetector(self, termination, policies))
         probed, duplicate_ids = ProbedAddresses(self, probes, termination), DuplicateClientIds(self, probes)
         conflicts = self.conflicts = ConflictDetector(self, termination, probes, probed, duplicate_ids)
 
         # clients: allocation
         search = AddressSearch(self, granting, termination, conflicts)
-        allocator = Allocator(self, authority, claimer, granting, conflicts, search)
+        allocator = Allocator(self, authority, claimer, eligibility, conflicts, search)
         committer = LeaseCommitter(self, authority, granting, allocator, conflicts, replies)
         self.wait_queue = WaitQueue(self, borrowing, rate_limits, exchanges, replies)
         offers = self.offers = Offers(self, exchanges, allocator, self.wait_queue, conflicts, committer)
@@ -218,16 +226,16 @@ class Components(State):
 
         # clients: message handlers
         discovers = DiscoverHandler(self, lookup, exchanges, allocator, conflicts, offers, reserved)
-        ack_nak = AckNakDecider(self, admission, allocator, conflicts, committer, replies)
+        ack_nak = AckNakDecider(self, admission, conflicts, committer, replies)
         remote = RemoteRequests(self, ownership, forwarding, admission, committer, replies)
-        requests = self.requests = RequestHandler(self, authority, exchanges, moves, ack_nak, remote)
+        requests = self.requests = RequestHandler(self, authority, eligibility, exchanges, moves, ack_nak, remote)
         release_decline = ReleaseDeclineHandler(
             self, authority, termination, release_forwarding, policies, allocator, replies
         )
         queries = LeaseQueryHandler(self, authority)
         self.served_links = ServedLinks(self, self.address_space, policies, conflicts, allocator)
         self.server = Server(
-            self, policies, admission, exchanges, discovers, requests, release_decline, queries, replies
+            self, policies, admission, eligibility, exchanges, discovers, requests, release_decline, queries, replies
         )
 
     def settle(self, now: float) -> None:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 
 from ...dhcp import Message, identity
+from ..bindings.eligibility import Applicant
 from ..ownership.orphaned_blocks import Orphans
 from ..state.component import Component, State
-from ..state.lease import Lease, belongs
 from .renewal_cache import CachedRenewal
 from .subnets.client_policy import ClientPolicy, PolicyResolver
 
@@ -17,27 +16,16 @@ _MAC_SIZE = 6
 MAX_AWAITING = 1024  # exchanges that wait for a block to get an owner
 
 
-@dataclass(slots=True, init=False)
-class Exchange:
+class Exchange(Applicant):
     """An admitted client message with its resolved policy.
 
-    ``key``: the client's identity.
     ``link``: the name of the receiving interface.
-    ``chaddr``: the 16-byte hardware address field.
     ``source``, ``is_unicast``: the datagram's source address and kind of destination.
     ``renewal``: its entry in the renewal cache, if it is a renewal.
     ``live_leases_seen``: how many leases were probed for reclaiming and found in use.
     """
 
-    request: Message
-    policy: ClientPolicy
-    key: bytes
-    link: str
-    chaddr: bytes
-    source: int
-    is_unicast: bool
-    renewal: CachedRenewal | None
-    live_leases_seen: int
+    __slots__ = ("is_unicast", "link", "live_leases_seen", "policy", "renewal", "request", "source")
 
     @property
     def mac(self) -> bytes:
@@ -47,19 +35,14 @@ class Exchange:
     def __init__(
         self, request: Message, policy: ClientPolicy, key: bytes, source: int = 0, is_unicast: bool = False
     ) -> None:
+        super().__init__(key, request.chaddr, policy.scope, policy.reservation, policy.lease_s, None)
         self.request = request
         self.policy = policy
-        self.key = key
         self.link = policy.link.name
-        self.chaddr = request.chaddr
         self.source = source
         self.is_unicast = is_unicast
-        self.renewal = None
+        self.renewal: CachedRenewal | None = None
         self.live_leases_seen = 0
-
-    def owns(self, lease: Lease | None) -> bool:
-        """Return whether ``lease``, in any state, is this client's."""
-        return lease is not None and belongs(lease, self.key, self.chaddr)
 
 
 class Exchanges(Component):

@@ -2,7 +2,7 @@
 
 1. Admit: ``Admission`` filters relays and denied clients, limits rates and balances load.
 2. Classify and select the subnet: ``PolicyResolver`` yields the policy of the ``Exchange``.
-3. Allocate: ``Allocator`` chooses or checks the address.
+3. Allocate: ``Allocator`` chooses the address, and ``Eligibility`` decides whether the client may have it.
 4. Detect conflicts: ``ConflictDetector`` probes it.
 5. Commit and reply: ``LeaseCommitter`` binds it, and ``ReplySender`` builds the message.
 
@@ -17,6 +17,7 @@ from typing import Final
 
 from ...dhcp import DecodeError, identity, parse_bootp, parse_request
 from ...dhcp import constants as c
+from ..bindings.eligibility import BOOTP, Eligibility, Refusal
 from ..effects import RunHook
 from ..events import STALE_AFTER_S, ClientLink, DhcpReceived
 from ..formatting import mac_text
@@ -47,6 +48,7 @@ class Server(Component):
         state: State,
         policies: PolicyResolver,
         admission: Admission,
+        eligibility: Eligibility,
         exchanges: Exchanges,
         discovers: DiscoverHandler,
         requests: RequestHandler,
@@ -57,6 +59,7 @@ class Server(Component):
         super().__init__(state)
         self._policies = policies
         self._admission = admission
+        self._eligibility = eligibility
         self._exchanges = exchanges
         self._discovers = discovers
         self._requests = requests
@@ -146,9 +149,14 @@ class Server(Component):
         exchange = self._admission.admit(request, identity(request), link, event, now)
         if exchange is None:
             return True
-        if exchange.policy.reserved is None:
+        address = exchange.policy.reserved
+        if address is None:
             return False
-        self._replies.bootp(exchange, exchange.policy.reserved, now)
+        refusal = self._eligibility.refusal(exchange, address, BOOTP, now)
+        if refusal is None or refusal is Refusal.OTHER_NODE:  # no lease is recorded, so any node may answer
+            self._replies.bootp(exchange, address, now)
+        else:
+            self._replies.ignore(request, link.name, refusal.value, now, address)
         return True
 
     def _on_unreadable(self, event: DhcpReceived, reason: str, now: float) -> None:

@@ -5,18 +5,20 @@ The lender holds the address as an offer, and grants it when the client's REQUES
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
 from ...dhcp import Message
-from ...swarm import CAN_KEEP, Found, Locate, WantedClient
+from ...swarm import Found, Locate, WantedClient
+from ..bindings.eligibility import LOAN, Applicant, Eligibility, Probes, Refusal
 from ..bindings.granting import Granting
+from ..bindings.termination import Termination
+from ..compat.roaming import lends_addresses
 from ..identity.peer import Peer
-from ..ownership.grant_authority import Authority
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated
 from ..state.lease import OFFERED
-from ..state.leases import SHORTEST_GRANT_S
 from ..state.peers import Peers
 from .pending_requests import PendingRequests
 
@@ -24,6 +26,7 @@ DELAYS_S = (0.08, 0.08, 0.08)  # timeout of each attempt; afterwards the client 
 MAX_LOANS: Final = 1024  # pending requests
 LENDERS: Final = 2  # peers tried in turn for one client
 EXHAUSTED_S: Final = 10.0  # how long a peer without free addresses is skipped
+_LOAN: Final = b"loan"  # keeps a probe's callback apart from that for the same client's own message
 
 
 @dataclass(slots=True)
@@ -40,9 +43,13 @@ class _Loan:
 class AddressBorrowing(Component):
     """Borrows and lends free addresses between nodes. A borrowed one is reported as ``ClientLocated``."""
 
-    def __init__(self, state: State, authority: Authority, granting: Granting) -> None:
+    def __init__(
+        self, state: State, eligibility: Eligibility, probes: Probes, granting: Granting, termination: Termination
+    ) -> None:
         super().__init__(state)
-        self._authority = authority
+        self._eligibility = eligibility
+        self._probes = probes
+        self._termination = termination
         self._granting = granting
         self.pending: PendingRequests[tuple[int, bytes], _Loan] = PendingRequests(
             DELAYS_S, MAX_LOANS, send=self._send, on_timeout=lambda loan, now: None
@@ -64,7 +71,9 @@ class AddressBorrowing(Component):
 
     def _may_lend(self, address: bytes, now: float) -> bool:
         peer = self._peers.get(address)
-        is_alive = peer is not None and peer.can(CAN_KEEP) and not (peer.is_unreachable or Peers.is_missing(peer, now))
+        is_alive = (
+            peer is not None and lends_addresses(peer) and not (peer.is_unreachable or Peers.is_missing(peer, now))
+        )
         return is_alive and address not in self._exhausted_until
 
     def locate(self, request: Message, identity: bytes, scope: int, *, wants_any: bool = False) -> Locate:
@@ -95,24 +104,27 @@ class AddressBorrowing(Component):
             else:
                 self.pending.take(key)
 
-    def lend(self, client: WantedClient, scope: int, now: float) -> int | None:
-        """Set aside and return a free address for a peer's client. A repeated request gets the same address."""
-        lease = self._leases.in_scope(scope, client.identity, client.chaddr)
+    def lend(self, client: Applicant, now: float, answer: Callable[[int | None], None]) -> None:
+        """Set aside a free address for a peer's client, and pass it or None to ``answer``, if need be after a probe.
+
+        A repeated request gets the same address.
+        """
+        lease = self._leases.in_scope(client.scope, client.key, client.chaddr)
         if lease is not None and lease.state is OFFERED:
             address: int | None = lease.address
-        elif self._granting.has_max_identities(client.chaddr, scope):
-            address = None
         else:
-            address = self._leases.pick_free(client.identity, scope)
-        if (
-            address is None
-            or self._leases.is_tainted(address)
-            or self._context.stopping
-            or not self._context.can_commit
-        ):
-            return None
-        if not self._authority.may_grant(address, SHORTEST_GRANT_S, now):
-            return None
-        self._granting.lend(address, client.identity, client.chaddr, now)
-        self._context.count("dhcp.addresses_lent")
-        return address
+            address = self._leases.pick_free(client.key, client.scope)
+        if address is None or self._context.stopping:
+            answer(None)
+            return
+        refusal = self._eligibility.refusal(client, address, LOAN, now)
+        if refusal is None:
+            self._granting.lend(address, client.key, client.chaddr, now)
+            self._context.count("dhcp.addresses_lent")
+            answer(address)
+        elif refusal is Refusal.UNPROBED:
+            self._probes.probe(address, client.scope, now, lambda at: self.lend(client, at, answer), _LOAN + client.key)
+        elif refusal is Refusal.IN_USE and (responder := self._probes.responder(address, now)):
+            self._termination.quarantine_conflict(address, responder, now)  # the next request gets another one
+        elif refusal is not Refusal.PROBING:
+            answer(None)

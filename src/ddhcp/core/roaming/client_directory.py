@@ -13,7 +13,8 @@ from collections import OrderedDict
 from collections.abc import Sequence
 from typing import Final
 
-from ...swarm import CAN_KEEP, LookupMessage
+from ...swarm import LookupMessage
+from ..compat.roaming import keeps_directory
 from ..effects import Effect, ProlongLease, SaveLease
 from ..identity.peer import Peer
 from ..membership.ring_placement import Placement
@@ -60,7 +61,7 @@ class ClientDirectory(Component):
 
         def is_alive(address: bytes) -> bool:
             peer = self._peers.get(address)
-            is_registrar = peer is not None and peer.can(CAN_KEEP) and Peers.is_alive(peer, now)
+            is_registrar = peer is not None and keeps_directory(peer) and Peers.is_alive(peer, now)
             return is_registrar or address == self._context.address
 
         return self._placement.first_before(zlib.crc32(chaddr), REGISTRARS, is_alive, now)

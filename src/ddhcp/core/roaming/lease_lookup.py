@@ -8,13 +8,16 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from ...dhcp import Message
 from ...dhcp.constants import DISCOVER
-from ...swarm import CAN_LOOKUP, Found, Locate, LookupMessage, Redirect, WantedClient
-from ..bindings.granting import OFFER_LIFETIME_S
+from ...swarm import Found, Locate, LookupMessage, Redirect, WantedClient
+from ..bindings.eligibility import LOAN, LOOKUP, Applicant, Eligibility, Probes, Refusal
+from ..bindings.granting import OFFER_LIFETIME_S, Granting
 from ..compat.older_versions import may_be_upgrading
+from ..compat.roaming import answers_lookups
 from ..identity.peer import Peer
 from ..membership.reply_jitter import MAX_SPREAD_S
 from ..membership.ring_placement import Placement
@@ -22,7 +25,8 @@ from ..ownership.grant_authority import Authority
 from ..ownership.relayed_claims import RelayedClaims
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated
-from ..state.lease import DECLINED, HELD, MAX_UINT32, SELF, Lease, belongs
+from ..state.lease import DECLINED, HELD, MAX_UINT32, SELF
+from ..state.leases import SHORTEST_GRANT_S
 from ..state.limits import RateLimiter
 from .address_borrowing import AddressBorrowing
 from .client_directory import ClientDirectory
@@ -43,6 +47,7 @@ class _Query:
     ``address``: the candidate that the first of them is to confirm; None while the directory is queried.
     ``was_redirected``: a registrar has named the node that probably serves the client.
     ``was_multicast``: any peer may report the lease, and the others stay silent.
+    ``retried_until``: until when a partner may be probing the candidate.
     """
 
     request: Message
@@ -53,6 +58,7 @@ class _Query:
     address: int | None = None
     was_redirected: bool = False
     was_multicast: bool = False
+    retried_until: float = -math.inf
 
 
 class Lookup(Component):
@@ -66,6 +72,9 @@ class Lookup(Component):
         state: State,
         placement: Placement,
         authority: Authority,
+        eligibility: Eligibility,
+        probes: Probes,
+        granting: Granting,
         relayed: RelayedClaims,
         directory: ClientDirectory,
         borrowing: AddressBorrowing,
@@ -73,6 +82,9 @@ class Lookup(Component):
         super().__init__(state)
         self._placement = placement
         self._authority = authority
+        self._eligibility = eligibility
+        self._probes = probes
+        self._granting = granting
         self._relayed = relayed
         self._directory = directory
         self._borrowing = borrowing
@@ -107,12 +119,14 @@ class Lookup(Component):
         peer = self._peers.get(owner) if owner is not None else None
         if (
             peer is None
-            or not peer.can(CAN_LOOKUP)
+            or not answers_lookups(peer)
             or (peer.is_unreachable and peer.partner_address)
             or self.pending.is_full
         ):
             return False
         query.address, query.queried = address, (peer.address,)
+        if peer.partner_address and self._leases.binding(address) is None:
+            query.retried_until = now + self._context.config.policy.conflicts.probe_timeout_s + sum(DELAYS_S)
         self.pending.put((query.request.xid, query.request.chaddr), query, now)
         return True
 
@@ -180,7 +194,10 @@ class Lookup(Component):
         owner = self._peers.get(query.queried[0]) if query.address is not None else None
         if owner is not None and may_be_upgrading(owner, now) and query.request.message_type == DISCOVER:
             return  # the client retransmits, and so keeps its address
-        self._resolve(query, None)
+        if now < query.retried_until:
+            self.pending.put((query.request.xid, query.request.chaddr), query, now, len(DELAYS_S))
+        else:
+            self._resolve(query, None)
 
     def on_found(self, message: Found, peer: Peer, now: float) -> None:
         """Handle a peer's reply (FOUND) to a lease lookup or to a request to borrow an address."""
@@ -233,39 +250,45 @@ class Lookup(Component):
         elif message.is_note:
             self._directory.register(chaddr, address)
         elif self._is_serving(address, now):
-            lease = self._leases.at(address)
-            holds_it = self._holds(lease, message)
-            left_s = lease.expires_at - now if lease is not None and holds_it else 0.0
-            self._context.send_extension(
-                peer.address, Found(holds_it, address, xid, chaddr, max(0, min(MAX_UINT32, math.ceil(left_s))))
-            )
+            self._confirm(message, peer, now)
         else:  # this node does not decide about the address
             self._relayed.answer_for(address, xid, chaddr, peer, now)
 
-    def _holds(self, lease: Lease | None, message: LookupMessage) -> bool:
-        """Return whether the address is leased to the client, or free and reserved for it or last used by it."""
-        leases, address = self._leases, message.address
-        is_its_own = lease is not None and belongs(lease, message.identity, message.chaddr)
-        if lease is not None and lease.state in HELD:
-            return is_its_own or leases.is_reservation_holder(lease, message.chaddr)
-        if not is_its_own and leases.plan.reservation(address) is None:
-            return False
-        return leases.is_available_to(address, message.identity, message.chaddr, is_matched_by_peer=True)
+    def _confirm(self, message: LookupMessage, peer: Peer, now: float) -> None:
+        """Tell a peer whether it may offer an address of this node to its client."""
+        address, chaddr = message.address, message.chaddr
+        client = self._eligibility.at_peer(peer, message.identity, chaddr, address)
+        refusal = self._eligibility.refusal(client, address, LOOKUP, now)
+        if refusal is Refusal.UNPROBED:
+            self._probes.probe(address, client.scope, now, partial(self._confirm, message, peer), peer.address + chaddr)
+        if refusal is Refusal.UNPROBED or refusal is Refusal.PROBING:
+            return
+        if refusal is None and self._leases.is_free(address):
+            self._granting.lend(address, client.key, chaddr, now)
+        lease = self._leases.at(address)
+        left_s = lease.expires_at - now if refusal is None and lease is not None and lease.state in HELD else 0.0
+        found = Found(refusal is None, address, message.xid, chaddr, max(0, min(MAX_UINT32, math.ceil(left_s))))
+        self._context.send_extension(peer.address, found)
 
     def on_locate(self, message: Locate, peer: Peer, now: float, *, is_multicast: bool) -> None:
         """Handle a peer's query (LOCATE): report each client's lease, lend it an address, or redirect the sender."""
         scope = self._leases.plan.scope_at(message.near) or 0 if message.near else 0
         for client in message.clients:
             held = [lease for lease in self._leases.all_of(client.identity, client.chaddr) if lease.state in HELD]
-            here = [lease for lease in held if self._is_serving(lease.address, now)]
+            here = [lease for lease in held if self._may_keep(client, lease.address, message, peer, now)]
             for lease in here:
                 self._send_found(peer, client, lease.address, lease.expires_at - now)
             if here or is_multicast:
                 continue
             if message.wants_any:
-                self._send_found(peer, client, self._borrowing.lend(client, scope, now), OFFER_LIFETIME_S)
+                applicant = Applicant(client.identity, client.chaddr, scope, None, SHORTEST_GRANT_S, peer)
+                self._borrowing.lend(applicant, now, partial(self._send_found, peer, client, left_s=OFFER_LIFETIME_S))
             elif not self._redirect(client, scope, peer):
                 self._send_found(peer, client, None, 0.0)
+
+    def _may_keep(self, client: WantedClient, address: int, message: Locate, peer: Peer, now: float) -> bool:
+        applicant = self._eligibility.at_peer(peer, client.identity, client.chaddr, address)
+        return self._eligibility.refusal(applicant, address, LOAN if message.wants_any else LOOKUP, now) is None
 
     def _is_serving(self, address: int, now: float) -> bool:
         return self._authority.node_for(address, now) == SELF

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ...dhcp import Message
-from ...swarm import CAN_SURRENDER, Redirect, Surrender, SurrenderAck
+from ...swarm import Redirect, Surrender, SurrenderAck
 from ..bindings.termination import Termination
+from ..compat.roaming import accepts_surrenders
 from ..identity.peer import Peer
 from ..ownership.relayed_claims import RelayedClaims
 from ..state.component import Component, State
@@ -48,7 +49,7 @@ class ReleaseForwarding(Component):
         Returns False if that node does not support the message.
         """
         peer = self._peers.get(owner)
-        if peer is None or not peer.can(CAN_SURRENDER):
+        if peer is None or not accepts_surrenders(peer):
             return False
         key = (message.address, message.xid, message.chaddr)
         if key not in self.pending and not self.pending.is_full:
@@ -80,7 +81,7 @@ class ReleaseForwarding(Component):
         if query is None or query.owner != peer.address:
             return False
         owner = self._peers.get(message.owner)
-        if query.was_redirected or owner is None or not owner.can(CAN_SURRENDER):
+        if query.was_redirected or owner is None or not accepts_surrenders(owner):
             self.pending.take(key)
         else:
             query.was_redirected, query.owner = True, message.owner

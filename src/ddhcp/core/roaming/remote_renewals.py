@@ -7,24 +7,24 @@ from functools import partial
 from ...dhcp import hardware_identity
 from ...dhcp.constants import HTYPE_ETHERNET
 from ...swarm import (
-    CAN_REDIRECT,
     LEASEACK,
     LEASENAK,
     RENEWLEASE,
     LeaseMessage,
     Redirect,
 )
+from ..bindings.eligibility import FORWARDED, Eligibility, Probes, Refusal
 from ..bindings.granting import Granting
 from ..bindings.termination import Termination
-from ..compat.classic import decode_address, is_classic
+from ..compat.classic import decode_address
+from ..compat.roaming import applies_policy, follows_redirects, retries_elsewhere
 from ..identity.peer import Peer
 from ..ownership.grant_authority import Authority
 from ..ownership.ownership import Ownership
 from ..ownership.relayed_claims import RelayedClaims
-from ..safeguards import Safeguard
 from ..state.blocks import BlockState
 from ..state.component import Component, State
-from ..state.lease import DECLINED, LEASED, SELF, TAKEN
+from ..state.lease import ASSIGNED, LEASED, SELF, is_used_by
 from .request_forwarding import NAMES, Forwarding
 
 _ETHERNET_ADDRESS_SIZE = 6
@@ -39,6 +39,8 @@ class RemoteRenewals(Component):
         ownership: Ownership,
         relayed: RelayedClaims,
         authority: Authority,
+        eligibility: Eligibility,
+        probes: Probes,
         granting: Granting,
         termination: Termination,
         forwarding: Forwarding,
@@ -47,6 +49,8 @@ class RemoteRenewals(Component):
         self._ownership = ownership
         self._relayed = relayed
         self._authority = authority
+        self._eligibility = eligibility
+        self._probes = probes
         self._granting = granting
         self._termination = termination
         self._forwarding = forwarding
@@ -67,37 +71,48 @@ class RemoteRenewals(Component):
 
     def _on_renew(self, message: LeaseMessage, address: int, peer: Peer, now: float) -> None:
         """Answer a forwarded renewal, or redirect its sender to the node that decides about the address."""
-        index = self._context.pool.index_of(address)
-        node = self._authority.node_for(address, now)
-        if node == SELF:
-            self._renew_own(message, address, peer, now)
-            return
+        key = hardware_identity(HTYPE_ETHERNET, message.chaddr[:_ETHERNET_ADDRESS_SIZE])
+        lease = self._leases.at(address)
+        if lease is not None and lease.chaddr == message.chaddr and not is_used_by(lease, message.chaddr):
+            key = lease.identity if any(message.chaddr) or lease.state in ASSIGNED else key
+        client = self._eligibility.at_peer(peer, key, message.chaddr, address)
+        refusal = self._eligibility.refusal(client, address, FORWARDED, now)
+        if refusal is None:
+            self._renew(message, address, key, peer, now)
+        elif refusal is Refusal.UNPROBED:
+            retry = partial(self._on_renew, message, address, peer)
+            self._probes.probe(address, client.scope, now, retry, peer.address + message.chaddr)
+        elif self._authority.node_for(address, now) != SELF:  # this node's configuration does not count either
+            self._pass_on(message, address, peer, now)
+        elif refusal is Refusal.PROBING or refusal is Refusal.UNKNOWN_CLIENT:
+            self._decisions.note(message.chaddr, now, "RENEWLEASE", "ignored", refusal.value, address)
+        else:
+            self._refuse(message, address, refusal.value, peer, now)
+
+    def _pass_on(self, message: LeaseMessage, address: int, peer: Peer, now: float) -> None:
+        index, node = self._context.pool.index_of(address), self._authority.node_for(address, now)
         if (
             node is not None
             and node != peer.address
             and self._authority.is_serving(index, now)
-            and peer.can(CAN_REDIRECT)
+            and follows_redirects(peer)
         ):
             self._context.send_extension(peer.address, Redirect(address, message.xid, message.chaddr, node))
             return
         # After a restart this node may have lost a block, and has not identified its peers yet.
-        may_be_ddhcp = peer.is_ddhcp or (now < self._context.previous_claims_until and not is_classic(peer))
+        may_retry = retries_elsewhere(peer, is_starting=now < self._context.previous_claims_until)
         has_no_owner = self._table.state(index) in (BlockState.FREE, BlockState.BLOCKED)
-        if has_no_owner and not may_be_ddhcp and not self._ownership.is_syncing:
+        if has_no_owner and not may_retry and not self._ownership.is_syncing:
             self._refuse(message, address, "no-owner", peer, now)  # as classic nodes do
             return
         # A NAK from a node that does not decide would cost the client a lease that may be valid.
         self._context.count("swarm.drop.not-owner")
         self._relayed.answer_for(address, message.xid, message.chaddr, peer, now)
 
-    def _renew_own(self, message: LeaseMessage, address: int, peer: Peer, now: float) -> None:
-        key, reason = self._may_have(address, message.chaddr, peer)
-        if reason:
-            self._refuse(message, address, reason, peer, now)
-            return
+    def _renew(self, message: LeaseMessage, address: int, key: bytes, peer: Peer, now: float) -> None:
         default_s = self._context.lease_time_s
         # A ddhcp peer has applied the client's policy, which may exceed the default lease time.
-        limit_s = max(default_s, self._context.longest_term_s) if peer.is_ddhcp else default_s
+        limit_s = max(default_s, self._context.longest_term_s) if applies_policy(peer) else default_s
         wanted_s = min(message.lease_time_s, limit_s) if message.lease_time_s else default_s
         granted_s = self._granting.bind(address, key, message.chaddr, wanted_s, now, at=peer.address)
         if granted_s > 0:
@@ -111,23 +126,6 @@ class RemoteRenewals(Component):
 
     def _acknowledge(self, message: LeaseMessage, address: int, peer: Peer, lease_s: int, now: float) -> None:
         self._answer(LEASEACK, message, lease_s if message.lease_time_s else 0, peer, binding=address)
-
-    def _may_have(self, address: int, chaddr: bytes, peer: Peer) -> tuple[bytes, str]:
-        """Return the identity under which to bind a forwarded client, and the reason for a refusal or ""."""
-        lease = self._leases.at(address)
-        key = hardware_identity(HTYPE_ETHERNET, chaddr[:_ETHERNET_ADDRESS_SIZE])
-        if lease is not None and lease.state in TAKEN:
-            is_holder = lease.chaddr == chaddr or not self._context.has(Safeguard.CORRECT_OWNER)
-            # A replica that had not yet received the DECLINE may have offered the address again.
-            is_declined = lease.state is DECLINED and not (peer.is_ddhcp and self._replica_sets.at(address).peers)
-            is_reservation_holder = peer.is_ddhcp and self._leases.is_reservation_holder(lease, chaddr)
-            if is_declined or not (is_holder or is_reservation_holder):
-                return key, "in-use"
-            return lease.identity if is_holder else key, ""
-        is_open = self._leases.is_available_to(address, key, chaddr, is_matched_by_peer=peer.is_ddhcp)
-        is_free = is_open and not self._leases.has_other_lease(address, key, chaddr)
-        is_refused = self._context.authenticator.is_unauthenticated(peer.address)
-        return key, "" if (is_free or self._authority.is_renewable(address)) and not is_refused else "not-available"
 
     def _on_release(self, message: LeaseMessage, address: int, now: float) -> None:
         """End a lease whose RELEASE a classic (ddhcpd) node has forwarded."""

@@ -15,7 +15,7 @@ from ...swarm import (
     Redirect,
 )
 from ..compat.classic import approved_lease_s, encode_address, learn_byte_order
-from ..compat.older_versions import STORES_REPLICAS
+from ..compat.roaming import may_have_replicas, stores_replicas
 from ..identity.peer import Peer
 from ..membership.ring_placement import REPLICAS_QUERIED, Placement
 from ..membership.startup_learning import Learning
@@ -88,7 +88,7 @@ class Forwarding(Component):
         """Forward a REQUEST to the likely replicas of an address block with no known owner. False if there are none."""
         if not self._context.is_replicated or not self._context.has(Safeguard.GUARDIAN) or self._learning.is_running:
             return False
-        if not any(peer.can(STORES_REPLICAS) and not peer.has_left for peer in self._peers):
+        if not any(stores_replicas(peer) and not peer.has_left for peer in self._peers):
             return False
         self.forward_request(request, link, address, lease_s, b"", now)
         return True
@@ -113,9 +113,9 @@ class Forwarding(Component):
         if forward.owner:
             self._send_lease_message(RENEWLEASE, forward.owner, request, address, forward.lease_s, attempt)
         owner = self._peers.get(forward.owner)
-        may_have_replicas = not forward.owner or (owner is not None and owner.is_ddhcp)
+        is_replicated = not forward.owner or (owner is not None and may_have_replicas(owner))
         tries_replicas = is_silent if forward.owner else attempt <= UNKNOWN_OWNER_ATTEMPTS
-        if tries_replicas and may_have_replicas and self._context.is_replicated:
+        if tries_replicas and is_replicated and self._context.is_replicated:
             # The actual replicas may lie further along the ring, so each attempt asks more nodes.
             count = len(forward.likely_replicas) + REPLICAS_QUERIED
             forward.likely_replicas = self._placement.likely_replicas(index, forward.owner, now, count)

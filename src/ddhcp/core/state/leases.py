@@ -257,11 +257,6 @@ class LeaseTable(FreeAddresses):
             return False
         return lease.chaddr == chaddr or reservation.lists(lease.identity, lease.chaddr)
 
-    def has_other_lease(self, address: int, identity: bytes, chaddr: bytes) -> bool:
-        """Return whether a client already leases a different address in the scope of ``address``."""
-        other = self._subnet_at(address).clients.of(identity, chaddr)
-        return other is not None and other.state is LEASED and other.address != address
-
     def is_unbound(self, address: int) -> bool:
         """Return whether ``address`` is free at this node or reserved and unused, even in a suspended block."""
         block = self._blocks.get(self._pool.index_of(address)) if address in self._pool else None

@@ -36,6 +36,7 @@ _REASONS = {
     "unknown-client": "this node has no record of the requested lease",
     "outside-ranges": "the address is outside the configured ranges",
     "not-promised": "the server link is down and the claim on the block is expiring",
+    "partner-differs": "this node's configuration forbids the address, but its partner's differs; the partner answers",
     "not-ours": "this server does not manage the address",
     "reserved-for-another": "the address is reserved for another client",
     "another-reserved": "another address is reserved for this client",

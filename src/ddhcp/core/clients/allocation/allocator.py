@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from ...bindings.granting import Granting
+from ...bindings.eligibility import OFFER, Eligibility
 from ...ownership.block_claiming import BlockClaimer
 from ...ownership.claim_arbitration import is_late
 from ...ownership.grant_authority import Authority
 from ...safeguards import Safeguard
 from ...state.component import Component, State
-from ...state.lease import ASSIGNED, DECLINED, KEPT, OFFERED, SELF, Lease, is_used_by
-from ...state.leases import SHORTEST_GRANT_S
+from ...state.lease import ASSIGNED, KEPT, OFFERED, SELF, Lease
 from ..conflicts.arp_probe import Callback
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange
@@ -28,14 +27,14 @@ class Allocator(Component):
         state: State,
         authority: Authority,
         claimer: BlockClaimer,
-        granting: Granting,
+        eligibility: Eligibility,
         conflicts: ConflictDetector,
         search: AddressSearch,
     ) -> None:
         super().__init__(state)
         self._authority = authority
         self._claimer = claimer
-        self._granting = granting
+        self._eligibility = eligibility
         self._conflicts = conflicts
         self._search = search
 
@@ -46,18 +45,15 @@ class Allocator(Component):
         """
         lease = self.lease_of(exchange, now)
         if lease is not None:
-            if lease.state in ASSIGNED:  # no second address while the block of the first is fenced
-                return lease.address if self.can_lease(exchange, lease.address, now) else None
-            if lease.state is DECLINED:
-                if is_used_by(lease, exchange.chaddr) and self.can_lease(exchange, lease.address, now):
-                    return lease.address
-            elif self.is_grantable(exchange, lease.address, now):
+            if self.is_grantable(exchange, lease.address, now):
                 return lease.address
+            if lease.state in ASSIGNED:
+                return None  # no second address while the block of the first is fenced
         wanted = exchange.request.requested_address
-        if wanted is not None and self.is_grantable(exchange, wanted, now) and self.is_valid_for(wanted, exchange):
+        if wanted is not None and self._leases.binding(wanted) is None and self.is_grantable(exchange, wanted, now):
             return wanted
         address = self._search.find(exchange, now, then)
-        if address is None or address == PROBE_PENDING or self.can_lease(exchange, address, now):
+        if address is None or address == PROBE_PENDING or self.is_grantable(exchange, address, now):
             return address
         return None
 
@@ -81,54 +77,19 @@ class Allocator(Component):
         claimed = self._table.claiming.get(self._context.pool.index_of(lease.address))
         if claimed is not None and is_late(claimed, now):
             return None
-        reservation = self._leases.plan.reservation(lease.address)
-        is_its_own = (
-            reservation is exchange.policy.reservation
-            if reservation is not None
-            else self.is_valid_for(lease.address, exchange)
-        )
-        return lease if is_its_own else None
-
-    def _may_have(self, exchange: Exchange, address: int) -> bool:
-        """Return whether a local address is free, or reserved for this client and unused by others."""
-        reservation = self._leases.plan.reservation(address)
-        if reservation is None:
-            return self._leases.is_free(address)
-        return reservation is exchange.policy.reservation and self._leases.is_available_to(
-            address, exchange.key, exchange.chaddr
-        )
+        return lease if self.is_valid_for(lease.address, exchange) else None
 
     def is_grantable(self, exchange: Exchange, address: int, now: float) -> bool:
-        """Return whether ``address`` is available to the client and this node can lease it now."""
+        """Return whether this node may offer ``address`` to the client now."""
         if address == exchange.policy.reserved:
             self._authority.open_reserved(address, now)
-        return self._may_have(exchange, address) and self.can_lease(exchange, address, now)
-
-    def can_lease(self, exchange: Exchange, address: int, now: float) -> bool:
-        """Return whether this node has the authority and a writable store to lease ``address`` now."""
-        shortest_s = min(exchange.policy.lease_s, SHORTEST_GRANT_S)
-        return self._context.can_commit and self._authority.may_grant(address, shortest_s, now)
+        return self._eligibility.refusal(exchange, address, OFFER, now) is None
 
     def is_valid_for(self, address: int, exchange: Exchange) -> bool:
-        """Return whether ``address`` is in the client's scope, and either dynamic or reserved for it."""
-        plan = self._leases.plan
-        if plan.scope_at(address) != exchange.policy.scope:
-            return False
-        reservation = plan.reservation(address)
-        return plan.is_in_ranges(address) if reservation is None else reservation is exchange.policy.reservation
+        """Return whether the configuration lets the client have ``address``."""
+        return self._eligibility.misfit(exchange, address) is None
 
     def ensure_supply(self, scope: int, now: float) -> None:
         """Probe a scope's free addresses in advance, and claim more blocks if they run short."""
         self._conflicts.probe_ahead(scope, now)
         self._claimer.ensure_supply(now, scope)
-
-    def refusal(self, exchange: Exchange, address: int, holder: Lease | None, is_selecting: bool) -> str:
-        """Return why a client cannot have an unbound address that it requests, "" if it can."""
-        if self._granting.has_max_identities(exchange.chaddr, exchange.policy.scope):
-            return "too-many-identities"  # its next DISCOVER reclaims one of the others
-        if not is_selecting and self._authority.is_renewable(address):
-            return ""
-        is_free = not self._leases.has_other_lease(address, exchange.key, exchange.chaddr) and self._may_have(
-            exchange, address
-        )
-        return "" if is_free and not self._conflicts.is_suspect(exchange, address, holder) else "not-available"

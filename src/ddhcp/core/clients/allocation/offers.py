@@ -81,7 +81,7 @@ class Offers(Component):
     def _on_probed(self, address: int, exchange: Exchange, now: float) -> None:
         lease = self._leases.at(address)
         is_held = lease is not None and lease.state in ASSIGNED and exchange.owns(lease)
-        if not is_held or not self._allocator.can_lease(exchange, address, now):
+        if not is_held or not self._allocator.is_grantable(exchange, address, now):
             return
         if self._conflicts.confirm_offer(exchange, address, now):
             self._committer.send_offer(exchange, address, now)

@@ -94,12 +94,6 @@ class ConflictDetector(Component):
             return False
         return True
 
-    def is_suspect(self, exchange: Exchange, address: int, before: Lease | None) -> bool:
-        """Return whether a free address must not be granted unprobed: its RELEASE or DECLINE may have been forged."""
-        if exchange.owns(before) or not self.can_probe(exchange):
-            return False
-        return exchange.policy.reserved != address and (before is not None or self._leases.is_tainted(address))
-
     def can_probe(self, exchange: Exchange) -> bool:
         """Return whether ARP probes reach the link of a client."""
         return not exchange.request.giaddr and self._probes.can_probe_scope(exchange.policy.scope)

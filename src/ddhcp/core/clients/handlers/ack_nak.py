@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from ...bindings.eligibility import RENEWING, SELECTING, Occasion, Refusal
 from ...state.component import Component, State
-from ...state.lease import ACTIVE, DECLINED, OFFERED, TAKEN, Lease, is_used_by
+from ...state.lease import ACTIVE, OFFERED, Lease, is_taken
 from ..admission.gate import Admission
-from ..allocation.allocator import Allocator
 from ..allocation.commit import LeaseCommitter
 from ..conflicts.arp_probe import Callback
 from ..conflicts.detector import ConflictDetector
@@ -14,20 +14,18 @@ from ..replies import ReplySender
 
 
 class AckNakDecider(Component):
-    """Checks a requested address against the configuration and the lease table, and answers the client."""
+    """Turns the decision about a requested address into a reply."""
 
     def __init__(
         self,
         state: State,
         admission: Admission,
-        allocator: Allocator,
         conflicts: ConflictDetector,
         committer: LeaseCommitter,
         replies: ReplySender,
     ) -> None:
         super().__init__(state)
         self._admission = admission
-        self._allocator = allocator
         self._conflicts = conflicts
         self._committer = committer
         self._replies = replies
@@ -52,64 +50,43 @@ class AckNakDecider(Component):
         self._replies.ignore(exchange.request, exchange.link, "request-without-address", now)
         return 0
 
-    def validate(self, exchange: Exchange, address: int, is_selecting: bool, now: float) -> bool:
-        """Return whether the configuration allows the client this address; if not, send a NAK or stay silent."""
-        plan = self._leases.plan
-        if plan.scope_at(address) != exchange.policy.scope:
-            self._reject_foreign(exchange, address, is_selecting, "wrong-network", now)
-            return False
-        reservation = plan.reservation(address)
-        if reservation is not None and reservation is not exchange.policy.reservation:
-            self._replies.nak(exchange, "reserved-for-another", address, now)
-            return False
-        if reservation is None and not plan.is_in_ranges(address):
-            self._reject_foreign(exchange, address, is_selecting, "outside-ranges", now)
-            return False
-        return True
-
-    def _reject_foreign(self, exchange: Exchange, address: int, is_selecting: bool, reason: str, now: float) -> None:
-        """Handle a request for an address outside the client's subnet or ranges.
+    def refuse_misfit(self, exchange: Exchange, address: int, occasion: Occasion, refusal: Refusal, now: float) -> None:
+        """Answer a request for an address that the configuration does not let the client have.
 
         Without a record of the client, only an authoritative server sends a NAK (RFC 2131 4.3.2).
         """
+        if refusal is Refusal.PARTNER_DIFFERS:
+            self._replies.ignore(exchange.request, exchange.link, refusal.value, now, address)
+            return
         is_foreign_network = address not in exchange.policy.network or address in self._context.pool
-        is_renewing_here = exchange.is_unicast and exchange.request.ciaddr != 0
-        may_refuse = self._context.config.policy.authoritative and (is_foreign_network or is_renewing_here)
-        if is_selecting or may_refuse or exchange.owns(self._leases.at(address)):
-            self._replies.nak(exchange, reason, address, now)
+        may_refuse = self._context.config.policy.authoritative and (is_foreign_network or occasion is RENEWING)
+        is_ours = occasion is SELECTING or refusal is Refusal.RESERVED_FOR_ANOTHER
+        if is_ours or may_refuse or exchange.owns(self._leases.at(address)):
+            self._replies.nak(exchange, refusal.value, address, now)
             return
         self._context.count("dhcp.unknown_address")
         self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-ours", address)
 
-    def awaits_probe(self, exchange: Exchange, holder: Lease, now: float, then: Callback) -> bool:
-        """Return whether a conflict probe must first show which of two machines with one identity has the lease."""
-        return (
-            holder.state in TAKEN
-            and exchange.owns(holder)
-            and self._conflicts.probe_holder(exchange, holder, now, then)
-        )
-
-    def decide(self, exchange: Exchange, address: int, holder: Lease | None, now: float, *, is_selecting: bool) -> None:
-        """ACK or NAK a REQUEST for an address under this node's authority. ``holder``: its latest binding."""
-        if holder is not None and holder.state is OFFERED:
-            if exchange.request.ciaddr and exchange.owns(self._leases.last_client(address)):
-                holder = self._committer.cancel_offer(holder)  # the last client still uses it: a forged RELEASE
-            elif exchange.owns(holder) and self._conflicts.is_awaited(address):
-                self._decisions.note(exchange.chaddr, now, "REQUEST", "checking", "who-uses-it", address)
-                return  # the OFFER has not been sent
-        if holder is not None and holder.state in TAKEN:
-            if not self._may_keep(exchange, holder, now, is_selecting=is_selecting):
-                self._replies.nak(exchange, "in-use", address, now)
-                return
-        elif not self._is_admitted(exchange, address, holder, now):
+    def refuse(self, exchange: Exchange, address: int, refusal: Refusal, now: float, retry: Callback) -> None:
+        """Answer a request for an address of this node that the client may not have now; ``retry`` follows a probe."""
+        if not self._is_admitted(exchange, address, self._leases.at(address), now):
             return
-        elif reason := self._allocator.refusal(exchange, address, holder, is_selecting):
-            self._replies.nak(exchange, reason, address, now)
-            return
-        elif not is_selecting and not self._context.config.policy.authoritative and not exchange.owns(holder):
-            # RFC 2131 4.3.2: a server with no record of the client remains silent.
+        if refusal is Refusal.UNKNOWN_CLIENT:
             self._context.count("dhcp.unknown_client")
-            self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "unknown-client", address)
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", refusal.value, address)
+        elif refusal is Refusal.UNPROBED or refusal is Refusal.PROBING:
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "checking", Refusal.PROBING.value, address)
+            if refusal is Refusal.UNPROBED:
+                self._conflicts.probe(exchange, address, now, retry)
+        else:
+            self._replies.nak(exchange, refusal.value, address, now)
+
+    def grant(self, exchange: Exchange, address: int, now: float) -> None:
+        """Lease an address that the client may have, and acknowledge it."""
+        holder = self._leases.at(address)
+        if holder is not None and holder.state is OFFERED and exchange.owns(self._leases.last_client(address)):
+            holder = holder if exchange.owns(holder) else self._committer.cancel_offer(holder)
+        if not self._is_admitted(exchange, address, holder, now):
             return
         cached = exchange.renewal
         is_repeat = (
@@ -123,19 +100,7 @@ class AckNakDecider(Component):
             self._decisions.note(exchange.chaddr, now, "REQUEST", "ignored", "not-promised", address)
 
     def _is_admitted(self, exchange: Exchange, address: int, holder: Lease | None, now: float) -> bool:
-        """Apply the rate limit, except to a client that renews its last address, as after a forged RELEASE."""
-        is_renewing = exchange.request.ciaddr == address and exchange.owns(holder)
-        return is_renewing or self._admission.check_rate(exchange, "request-rate", now, address)
-
-    def _may_keep(self, exchange: Exchange, holder: Lease, now: float, *, is_selecting: bool) -> bool:
-        """Return whether an address that is already bound belongs to the requesting client."""
-        if holder.state is DECLINED and not is_used_by(holder, exchange.chaddr):
-            # A renewal after a DECLINE shows that the DECLINE was forged. A new request may follow an offer from a
-            # replica that had not yet received the DECLINE.
-            may_have_it = bool(exchange.request.ciaddr) or bool(self._replica_sets.at(holder.address).peers)
-            return not is_selecting and may_have_it and exchange.owns(holder)
-        if self._leases.is_reservation_holder(holder, exchange.chaddr):
+        """Apply the rate limit, except for a bound address and for a client that renews its last one."""
+        if holder is not None and (is_taken(holder.state) or (exchange.request.ciaddr and exchange.owns(holder))):
             return True
-        if holder.chaddr != exchange.chaddr and self._conflicts.is_duplicate(exchange, holder, now):
-            return False
-        return exchange.owns(holder)
+        return self._admission.check_rate(exchange, "request-rate", now, address)

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from functools import partial
+from typing import Final
 
+from ...bindings.eligibility import REBINDING, REBOOTING, RENEWING, SELECTING, Eligibility, Occasion, Refusal
 from ...ownership.grant_authority import Authority
 from ...state.component import Component, State
 from ...state.internal_events import ClientLocated, RenewalAnswered
-from ...state.lease import SELF
 from ..allocation.reservation_moves import ReservationMoves
-from ..conflicts.arp_probe import Callback
 from ..exchange import Exchange, Exchanges
 from .ack_nak import AckNakDecider
 from .remote_request import RemoteRequests
+
+_MISFITS: Final = (Refusal.WRONG_NETWORK, Refusal.OUTSIDE_RANGES, Refusal.RESERVED_FOR_ANOTHER, Refusal.PARTNER_DIFFERS)
 
 
 class RequestHandler(Component):
@@ -22,6 +24,7 @@ class RequestHandler(Component):
         self,
         state: State,
         authority: Authority,
+        eligibility: Eligibility,
         exchanges: Exchanges,
         moves: ReservationMoves,
         ack_nak: AckNakDecider,
@@ -29,6 +32,7 @@ class RequestHandler(Component):
     ) -> None:
         super().__init__(state)
         self._authority = authority
+        self._eligibility = eligibility
         self._exchanges = exchanges
         self._moves = moves
         self._ack_nak = ack_nak
@@ -46,34 +50,40 @@ class RequestHandler(Component):
         if not address:
             address, is_selecting = self._ack_nak.implied_address(exchange, now), False
         if address:
-            self._check(address, is_selecting, exchange, now)
+            self._check(address, SELECTING if is_selecting else _occasion(exchange), exchange, now)
 
-    def _check(self, address: int, is_selecting: bool, exchange: Exchange, now: float) -> None:
-        if not self._ack_nak.validate(exchange, address, is_selecting, now):
-            return
+    def _check(self, address: int, occasion: Occasion, exchange: Exchange, now: float) -> None:
+        """Move the client if another address is reserved for it, else decide about ``address``."""
         reserved = exchange.policy.reserved
-        if not is_selecting and reserved is not None and reserved != address:
-            retry = self._retry(exchange, address, is_selecting)
+        if (
+            reserved is not None
+            and reserved != address
+            and occasion is not SELECTING
+            and self._eligibility.misfit(exchange, address) is None
+            and not self._eligibility.is_left_to_partner(exchange, address, occasion)
+        ):
+            retry = self._exchanges.continuation(exchange, partial(self._check, address, occasion))
             if self._moves.start(exchange, address, reserved, retry, now):
                 return
-        self._route(exchange, address, is_selecting, now)
+        self._decide(address, occasion, exchange, now)
 
-    def _retry(self, exchange: Exchange, address: int, is_selecting: bool) -> Callback:
-        return self._exchanges.continuation(exchange, partial(self._check, address, is_selecting))
-
-    def _route(self, exchange: Exchange, address: int, is_selecting: bool, now: float) -> None:
+    def _decide(self, address: int, occasion: Occasion, exchange: Exchange, now: float) -> None:
         if address == exchange.policy.reserved:
             self._authority.open_reserved(address, now)
-        owner = self._authority.node_for(address, now)
-        if owner == SELF:
-            holder = self._leases.at(address)
-            if holder is not None and holder.chaddr != exchange.chaddr:
-                retry = self._retry(exchange, address, is_selecting)
-                if self._ack_nak.awaits_probe(exchange, holder, now, retry):
-                    return
-            self._ack_nak.decide(exchange, address, holder, now, is_selecting=is_selecting)
-            return
-        index = self._context.pool.index_of(address)
+        refusal = self._eligibility.refusal(exchange, address, occasion, now)
+        if refusal is None:
+            self._ack_nak.grant(exchange, address, now)
+        elif refusal in _MISFITS:
+            self._ack_nak.refuse_misfit(exchange, address, occasion, refusal, now)
+        elif refusal is Refusal.OTHER_NODE:
+            self._route(exchange, address, occasion is SELECTING, now)
+        else:
+            retry = self._exchanges.continuation(exchange, partial(self._decide, address, occasion))
+            self._ack_nak.refuse(exchange, address, refusal, now, retry)
+
+    def _route(self, exchange: Exchange, address: int, is_selecting: bool, now: float) -> None:
+        """Forward a REQUEST to the node that decides about the address, or wait until there is one."""
+        index, owner = self._context.pool.index_of(address), self._authority.node_for(address, now)
         if self._authority.is_settling(index, now):
             self._exchanges.await_owner(index, exchange)
         elif owner is not None:
@@ -86,10 +96,17 @@ class RequestHandler(Component):
         address = exchange.request.requested_address or exchange.request.ciaddr
         is_to_move = event.address is not None and not (event.is_held and exchange.request.ciaddr)
         if not is_to_move or not self._moves.move(exchange, address, now):
-            self._route(exchange, address, False, now)
+            self._decide(address, _occasion(exchange), exchange, now)
 
     def owner_answered(self, event: RenewalAnswered, now: float) -> None:
         """Resume a forwarded REQUEST with the owner's decision."""
         exchange = self._exchanges.resumed(event.request, event.link)
         if exchange is not None:
             self._remote.owner_answered(exchange, event, now)
+
+
+def _occasion(exchange: Exchange) -> Occasion:
+    """Return the state of a client whose REQUEST selects no server."""
+    if not exchange.request.ciaddr:
+        return REBOOTING
+    return RENEWING if exchange.is_unicast and not exchange.request.giaddr else REBINDING

@@ -1,0 +1,269 @@
+"""Decide whether a client may have an address now, and why not.
+
+Every path that gives out an address asks :meth:`Eligibility.refusal`, so that no address is offered and then refused.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Callable
+from typing import Final, Protocol
+
+from ..compat.roaming import applies_policy
+from ..identity.peer import Peer
+from ..ownership.grant_authority import Authority
+from ..policy import Probe, Reservation
+from ..safeguards import Safeguard
+from ..state.component import Component, State
+from ..state.lease import DECLINED, HELD, KEPT, LEASED, OFFERED, SELF, Lease, belongs, is_taken, is_used_by
+from ..state.leases import SHORTEST_GRANT_S
+from .granting import Granting
+
+_MAC_SIZE: Final = 6
+SAME_GRANT_S: Final = 1.0  # a replica reports a grant of this node as later by the transit time
+
+
+class Occasion(enum.Enum):
+    """The message for which an address is wanted."""
+
+    OFFER = "offer"  # a DISCOVER, also with Rapid Commit
+    SELECTING = "selecting"  # this and the next three: a REQUEST, by the client's state (RFC 2131 4.3.2)
+    REBOOTING = "rebooting"
+    RENEWING = "renewing"
+    REBINDING = "rebinding"
+    BOOTP = "bootp"
+    FORWARDED = "forwarded"  # a REQUEST at a peer; RENEWLEASE carries neither the state nor the client identifier
+    LOOKUP = "lookup"  # a DISCOVER at a peer, which asks for a certain address
+    LOAN = "loan"  # a DISCOVER at a peer that has no free address
+
+
+# Aliases for the packet path: enum attribute access is slow in Python 3.11.
+OFFER: Final = Occasion.OFFER
+SELECTING: Final = Occasion.SELECTING
+REBOOTING: Final = Occasion.REBOOTING
+RENEWING: Final = Occasion.RENEWING
+REBINDING: Final = Occasion.REBINDING
+BOOTP: Final = Occasion.BOOTP
+FORWARDED: Final = Occasion.FORWARDED
+LOOKUP: Final = Occasion.LOOKUP
+LOAN: Final = Occasion.LOAN
+CLAIMS_A_LEASE: Final = (REBOOTING, RENEWING, REBINDING, FORWARDED)  # the client may have been granted it before
+
+
+class Refusal(enum.Enum):
+    """Why a client may not have an address now. The value is the reason that is logged."""
+
+    # The configuration forbids it.
+    WRONG_NETWORK = "wrong-network"
+    OUTSIDE_RANGES = "outside-ranges"
+    RESERVED_FOR_ANOTHER = "reserved-for-another"
+    # The lease table or a conflict probe forbids it.
+    IN_USE = "in-use"
+    NOT_AVAILABLE = "not-available"
+    TOO_MANY_IDENTITIES = "too-many-identities"
+    # This node cannot tell, and must not send a NAK.
+    OTHER_NODE = "other-node"
+    PARTNER_DIFFERS = "partner-differs"
+    UNKNOWN_CLIENT = "unknown-client"
+    PROBING = "who-uses-it"  # the probe for an offer is running
+    UNPROBED = "unprobed"  # probe the address, and ask again
+
+
+class Probes(Protocol):
+    """The conflict probes, which run on the client links and so belong to a higher layer."""
+
+    def can_probe_scope(self, scope: int) -> bool:
+        """Return whether the addresses of a scope can be probed by ARP, whose answers name the device."""
+
+    def responder(self, address: int, now: float) -> bytes | None:
+        """Return the MAC that answered a recent probe, b"" if none did, or None without a probe."""
+
+    def is_awaited(self, address: int) -> bool:
+        """Return whether a client waits for the probe of ``address``."""
+
+    def probe(self, address: int, scope: int, now: float, then: Callable[[float], None], client: bytes) -> None:
+        """Probe ``address``, then call ``then``. Of several calls for one ``client`` the last counts."""
+
+
+class Applicant:
+    """A client that wants an address."""
+
+    __slots__ = ("chaddr", "key", "lease_s", "peer", "reservation", "scope")
+
+    def __init__(
+        self, key: bytes, chaddr: bytes, scope: int, reservation: Reservation | None, lease_s: int, peer: Peer | None
+    ) -> None:
+        self.key = key  # its identity
+        self.chaddr = chaddr  # 16 bytes; all zero if it has no hardware address
+        self.scope = scope  # the scope that serves it
+        self.reservation = reservation  # the one that it matches
+        self.lease_s = lease_s  # its default lease time
+        self.peer = peer  # the node that received its message, None for this one
+
+    def owns(self, lease: Lease | None) -> bool:
+        """Return whether ``lease``, in any state, is this client's."""
+        return lease is not None and belongs(lease, self.key, self.chaddr)
+
+
+class Eligibility(Component):
+    """The one rule for who gets an address. It changes nothing."""
+
+    def __init__(self, state: State, authority: Authority, granting: Granting, probes: Probes) -> None:
+        super().__init__(state)
+        self._authority = authority
+        self._granting = granting
+        self._probes = probes
+
+    def refusal(self, client: Applicant, address: int, occasion: Occasion, now: float) -> Refusal | None:
+        """Return why ``client`` may not have ``address`` now, or None if it may."""
+        leases, peer = self._leases, client.peer
+        holder = leases.at(address)
+        is_own = client.owns(holder)
+
+        # 1. The configuration. For a running lease, that of the node which saw the client's message counts.
+        is_running = is_own and holder is not None and holder.state in HELD
+        if peer is None or not is_running or occasion is LOAN:
+            misfit = self.misfit(client, address)
+            if misfit is not None:
+                return Refusal.PARTNER_DIFFERS if self.is_left_to_partner(client, address, occasion) else misfit
+
+        # 2. Authority. The records of a node that does not decide may be outdated. BOOTP has no lease to decide about.
+        if self._authority.node_for(address, now) != SELF and (occasion is not BOOTP or holder is None):
+            return Refusal.OTHER_NODE
+        if occasion is OFFER or occasion is LOAN:
+            shortest_s = min(client.lease_s, SHORTEST_GRANT_S)
+            if not self._context.can_commit or not self._authority.may_grant(address, shortest_s, now):
+                return Refusal.NOT_AVAILABLE
+
+        # 3. An address that is bound goes to its holder alone.
+        if holder is not None and is_taken(holder.state):
+            if holder.state is DECLINED:
+                if is_used_by(holder, client.chaddr):
+                    return None  # the client itself answered the probe
+                # A renewal after a DECLINE shows that the DECLINE was forged. Another request may follow an offer
+                # from a replica that had not yet received the DECLINE.
+                is_renewal = occasion is RENEWING or occasion is REBINDING
+                may_be_offered = occasion in CLAIMS_A_LEASE and bool(self._replica_sets.at(address).peers)
+                is_believed = is_own and (is_renewal or may_be_offered) and (peer is None or applies_policy(peer))
+                return None if is_believed else Refusal.IN_USE
+            if holder.state is OFFERED:
+                if (occasion is RENEWING or occasion is REBINDING) and client.owns(leases.last_client(address)):
+                    return None  # the last client still uses the address, so its RELEASE was forged
+                if is_own and occasion is not OFFER and self._probes.is_awaited(address):
+                    return Refusal.PROBING  # the OFFER has not been sent, and a REQUEST must not overtake the probe
+            if holder.state is KEPT and leases.is_reserved(address):
+                return Refusal.NOT_AVAILABLE  # excluded since it was leased
+            if is_own and holder.chaddr == client.chaddr:
+                return None
+            if self._is_same_host(client, holder):
+                return None
+            if peer is not None:
+                # The REQUEST that follows a lookup is matched by hardware address alone.
+                return Refusal.IN_USE if self._context.has(Safeguard.CORRECT_OWNER) else None
+            if not is_own:
+                return Refusal.IN_USE
+            # The same identifier on other hardware: a replaced interface, or a clone while the original runs.
+            responder = self._probes.responder(address, now) if holder.state in HELD else b""
+            if responder is None and occasion is not OFFER and self._probes.can_probe_scope(client.scope):
+                return Refusal.UNPROBED
+            return Refusal.IN_USE if responder and responder != client.chaddr[:_MAC_SIZE] else None
+
+        # 4. An unbound address goes to a client that may have one more.
+        is_reserved = leases.plan.reservation(address) is not None
+        if peer is not None and self._context.authenticator.is_unauthenticated(peer.address):
+            return Refusal.NOT_AVAILABLE
+        if occasion is FORWARDED and not any(client.chaddr):
+            return Refusal.UNKNOWN_CLIENT  # nothing in the message identifies the client
+        if occasion is LOOKUP and peer is not None and not (is_own or is_reserved or peer.partner_address):
+            return Refusal.UNKNOWN_CLIENT  # in a mesh, every renewal of a wished address would have to be forwarded
+        if occasion is not OFFER and self._granting.has_max_identities(client.chaddr, client.scope):
+            return Refusal.TOO_MANY_IDENTITIES  # its next DISCOVER reclaims one of the others
+        # A node that was no replica may have leased the address, before this one took over the block.
+        may_be_leased = occasion in CLAIMS_A_LEASE and self._authority.is_renewable(address)
+        if not may_be_leased:
+            if not leases.is_available_to(address, client.key, client.chaddr, is_matched_by_peer=True):
+                return Refusal.NOT_AVAILABLE
+            if occasion is not OFFER and not is_reserved and self._has_other_lease(client, address):
+                return Refusal.NOT_AVAILABLE
+        # RFC 2131 4.3.2: without a record of the client, a server remains silent. A peer offers a reserved address
+        # without leaving a record here.
+        is_unknown = occasion in CLAIMS_A_LEASE and not is_own and not (is_reserved and peer is not None)
+        if is_unknown and not self._context.config.policy.authoritative:
+            return Refusal.UNKNOWN_CLIENT
+
+        # 5. No other device may use it. An offer is probed later, while the address is set aside.
+        mode = self._context.config.policy.conflicts.probe
+        if occasion is OFFER or is_own or is_reserved or may_be_leased:
+            return None
+        if mode is Probe.NEVER or not self._context.has(Safeguard.PROBING):
+            return None
+        # After another client, the RELEASE or DECLINE may have been forged.
+        is_suspect = holder is not None or leases.is_tainted(address)
+        # Any other address is probed only by ARP on the client's link: an echo reply could be the client's own.
+        is_near = (peer is None or bool(peer.partner_address)) and self._probes.can_probe_scope(client.scope)
+        is_new_user = occasion is not RENEWING and occasion is not REBINDING
+        if not is_suspect and not (mode is Probe.ALWAYS and is_near and is_new_user):
+            return None
+        responder = self._probes.responder(address, now)
+        if responder is None:
+            return Refusal.UNPROBED
+        # The client's own MAC may stand for another client behind it.
+        is_shared = leases.taken_by(client.chaddr, client.scope) or (holder and holder.chaddr == client.chaddr)
+        is_itself = responder == client.chaddr[:_MAC_SIZE] and not is_shared
+        return Refusal.IN_USE if responder and not is_itself else None
+
+    def misfit(self, client: Applicant, address: int) -> Refusal | None:
+        """Return why this node's configuration does not let ``client`` have ``address``, or None if it does."""
+        plan = self._leases.plan
+        if plan.scope_at(address) != client.scope:
+            return Refusal.WRONG_NETWORK
+        reservation = plan.reservation(address)
+        if reservation is not None:
+            return None if reservation is client.reservation else Refusal.RESERVED_FOR_ANOTHER
+        return None if plan.is_in_ranges(address) else Refusal.OUTSIDE_RANGES
+
+    def is_left_to_partner(self, client: Applicant, address: int, occasion: Occasion) -> bool:
+        """Return whether a running partner may have granted the address under another configuration.
+
+        Neither node knows whose configuration is the newer one, so each answers for its own grants.
+        """
+        if occasion not in CLAIMS_A_LEASE or client.peer is not None:
+            return False
+        lease = self._leases.at(address)
+        if lease is not None and client.owns(lease) and lease.granted_at + SAME_GRANT_S > lease.renewed_at:
+            return False  # the latest grant is this node's
+        if occasion is RENEWING and (lease is None or lease.place == SELF):
+            return False  # the client names this node as its server
+        is_unknown_here = self._leases.plan.scope_at(address) is None
+        return any(
+            not peer.is_unreachable
+            and not peer.has_left
+            and (peer.served is None or (peer.serves(address) and (peer.plan_differs or is_unknown_here)))
+            for peer in self._peers.partners.values()
+        )
+
+    def at_peer(self, peer: Peer, key: bytes, chaddr: bytes, address: int) -> Applicant:
+        """Describe the client for which ``peer`` asks about ``address``.
+
+        A ddhcp peer has seen the whole message, and has matched it to the subnet and reservation.
+        """
+        plan = self._leases.plan
+        reservation = plan.reservation(address)
+        if reservation is not None and not applies_policy(peer) and not reservation.recognises(key, chaddr):
+            reservation = None
+        return Applicant(key, chaddr, plan.scope_at(address) or 0, reservation, SHORTEST_GRANT_S, peer)
+
+    def _is_same_host(self, client: Applicant, holder: Lease) -> bool:
+        """Return whether a reserved address is bound to the client's host, under another identity or interface."""
+        reservation = client.reservation
+        if reservation is None or (client.peer is not None and not applies_policy(client.peer)):
+            return False
+        is_listed = any(client.chaddr) or reservation.lists(holder.identity, holder.chaddr)
+        return is_listed and self._leases.is_reservation_holder(holder, client.chaddr)
+
+    def _has_other_lease(self, client: Applicant, address: int) -> bool:
+        """Return whether the client leases another address of the scope that it may keep."""
+        other = self._leases.in_scope(client.scope, client.key, client.chaddr)
+        if other is None or other.state is not LEASED or other.address == address:
+            return False
+        return self.misfit(client, other.address) is None
