@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from ddhcp.core.records import StoredHost
 from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.shared_config import records
-from ddhcp.daemon.shared_config.records import EMPTY, MAX_LEAP, Record, RecordMap, decode, encode
+from ddhcp.daemon.shared_config.records import EMPTY, RecordMap, decode, encode
 
 AUTHORS = [f"{number:016x}" for number in range(3)]
 
@@ -72,13 +72,6 @@ def test_entries_and_tombstones_are_limited(monkeypatch: pytest.MonkeyPatch) -> 
     assert pull(new, old) is new
     with pytest.raises(ValueError, match="limited to 1 entries"):
         edit(new, 0, a="1", b="1")
-
-
-def test_no_version_wins_forever() -> None:
-    known = edit(EMPTY, 0, at=5, a="1")
-    assert known.merged([Record("a", "2", MAX_LEAP + 6, AUTHORS[1])]) is known
-    ahead = known.merged([Record("a", "2", MAX_LEAP + 5, AUTHORS[1])])
-    assert (ahead.values, edit(ahead, 0, a="3").values) == ({"a": "2"}, {"a": "3"})
 
 
 @pytest.mark.parametrize("data", [b"", b"text", encode([])[:-1], zlib.compress(b"2"), zlib.compress(b"1\n[1]")])

@@ -2,11 +2,20 @@
 
 from __future__ import annotations
 
+import json
 import operator
 import shutil
+import zlib
 from functools import reduce
 from pathlib import Path
 
+import pytest
+from test_api import CONFIG
+from test_shared_config import Cluster, unconfirmed
+from test_shared_reservations import PRINTER, restart
+
+from ddhcp.daemon.cluster import config_transfer
+from ddhcp.daemon.shared_config import change_log
 from ddhcp.daemon.shared_config.storage import ConfigFile
 from support.shared_config import unstarted_manager
 
@@ -32,3 +41,25 @@ def test_a_released_file_opens_whole(tmp_path: Path) -> None:
         assert shared.records["deny 02:00:00:00:00:67"].previous == "true"
         ((winner, loser),) = shared.conflicts
         assert (winner.author_name, winner.value, loser.author_name, loser.value) == ("garage", '"3h"', "attic", '"2h"')
+
+
+def test_newer_records_are_stored_under_keys_that_the_release_keeps_and_ignores(tmp_path: Path) -> None:
+    """The release reads no record whose key starts with "conflict ", unless the rest is the key of another record."""
+    cluster = Cluster()
+    restart(cluster, 0, tmp_path / "store")
+    cluster.run(0, "config-set", values={"history": "30d", "lease-time": 99})
+    keys = [json.loads(line)[0] for line in zlib.decompress((tmp_path / "store.config").read_bytes()).split(b"\n")[1:]]
+    assert len(keys) == 3
+    assert [key for key in keys if not key.startswith("conflict ")] == ["dhcp.lease-time"]
+    assert not {f"conflict {key}" for key in keys} & set(keys)
+    assert "30d" in restart(cluster, 0, tmp_path / "store").shared_config.shared.values["store.history"]
+
+
+def test_a_released_node_without_a_key_confirms_although_it_drops_the_change_log(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    cluster = Cluster(CONFIG)
+    monkeypatch.setattr(config_transfer, "is_basic_record", lambda record: record.key.startswith("reservation "))
+    monkeypatch.setattr(change_log, "completed", lambda shared: shared)
+    assert unconfirmed(cluster.run(0, "reserve-host", mac=PRINTER, address="10.0.3.9")) == {}
+    assert [len(host.shared_config.shared.records) for host in cluster.hosts] == [2, 1, 1]

@@ -37,6 +37,28 @@ def difference(reply: Object, limit: int | None = MAX_CHANGES) -> Iterator[str]:
     yield (", ".join(f"{count} {what}" for what, count in reply["counts"].items() if count) or "No changes") + "."
 
 
+def log_entry(entry: Object) -> Iterator[str]:
+    """Format one change of the change log: a heading, the difference and an empty line."""
+    from .formatting import date_and_time
+
+    command = f" ({entry['command']})" if entry["command"] else ""
+    who = f"{entry['by'] or 'unknown user'} on {entry['node']}"
+    yield f"Version {entry['version']}, {date_and_time(entry['at'])}, {who}{command}"
+    yield from (f"  {line}" for line in difference(entry, None))
+    yield ""
+
+
+def overrides(reply: Object) -> Iterator[str]:
+    """Format the subnets, classes and reservations whose clients do not get a global value that was just set."""
+    rows = reply.get("overrides", ())
+    for row in rows[:_MAX_NAMES]:
+        yield f"Clients of {row['where']} still get its own {row['key'].partition('.')[2]}: {row['value']}"
+    if len(rows) > _MAX_NAMES:
+        yield f"... and {len(rows) - _MAX_NAMES} more"
+    if rows:
+        yield "A more specific value takes precedence; see: ddhcpctl config show --effective"
+
+
 def _entry_lines(key: str, before: str | None, after: str | None) -> Iterator[str]:
     from ..settings.value_types import toml
 

@@ -57,6 +57,7 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
         "  ddhcpctl config show > policy.toml       back up\n"
         "  ddhcpctl config apply policy.toml\n"
         "  ddhcpctl config set dns-servers=10.0.0.53 lease-time=12h\n"
+        "  ddhcpctl config log                      who changed what\n"
         "  ddhcpctl config rollback\n"
         "Changes need the swarm key. A node's own file takes precedence on that node.",
     )  # fmt: skip
@@ -81,7 +82,11 @@ def add_config_commands(add: AddCommand, common: argparse.ArgumentParser) -> Non
     unset = action("unset", config_commands.set_values, "restore the defaults of global settings or options")
     unset.add_argument("items", nargs="+", metavar="KEY", help="for example dns-servers")
     rollback = action("rollback", config_commands.rollback, "undo the most recent change; repeat to redo it")
-    for parser in (apply, assign, unset, rollback):
+    log = action("log", config_commands.log, "list the last 50 changes: when, who, where and what")
+    log.add_argument("log_version", nargs="?", type=int, metavar="VERSION", help="show this change in full")
+    restore = action("restore", config_commands.restore, "return to the state just after a change in the log")
+    restore.add_argument("log_version", type=int, metavar="VERSION", help="as listed by ddhcpctl config log")
+    for parser in (apply, assign, unset, rollback, restore):
         parser.add_argument("-n", "--dry-run", action="store_true", help=_DRY_RUN_HELP)
     action("resolve", config_commands.resolve, "clear edit conflicts, keeping the later edits")
 

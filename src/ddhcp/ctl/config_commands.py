@@ -6,7 +6,7 @@ import argparse
 import sys
 
 from ..control_protocol.protocol import MAX_REQUEST
-from .change_report import MAX_CHANGES, confirmations, difference, print_lines, summary
+from .change_report import MAX_CHANGES, confirmations, difference, log_entry, overrides, print_lines, summary
 from .connection import CtlError
 from .daemon_client import Daemon, Object
 
@@ -35,6 +35,7 @@ def change(daemon: Daemon, options: argparse.Namespace, command: str, **argument
         print_lines(f"Local settings, not shared: {', '.join(reply['ignored'])}")
     if reply.get("kept"):
         print_lines(f"Kept {reply['kept']} reserved or denied device(s): the file lists none. --prune removes them.")
+    print_lines(*overrides(reply))
     print_lines(*(["Dry run: nothing was changed."] if options.dry_run else confirmations(reply)))
     return reply
 
@@ -66,6 +67,20 @@ def set_values(daemon: Daemon, options: argparse.Namespace) -> Object:
 def rollback(daemon: Daemon, options: argparse.Namespace) -> Object:
     """Undo the most recent configuration change."""
     return change(daemon, options, "config-rollback")
+
+
+def log(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """Print the recorded changes of the shared configuration, or one of them in full."""
+    reply = daemon.ask("config-log", version=options.log_version)
+    if not options.json:
+        lines = [line for entry in reply["log"] for line in log_entry(entry)]
+        print_lines(*(lines[:-1] or ["No change is recorded."]))
+    return reply
+
+
+def restore(daemon: Daemon, options: argparse.Namespace) -> Object:
+    """Return the shared configuration to a recorded version."""
+    return change(daemon, options, "config-restore", version=options.log_version)
 
 
 def show(daemon: Daemon, options: argparse.Namespace) -> Object:

@@ -143,6 +143,8 @@ class Api:
             "config-apply": lambda arguments: self._config.apply(arguments),
             "config-set": lambda arguments: self._config.set_values(arguments),
             "config-rollback": lambda arguments: self._config.rollback(arguments),
+            "config-log": lambda arguments: self._config.log(arguments),
+            "config-restore": lambda arguments: self._config.restore(arguments),
             "config-resolve": lambda arguments: self._config.resolve(arguments),
             "subnet-settings": lambda arguments: self._config.subnet_settings(arguments),
             "set-subnet": lambda arguments: self._config.set_subnet(arguments),

@@ -14,16 +14,28 @@ from ...settings import Settings, dhcp
 from ...settings.addresses import NETWORK
 from ..cluster.confirmation import CONFIRMED, Confirmations, PeerResult
 from ..runtime.deferred import Deferred, settled
-from ..shared_config import document, edits, entries
+from ..shared_config import change_log, document, edits, entries
+from ..shared_config.change_log import Change, Difference, Origin
 from ..shared_config.manager import NEEDS_KEY, ConfigManager, Edit, NotEditable
-from ..shared_config.records import CONFLICT, Changes, Record, RecordMap
-from .arguments import MAX_SEARCH, Answer, Arguments, RequestError, bool_argument, string_argument
+from ..shared_config.overrides import overrides_of
+from ..shared_config.records import CONFLICT, Changes, Record, RecordMap, is_entry
+from .arguments import (
+    MAX_NUMBER,
+    MAX_SEARCH,
+    Answer,
+    Arguments,
+    RequestError,
+    bool_argument,
+    int_argument,
+    string_argument,
+)
 from .health import WARNING, Problem
 from .rows import address_text
 
 CONFIRM_S: Final = 8.0  # stays below the 10 s after which clients of the control socket give up
 CONFIRM_BULK_S: Final = 60.0
 MAX_LISTED: Final = 1000  # changes, conflicts or inactive entries in one reply
+MAX_PREVIEWED: Final = 10  # changed entries per version in the change log
 _MAX_SOURCE: Final = 4096
 
 
@@ -39,21 +51,31 @@ class ConfigCommands:
         self._clock = clock
 
     def change(
-        self, make: Callable[[RecordMap], Changes], arguments: Arguments, timeout_s: float = CONFIRM_S
+        self,
+        make: Callable[[RecordMap], Changes],
+        arguments: Arguments,
+        timeout_s: float = CONFIRM_S,
+        may_be_inactive: Callable[[str], bool] = lambda key: False,
     ) -> Deferred[Answer]:
-        """Apply a configuration edit and report which nodes confirmed it. Honours the argument ``dry_run``."""
+        """Apply a configuration edit and report which nodes confirmed it. Honours the argument ``dry_run``.
+
+        The argument ``by`` names the user for the change log. The transports set it, whatever a client has sent.
+        """
         dry_run = bool_argument(arguments, "dry_run")
+        origin = Origin(str(arguments.get("by") or ""), str(arguments.get("command") or ""))
 
         def confirm(edit: Edit) -> Deferred[Answer]:
+            difference = _difference(change_log.difference_of(edit.before, edit.changes))
             if dry_run:
-                return settled(_difference(edit) | {"version": edit.before.version})
-            return self._poll(timeout_s).map(lambda nodes: _difference(edit) | self._outcome(edit) | nodes)
+                return settled(difference | {"version": edit.before.version})
+            return self._poll(timeout_s).map(lambda nodes: difference | self._outcome(edit) | nodes)
 
-        return self.manager.edit(make, dry_run=dry_run).map_error(_as_request_error).chain(confirm)
+        edited = self.manager.edit(make, origin, dry_run=dry_run, may_be_inactive=may_be_inactive)
+        return edited.map_error(_as_request_error).chain(confirm)
 
     def _outcome(self, edit: Edit) -> Answer:
         shared = self.manager.shared
-        lost = (key for key, value in edit.changes.items() if shared.values.get(key) != value)
+        lost = (key for key, value in edit.changes.items() if is_entry(key) and shared.values.get(key) != value)
         return {"version": shared.version, "superseded": list(islice(lost, MAX_LISTED))}
 
     def _poll(self, timeout_s: float) -> Deferred[Answer]:
@@ -82,23 +104,52 @@ class ConfigCommands:
         )
         prune = bool_argument(arguments, "prune")
         details: Answer = {}
+        inactive: set[str] = set()
 
         def make(shared: RecordMap) -> Changes:
-            parsed = document.read(toml, source)
+            parsed = document.read(toml, source, self.manager.accepts)
+            inactive.update(parsed.inactive)
             if not parsed.values and not prune:
                 raise RequestError(f"{source} contains no DHCP policy; to remove everything, apply it with --prune")
             changes = edits.replace_all(shared.values, parsed.values, prune=prune)
             details.update(ignored=parsed.ignored, kept=len(shared.values.keys() - changes.keys()))
             return changes
 
-        return self.change(make, arguments, CONFIRM_BULK_S).map(lambda answer: answer | details)
+        return self.change(make, arguments, CONFIRM_BULK_S, inactive.__contains__).map(lambda answer: answer | details)
 
     def set_values(self, arguments: Arguments) -> Deferred[Answer]:
         """Change global settings or options by name; null restores the default."""
         values = arguments.get("values")
         if not isinstance(values, dict):
             raise RequestError('"values" must be an object such as {"dns-servers": "10.0.0.53"}')
-        return self.change(lambda shared: edits.set_values(values), arguments)
+
+        def with_overrides(answer: Answer) -> Answer:
+            found = overrides_of(self.manager.effective.settings, edits.set_values(values))
+            return answer | {"overrides": [each._asdict() for each in islice(found, MAX_LISTED)]}
+
+        return self.change(lambda shared: edits.set_values(values), arguments).map(with_overrides)
+
+    def log(self, arguments: Arguments) -> Deferred[Answer]:
+        """List the recorded changes, newest first; with ``version``, that one in full."""
+        shared, limit = self.manager.shared, MAX_PREVIEWED if arguments.get("version") is None else MAX_LISTED
+        version = None if arguments.get("version") is None else int_argument(arguments, "version", None, MAX_NUMBER)
+
+        def work() -> Answer:
+            found = [each for each in change_log.changes_of(shared) if version in (None, each.record.version)]
+            if version is not None and not found:
+                raise RequestError(f"version {version} is not in the change log; see: ddhcpctl config log", "not-found")
+            return {"version": shared.version, "log": [_change_row(each, limit) for each in found]}
+
+        return self.manager.runtime.background(work)
+
+    def restore(self, arguments: Arguments) -> Deferred[Answer]:
+        """Return the shared configuration to its state just after a recorded change."""
+        version = int_argument(arguments, "version", None, MAX_NUMBER)
+
+        def make(shared: RecordMap) -> Changes:
+            return edits.restore(shared.values, self.manager.consistent_values(change_log.state_after(shared, version)))
+
+        return self.change(make, arguments, CONFIRM_BULK_S, may_be_inactive=lambda key: True)
 
     def rollback(self, arguments: Arguments) -> Deferred[Answer]:
         """Undo the most recent configuration change."""
@@ -113,9 +164,14 @@ class ConfigCommands:
         current, is_effective = self.manager.effective, bool_argument(arguments, "effective")
 
         def work() -> Answer:
-            values = document.values_of(current.settings) if is_effective else current.shared.values
+            shared = current.shared
+            values = document.values_of(current.settings) if is_effective else self.manager.consistent_values(shared)
+            left_out = {} if is_effective else {key: shared.values[key] for key in shared.values.keys() - values.keys()}
             local_only = document.values_of(current.local).keys() - values.keys()
-            return {"toml": document.write(values), "version": current.shared.version, "local_only": len(local_only)}
+            toml = document.write_comments(
+                left_out, () if is_effective else current.rejected.keys() - left_out
+            ) + document.write(values)
+            return {"toml": toml, "version": shared.version, "local_only": len(local_only)}
 
         return self.manager.runtime.background(work)
 
@@ -230,20 +286,28 @@ def _as_request_error(error: Exception) -> Exception:
     return RequestError(str(error), "conflict" if isinstance(error, NotEditable) else "bad-request")
 
 
-def _difference(edit: Edit) -> Answer:
-    before, after = edit.before.values, edit.changes
-    keys = sorted(
-        (key for key in after if not key.startswith(CONFLICT)),
-        key=lambda key: (key.startswith((entries.RESERVATION, entries.DENY)), key),
-    )
-    added, removed = sum(key not in before for key in keys), sum(after[key] is None for key in keys)
+def _difference(difference: Difference, limit: int = MAX_LISTED) -> Answer:
+    keys = sorted(difference, key=lambda key: (key.startswith((entries.RESERVATION, entries.DENY)), key))
+    added, removed = (sum(values[side] is None for values in difference.values()) for side in (0, 1))
     return {
         "changes": [
-            {"key": key, "before": entries.display(before.get(key)), "after": entries.display(after[key])}
-            for key in keys[:MAX_LISTED]
+            {"key": key, "before": entries.display(difference[key][0]), "after": entries.display(difference[key][1])}
+            for key in keys[:limit]
         ],
-        "changes_left_out": max(0, len(keys) - MAX_LISTED),
+        "changes_left_out": max(0, len(keys) - limit),
         "counts": {"added": added, "changed": len(keys) - added - removed, "removed": removed},
+    }
+
+
+def _change_row(change: Change, limit: int) -> Answer:
+    record = change.record
+    return {
+        "version": record.version,
+        "at": record.edited_at,
+        "by": change.origin.by or None,
+        "node": record.author_name or record.author,
+        "command": change.origin.command or None,
+        **_difference(change.difference, limit),
     }
 
 

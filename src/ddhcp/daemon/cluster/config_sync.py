@@ -6,6 +6,7 @@ import math
 import random
 from collections import deque
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Final
 
 from ..shared_config.manager import ConfigManager
@@ -78,10 +79,14 @@ class ConfigSync:
     def _handle_summary(self, source: bytes, summary: ConfigSummary, now: float) -> None:
         takes_part = summary.state is not ConfigState.OPTED_OUT
         self.legacy.peers.discard(source)
-        self._reported[source] = hash(summary.digests) if takes_part else None
+        ours = self._manager.matching_digests(summary.digests)
+        is_equal = ours == summary.digests
+        self._reported[source] = (
+            hash(self._manager.shared.digests if is_equal else summary.digests) if takes_part else None
+        )
         if summary.wants_reply:
-            self._send(source, self.summary())
-        if takes_part and self._manager.is_enabled and len(self._pending) < MAX_PENDING:
+            self._send(source, replace(self.summary(), digests=ours))
+        if takes_part and not is_equal and self._manager.is_enabled and len(self._pending) < MAX_PENDING:
             self._pending[source] = summary.digests
             self._fetch_next(now)
 

@@ -125,7 +125,7 @@ class SnapshotClient:
     def _merge(self, snapshot: bytes, on_merged: Callable[[], None]) -> None:
         has_key = self._manager.has_key
         merged = self._manager.merge(lambda: [each for each in decode(snapshot) if has_key or is_basic_record(each)])
-        merged.then(lambda result: None if isinstance(result, Exception) else on_merged())
+        merged.then(lambda result: None if isinstance(result, Exception) or result.is_partial else on_merged())
 
     def deadline(self) -> float:
         """Return when :meth:`run` is due to retry a configuration download."""

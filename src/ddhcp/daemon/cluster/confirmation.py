@@ -79,7 +79,7 @@ class Confirmations:
         for each in self._rounds:
             if source not in each.waiting:
                 continue
-            each.accepted.add(self._manager.shared.digests)
+            each.accepted |= {self._manager.shared.digests, self._manager.matching_digests(summary.digests)}
             result = each.results[source]
             if summary.state is ConfigState.OPTED_OUT:
                 result.state = "opted-out"

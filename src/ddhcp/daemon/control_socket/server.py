@@ -11,8 +11,9 @@ from functools import partial
 from pathlib import Path
 
 from ...console.errors import StartError
-from ...control_protocol.protocol import ERROR_PREFIX, Request, parse_request, request_is_complete
+from ...control_protocol.protocol import ERROR_PREFIX, Command, Request, parse_request, request_is_complete
 from ..runtime.deferred import Deferred
+from .peer_user import user_of
 
 MAX_CONNECTIONS = 32  # idle connections are evicted beyond this
 MAX_CONNECTION_S = 5.0  # from accept to the last byte of the answer
@@ -125,7 +126,7 @@ class ControlSocket:
                 connection.received += data
                 if data and not request_is_complete(connection.received):
                     return
-                answer = self._respond(bytes(connection.received))
+                answer = self._respond(bytes(connection.received), sock)
                 if isinstance(answer, Deferred):
                     connection.until = now + MAX_DEFERRED_S
                     self._selector.unregister(sock)  # a half-closed socket is always readable
@@ -153,11 +154,14 @@ class ControlSocket:
             )
             self._selector.register(sock, selectors.EVENT_WRITE, partial(self._progress, sock))
 
-    def _respond(self, data: bytes) -> bytes | Deferred[str]:
+    def _respond(self, data: bytes, sock: socket.socket) -> bytes | Deferred[str]:
         if not data:
             return b""
         try:
-            answer = self._answer(parse_request(data))
+            request = parse_request(data)
+            if request.command is Command.JSON:
+                request.arguments["by"] = user_of(sock)
+            answer = self._answer(request)
         except ValueError as error:
             return _error_response(error)
         return answer if isinstance(answer, Deferred) else answer.encode()

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
+import re
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from ...console.errors import StartError
 from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Settings, combine, dhcp, parse
 from ...settings.options import code_of
@@ -16,26 +18,33 @@ from ...settings.value_types import toml, toml_key
 from .entries import DENY, FIELDS, OPTION, SCALARS, TABLES, keys_of, option_key, table_key, unused_key
 from .records import ORDER, Values
 
+_INACTIVE = "# Not in force on this node, which apply accepts: "
 _LISTS = (dhcp.GLOBAL_OPTIONS.key, dhcp.DENY.key)  # settings with one entry per item
 
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """The part of a configuration file that nodes share, and the names of the local settings that were left out."""
+    """The part of a configuration file that nodes share, and the names of the local settings that were left out.
+
+    ``inactive``: the keys that a backup marks as not in force on the node that wrote it.
+    """
 
     values: Values
     ignored: list[str]
+    inactive: frozenset[str]
 
 
-def read(text: str, source: str) -> Document:
-    """Parse and validate a configuration file. Raises ``SettingsError`` with line numbers."""
+def read(text: str, source: str, fits_node: Callable[[Values], bool] = lambda values: False) -> Document:
+    """Parse and validate a configuration file. Raises ``SettingsError`` with line numbers.
+
+    A file that is invalid alone may build on the node's own settings, such as a class: ``fits_node`` decides.
+    """
     import tomllib  # on demand: a daemon without a file starts faster
 
     settings = parse(text.encode(), source)
     ignored = [key for key in settings.given if key not in SCALARS and key not in _LISTS]
     for key in ignored:
         del settings.given[key]
-    combine(settings, Settings())
     for name, tables in settings.entries.items():
         fields = {field for entry in tables for field in entry.values}
         ignored += sorted(f"{name}.{field}" for field in fields.difference(FIELDS.get(name, ())))
@@ -52,7 +61,14 @@ def read(text: str, source: str) -> Document:
             return to_toml_value(parsed)
         return value
 
-    return Document(_values(settings, as_written), ignored)
+    values = _values(settings, as_written)
+    inactive = frozenset(re.findall(f"^{_INACTIVE}(.+?)\r?$", text, re.MULTILINE))
+    try:
+        combine(settings, Settings())
+    except StartError:
+        if not fits_node({key: value for key, value in values.items() if key not in inactive}):
+            raise
+    return Document(values, ignored, inactive)
 
 
 def values_of(settings: Settings) -> Values:
@@ -87,6 +103,13 @@ def write(values: Values) -> str:
     for table in reversed(TABLES.values()):  # reservations, the longest list, come last
         parts += [f"[[{table.name}]]\n{_lines(json.loads(values[key]))}" for key in keys_of(table, values)]
     return "\n".join(parts)
+
+
+def write_comments(invalid: Values, inactive: Iterable[str]) -> str:
+    """Write the head of a backup: the ``invalid`` entries that it leaves out, and the keys that are not in force."""
+    lines = [f"# Left out, as it is invalid or lost a conflict: {key} = {invalid[key]}" for key in sorted(invalid)]
+    lines += [_INACTIVE + key for key in sorted(inactive)]
+    return "".join((line if line.isprintable() else line.encode("unicode_escape").decode()) + "\n" for line in lines)
 
 
 def _lines(fields: Mapping[str, object]) -> str:

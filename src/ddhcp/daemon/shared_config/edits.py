@@ -10,11 +10,11 @@ from typing import Any
 
 from ...dhcp import OPTIONS
 from ...dhcp.constants import OPT_DNS, OPT_ROUTER
-from ...settings import dhcp
+from ...settings import dhcp, schema
 from ...settings.options import code_of, is_option
 from ...settings.value_types import did_you_mean, excerpt
 from .entries import DENY, OPTION, RESERVATION, SCALARS, option_key, try_parse, unused_key
-from .records import CONFLICT, Changes, RecordMap, Values
+from .records import Changes, RecordMap, Values, is_entry
 
 # Subnet fields of the API: the key in [[subnet]], and the option that can say the same.
 SUBNET_FIELDS: Mapping[str, tuple[str | None, int | None]] = {
@@ -40,10 +40,15 @@ def replace_all(current: Values, wanted: Values, *, prune: bool) -> Changes:
     """Replace the shared configuration with that of a file.
 
     Reservations and the deny list are often maintained by command, so a file that has none keeps them, unless
-    ``prune`` is set.
+    ``prune`` is set. No file turns the lease history off by omission, as that deletes it.
     """
     kept = () if prune else tuple(p for p in (RESERVATION, DENY) if not any(key.startswith(p) for key in wanted))
-    return {**{key: None for key in current if not key.startswith(kept)}, **wanted}
+    return {**{key: None for key in current if not key.startswith((*kept, schema.HISTORY.key))}, **wanted}
+
+
+def restore(current: Values, past: Values) -> Changes:
+    """Return to an earlier version, but keep the lease history's retention time: a shorter one would delete it."""
+    return replace_all(current, {key: value for key, value in past.items() if key != schema.HISTORY.key}, prune=True)
 
 
 def set_values(values: Mapping[str, object]) -> Changes:
@@ -70,7 +75,7 @@ def rollback(shared: RecordMap) -> Changes:
     return {
         key: record.previous
         for key, record in shared.records.items()
-        if (record.version, record.author) == (latest.version, latest.author) and not key.startswith(CONFLICT)
+        if (record.version, record.author) == (latest.version, latest.author) and is_entry(key)
     }
 
 

@@ -17,7 +17,8 @@ from ...dhcp.constants import OPT_SERVER_ID
 from ...settings import Entries, Entry, Setting, dhcp, schema
 from ...settings.addresses import MAC
 from ...settings.value_types import INTERFACE, PATH, ListOf, toml
-from .records import MAX_ENTRIES, ORDER, Record, Values
+from .change_log import Change
+from .records import CHANGE, LABEL, MAX_ENTRIES, ORDER, Record, Values
 
 OPTION: Final = f"{dhcp.GLOBAL_OPTIONS.key}."
 DENY: Final = "deny "
@@ -34,7 +35,7 @@ def _is_portable(setting: Setting[object]) -> bool:
 # Senders and receivers both go by these tables, so no peer can set a hook, path or interface.
 SCALARS: Final = {
     setting.key: setting
-    for setting in (schema.NETWORK_SETTING, *dhcp.SETTINGS)
+    for setting in (schema.NETWORK_SETTING, schema.HISTORY, *dhcp.SETTINGS)
     if _is_portable(setting) and setting not in (dhcp.GLOBAL_OPTIONS, dhcp.DENY)
 }
 TABLES: Final = {table.name: table for table in dhcp.ENTRIES}
@@ -119,15 +120,20 @@ def is_equivalent(key: str, first: str | None, second: str | None) -> bool:
 def is_basic(key: str, value: str | None) -> bool:
     """Whether an entry sets or removes a reservation of MAC, address and host name only, which needs no swarm key."""
     if not key.startswith(RESERVATION):
-        return False
+        return key.startswith(LABEL)
     return value is None or ((fields := try_parse(key, value)) is not None and fields.keys() <= _BASIC_FIELDS)
 
 
 def is_basic_record(record: Record) -> bool:
     """Whether a shared configuration record may be exchanged without the peer authentication key."""
+    if record.key.startswith(CHANGE):
+        return all(is_basic(key, value) for key, values in Change(record).difference.items() for value in values)
     return is_basic(record.key, record.value) and is_basic(record.key, record.previous)
 
 
 def display(value: str | None) -> str | None:
-    """Format a configuration value as TOML."""
-    return None if value is None else toml(json.loads(value))
+    """Format a configuration value as TOML; a peer's malformed one as a string."""
+    try:
+        return None if value is None else toml(json.loads(value))
+    except (ValueError, TypeError, RecursionError):
+        return toml(value)

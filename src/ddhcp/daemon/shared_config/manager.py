@@ -13,9 +13,10 @@ from ...console.errors import StartError
 from ...core import Node, NodeConfig
 from ...settings import Settings, schema
 from ..runtime.deferred import Deferred, settled
-from . import entries
+from . import change_log, entries
+from .change_log import Origin
 from .overlay import Build, Effective, overlay
-from .records import CONFLICT, EMPTY, Changes, Record, RecordMap
+from .records import CONFLICT, EMPTY, LABEL, Changes, Record, RecordMap, Values, is_entry, is_plausible
 from .storage import ConfigFile
 
 MAX_QUEUED: Final = 64  # edits and merges; more are refused
@@ -34,6 +35,7 @@ class Edit:
 
     before: RecordMap
     changes: Changes
+    is_partial: bool = False  # of a merge: some records were refused, and may be acceptable later
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,6 +100,27 @@ class ConfigManager:
         """Return the reason for each shared configuration entry that is not fully in force on this node."""
         return {**self.effective.rejected, **self.effective.overridden}
 
+    def consistent_values(self, shared: RecordMap) -> Values:
+        """Return the entries without those that are invalid on any node, such as the loser of two reservations.
+
+        Entries that only clash with this node's own settings stay. Safe in a thread.
+        """
+        current = self.effective
+        rejected = (current if shared is current.shared else self._overlay(current.local, shared)).rejected.keys()
+        invalid = rejected and rejected & overlay(Settings(), shared, lambda settings: current.config).rejected.keys()
+        return {key: value for key, value in shared.values.items() if key not in invalid}
+
+    def accepts(self, values: Values) -> bool:
+        """Whether all of these entries would be valid together with this node's own settings. Safe in a thread."""
+        shared = RecordMap({key: Record(key, value, 1, "") for key, value in values.items()})
+        return not self._overlay(self.effective.local, shared).rejected
+
+    def matching_digests(self, theirs: tuple[int, ...]) -> tuple[int, ...]:
+        """Return the digests to compare with a peer's: without annotations if that is all that it cannot take."""
+        shared = self.shared
+        is_bare = theirs != shared.digests and not self.has_key and theirs == shared.bare_digests
+        return theirs if is_bare else shared.digests
+
     def note(self) -> str:
         """Return one line about a save error or inactive shared configuration entries; "" if there are none."""
         inactive = self.inactive()
@@ -124,10 +147,18 @@ class ConfigManager:
 
     # --- changes --------------------------------------------------------------------------------
 
-    def edit(self, make: Callable[[RecordMap], Changes], *, dry_run: bool = False) -> Deferred[Edit]:
+    def edit(
+        self,
+        make: Callable[[RecordMap], Changes],
+        origin: Origin,
+        *,
+        dry_run: bool = False,
+        may_be_inactive: Callable[[str], bool] = lambda key: False,
+    ) -> Deferred[Edit]:
         """Apply all of an operator's configuration changes or none.
 
-        ``make`` runs in a thread. May end in ValueError.
+        ``make`` runs in a thread, and then ``may_be_inactive``, which lets a restored entry be invalid on this node.
+        May end in ValueError.
         """
         if not self.is_enabled:
             return settled(NotEditable(_OPTED_OUT))
@@ -141,14 +172,20 @@ class ConfigManager:
             changes = {
                 key: value
                 for key, value in make(before).items()
-                if key.startswith(CONFLICT) or not entries.is_equivalent(key, value, before.values.get(key))
+                if not is_entry(key) or not entries.is_equivalent(key, value, before.values.get(key))
             }
             if not has_key and not all(entries.is_basic(k.removeprefix(CONFLICT), v) for k, v in changes.items()):
                 raise NotEditable(NEEDS_KEY)
             if not changes:
                 return _Outcome(Edit(before, changes))
-            effective = self._overlay(current.local, before.edited(changes, author, name, int(time.time())))
-            _require_valid(current, effective, changes)
+            at, logged = int(time.time()), change_log.completed(before)
+            shared = logged.edited(changes, author, name, at)
+            if not all(key.startswith(LABEL) for key in changes):
+                stamp = Record("", None, logged.next_version(at), author, name, max(at, 1))
+                entry = change_log.describe(stamp, origin, change_log.difference_of(before, changes))
+                shared = change_log.completed(shared.merged([entry]))
+            effective = self._overlay(current.local, shared)
+            _require_valid(current, effective, changes, may_be_inactive)
             if not dry_run and (error := self._save(effective.shared)):
                 raise NotEditable(f"nothing was changed: {error}")
             return _Outcome(Edit(before, changes), None if dry_run else effective)
@@ -159,8 +196,13 @@ class ConfigManager:
         """Merge a peer's shared configuration records, even if saving them fails. ``read`` runs in a thread."""
 
         def work(current: Effective) -> _Outcome:
-            shared = current.shared.merged(read())
-            return _Outcome(Edit(shared, {})) if shared is current.shared else self._adopt(current.local, shared)
+            received, now = list(read()), time.time()
+            accepted = [record for record in received if is_plausible(record, now)]
+            shared = current.shared.merged(accepted)
+            edit = Edit(current.shared, {}, len(accepted) < len(received))
+            if shared is current.shared:
+                return _Outcome(edit)
+            return replace(self._adopt(current.local, change_log.completed(shared)), edit=edit)
 
         return self._submit(work)
 
@@ -237,9 +279,11 @@ class ConfigManager:
             )  # fmt: skip
 
 
-def _require_valid(before: Effective, after: Effective, changes: Changes) -> None:
+def _require_valid(before: Effective, after: Effective, changes: Changes, is_exempt: Callable[[str], bool]) -> None:
     """Raise ValueError, beginning with the key to blame, if a configuration edit makes any entry invalid."""
     for key, reason in after.rejected.items():
+        if is_exempt(key):
+            continue
         if key in changes:
             raise ValueError(f"{key}: {reason}")
         if key not in before.rejected:

@@ -14,22 +14,33 @@ from functools import cached_property
 from typing import Final, NamedTuple
 
 from ...primitives.digests import blake2b
+from .stored_keys import from_stored, to_stored
 
 MAX_ENTRIES: Final = 32_768  # that an edit may leave; concurrent edits elsewhere are merged beyond this
 MAX_TOMBSTONES: Final = 32_768  # a node that missed more removals brings the oldest entries back
 MAX_RECORDS: Final = 2 * MAX_ENTRIES + MAX_TOMBSTONES
-MAX_LEAP: Final = 1 << 32  # by which a received version may be ahead, so that no record can win forever
-MAX_VERSION: Final = 1 << 62
+# By which a version may be ahead of the clock. The limit moves, so no record can win forever. It leaves room for a node
+# that starts in 1970, and stays below the 2^32 by which version 0.3 lets a version leap.
+MAX_AHEAD_S: Final = 3 << 30
 MAX_ANCESTORS: Final = 8  # authors in a record's version vector
 MAX_ENCODED_BYTES: Final = 64 << 20  # uncompressed
 BUCKETS: Final = 64
 CONFLICT: Final = "conflict "  # prefixes the key of a record that preserves the loser of two concurrent edits
 ORDER: Final = "order "  # prefixes the key of a record that lists the order of subnets or classes
+CHANGE: Final = "change "  # prefixes the key of a record of the change log
+LABEL: Final = "label "  # prefixes a MAC address; the record keeps the name of a reserved or denied device
+ANNOTATIONS: Final = (CHANGE, LABEL)  # records for people, which do not affect what clients get
+_MAX_TIME: Final = 1 << 33
 _FORMAT: Final = 1
 _NODE_ID_SIZE: Final = 8
 
 Values = Mapping[str, str]  # JSON text by key
 Changes = Mapping[str, str | None]  # None removes the key
+
+
+def is_entry(key: str) -> bool:
+    """Whether a key belongs to the configuration itself, rather than to a conflict or an annotation."""
+    return not key.startswith((CONFLICT, CHANGE, LABEL))
 
 
 class Record(NamedTuple):
@@ -63,12 +74,25 @@ class RecordMap:
     @cached_property
     def values(self) -> Values:
         """The entries of the shared configuration that are not deleted."""
-        return {k: r.value for k, r in self.records.items() if r.value is not None and not k.startswith(CONFLICT)}
+        return {k: r.value for k, r in self.records.items() if r.value is not None and is_entry(k)}
+
+    @cached_property
+    def annotations(self) -> Mapping[str, Record]:
+        """The records of the change log and of device names."""
+        return {key: record for key, record in self.records.items() if key.startswith(ANNOTATIONS)}
+
+    @cached_property
+    def bare_digests(self) -> tuple[int, ...]:
+        """The digests without annotations, which a node of version 0.3 drops unless it has the swarm key."""
+        digests = list(self.digests)
+        for key, record in self.annotations.items():
+            digests[_bucket(key)] ^= _digest(record)
+        return tuple(digests)
 
     @cached_property
     def latest(self) -> Record | None:
         """A record of the most recent configuration edit."""
-        edits = (record for key, record in self.records.items() if not key.startswith(CONFLICT))
+        edits = (record for key, record in self.records.items() if is_entry(key))
         return max(edits, key=lambda record: record.rank, default=None)
 
     @property
@@ -91,27 +115,31 @@ class RecordMap:
         differs = [ours != theirs for ours, theirs in zip(self.digests, digests, strict=True)]
         return [record for key, record in self.records.items() if differs[_bucket(key)]]
 
+    def next_version(self, at: int) -> int:
+        """Return the version of an edit at Unix time ``at``, which outranks every known record."""
+        return max(at, 1 + max((record.version for record in self.records.values()), default=0))
+
     def edited(self, changes: Changes, author: str, author_name: str, at: int) -> RecordMap:
         """Return the records after a local configuration edit at Unix time ``at``.
 
         Raises ValueError if it would be too large.
         """
-        version = max(self.version + 1, min(at, self.version + MAX_LEAP))
+        version = self.next_version(at)
         records = []
         for key, value in changes.items():
             old = self.records.get(key)
             history = (old.value, _version_vector(old)) if old else (None, ())
             records.append(Record(key, value, version, author, author_name, max(at, 1), *history))
         result = self.merged(records)
-        if len(result.values) > max(MAX_ENTRIES, len(self.values)):
+        is_dropped = any(value is not None and key not in result.records for key, value in changes.items())
+        if is_dropped or len(result.values) > max(MAX_ENTRIES, len(self.values)):
             raise ValueError(f"the shared configuration is limited to {MAX_ENTRIES} entries; use local files for more")
         return result
 
     def merged(self, incoming: Iterable[Record]) -> RecordMap:
         """Merge configuration records, keeping the latest edit of each key. Returns ``self`` if nothing changes."""
         records, digests = dict(self.records), list(self.digests)
-        highest = min(self.version + MAX_LEAP, MAX_VERSION) if self.version else MAX_VERSION
-        pending = [record for record in incoming if 0 < record.version <= highest]
+        pending = [record for record in incoming if record.version > 0]
         while pending:
             record = pending.pop()
             old = records.get(record.key)
@@ -134,6 +162,11 @@ class RecordMap:
 EMPTY: Final = RecordMap({})
 
 
+def is_plausible(record: Record, now: float) -> bool:
+    """Whether a record's version is low enough, at Unix time ``now``, for later edits to outrank it on every node."""
+    return record.version <= now + MAX_AHEAD_S
+
+
 def _version_vector(record: Record) -> tuple[tuple[str, int], ...]:
     others = (entry for entry in record.ancestors if entry[0] != record.author)
     return ((record.author, record.version), *others)[:MAX_ANCESTORS]
@@ -141,7 +174,7 @@ def _version_vector(record: Record) -> tuple[tuple[str, int], ...]:
 
 def _is_conflict(winner: Record, loser: Record) -> bool:
     """Whether the winning configuration edit replaces a different value that its author had not seen."""
-    if winner.key.startswith((CONFLICT, ORDER)) or winner.value == loser.value:
+    if not is_entry(winner.key) or winner.key.startswith(ORDER) or winner.value == loser.value:
         return False
     is_lineage_known = winner.edited_at and loser.edited_at and len(winner.ancestors) < MAX_ANCESTORS
     return bool(is_lineage_known) and dict(_version_vector(winner)).get(loser.author, 0) < loser.version
@@ -156,17 +189,18 @@ def _conflict_record(winner: Record, loser: Record) -> Record:
 
 
 def _bucket(key: str) -> int:
-    return zlib.crc32(key.encode()) % BUCKETS
+    return zlib.crc32(to_stored(key).encode()) % BUCKETS
 
 
 def _digest(record: Record) -> int:
-    text = "\0".join(map(str, (record.key, *record.rank)))
+    text = "\0".join(map(str, (to_stored(record.key), *record.rank)))
     return int.from_bytes(blake2b(text.encode(), digest_size=8).digest(), "big")
 
 
 def encode(records: Iterable[Record]) -> bytes:
     """Serialise configuration records for disk or wire: a format number, then one JSON array per line, compressed."""
-    return zlib.compress("\n".join((str(_FORMAT), *map(json.dumps, records))).encode())
+    lines = (json.dumps((to_stored(record.key), *record[1:])) for record in records)
+    return zlib.compress("\n".join((str(_FORMAT), *lines)).encode())
 
 
 def decode(data: bytes) -> list[Record]:
@@ -186,7 +220,7 @@ def _record(row: object) -> Record:
         case [
             str(key), str() | None as value, int(version), str(author), str(name), int(at), str() | None as previous,
             list(ancestors), *_,
-        ] if len(bytes.fromhex(author)) == _NODE_ID_SIZE and 0 <= at < MAX_LEAP * 2:  # fmt: skip
+        ] if len(bytes.fromhex(author)) == _NODE_ID_SIZE and 0 <= at < _MAX_TIME:  # fmt: skip
             vector = tuple((str(node), int(number)) for node, number in ancestors[:MAX_ANCESTORS])
-            return Record(key, value, version, author, name, at, previous, vector)
+            return Record(from_stored(key), value, version, author, name, at, previous, vector)
     raise ValueError("malformed record")

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
+import time
 from pathlib import Path
 
 from ...console.errors import StartError
-from .records import EMPTY, RecordMap, decode, encode
+from .records import EMPTY, Record, RecordMap, decode, encode, is_plausible
 
 
 class ConfigFile:
@@ -25,7 +26,7 @@ class ConfigFile:
             return EMPTY
         try:
             try:
-                return EMPTY.merged(decode(self._path.read_bytes()))
+                return EMPTY.merged(map(_within_reach, decode(self._path.read_bytes())))
             except ValueError:
                 self.set_aside = self._path.replace(f"{self._path}.corrupt")
         except (FileNotFoundError, NotADirectoryError):
@@ -49,3 +50,9 @@ class ConfigFile:
             os.fsync(directory)
         finally:
             os.close(directory)
+
+
+def _within_reach(record: Record) -> Record:
+    """Lower a version that no edit could outrank, which version 0.3 accepted from peers, to the time of its edit."""
+    now = int(time.time())
+    return record if is_plausible(record, now) else record._replace(version=max(1, min(record.edited_at, now)))

@@ -1,0 +1,128 @@
+"""The change log: who changed the shared configuration, when, where and how.
+
+Each change is one more shared record, so it is saved and replicated together with the entries that it describes.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+from .records import CHANGE, Changes, Record, RecordMap, is_entry
+
+MAX_VERSIONS: Final = 50
+MAX_BYTES: Final = 16 << 20  # of all versions together: about 125,000 changed reservations
+
+Difference = Mapping[str, tuple[str | None, str | None]]  # the values before and after, by key
+
+
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """Who asked for a configuration change (a UNIX user or a token), and by which command; "" if unknown."""
+
+    by: str = ""
+    command: str = ""
+
+
+@dataclass(frozen=True)
+class Change:
+    """One change of the shared configuration. A malformed ``record`` reads as a change of nothing."""
+
+    record: Record
+
+    @cached_property
+    def _content(self) -> tuple[Origin, Difference]:
+        try:
+            by, command, rows = json.loads(self.record.value or "")[:3]
+            difference = {key: (_text(before), _text(after)) for key, (before, after) in rows.items() if is_entry(key)}
+            return Origin(str(by), str(command)), difference
+        except (ValueError, TypeError, LookupError, AttributeError, RecursionError):
+            return Origin(), {}
+
+    @property
+    def origin(self) -> Origin:
+        """Who made the change."""
+        return self._content[0]
+
+    @property
+    def difference(self) -> Difference:
+        """The entries that the change added, altered or removed."""
+        return self._content[1]
+
+
+def _text(value: object) -> str | None:
+    if value is None or isinstance(value, str):
+        return value
+    raise TypeError
+
+
+def changes_of(shared: RecordMap) -> list[Change]:
+    """List the recorded changes of the shared configuration, newest first."""
+    return [Change(record) for record in _kept(completed(shared))]
+
+
+def _kept(shared: RecordMap) -> list[Record]:
+    live = (record for key, record in shared.annotations.items() if key.startswith(CHANGE) and record.value is not None)
+    return sorted(live, key=lambda record: record.rank, reverse=True)
+
+
+def _key(record: Record) -> str:
+    return f"{CHANGE}{record.version} {record.author}"
+
+
+def describe(edit: Record, origin: Origin, difference: Difference) -> Record:
+    """Build the change log's record of the edit to which the record ``edit`` belongs."""
+    # An unknown user sorts first, so the author's own record outranks one that :func:`completed` derived.
+    value = json.dumps([origin.by, origin.command, dict(sorted(difference.items()))])
+    return Record(_key(edit), value, edit.version, edit.author, edit.author_name, edit.edited_at)
+
+
+def completed(shared: RecordMap) -> RecordMap:
+    """Add the changes that were made on nodes of version 0.3, which keep no log, and drop the oldest ones."""
+    kept = _kept(shared)
+    since = kept[-1].version if kept else shared.version  # of earlier edits, only parts may be left
+    known = {(record.version, record.author) for key, record in shared.annotations.items() if key.startswith(CHANGE)}
+    unlogged: dict[str, list[Record]] = {}
+    for key, record in shared.records.items():
+        is_recent = record.version >= since and record.edited_at
+        if is_recent and is_entry(key) and (record.version, record.author) not in known:
+            unlogged.setdefault(_key(record), []).append(record)
+    derived = [describe(each[0], Origin(), {x.key: (x.previous, x.value) for x in each}) for each in unlogged.values()]
+    newest_first = sorted((*kept, *derived), key=lambda record: record.rank, reverse=True)
+    count = _fitting(newest_first)
+    # Every node derives the same tombstone, which outranks the record by its time.
+    dropped = [x._replace(value=None, edited_at=x.edited_at + 1) for x in newest_first[count:] if x.key not in unlogged]
+    updates = [*(record for record in newest_first[:count] if record.key in unlogged), *dropped]
+    return shared.merged(updates) if updates else shared
+
+
+def _fitting(newest_first: list[Record]) -> int:
+    size = 0
+    for count, record in enumerate(newest_first[:MAX_VERSIONS]):
+        size += len(record.value or "")
+        if size > MAX_BYTES:
+            return count
+    return min(len(newest_first), MAX_VERSIONS)
+
+
+def state_after(shared: RecordMap, version: int) -> RecordMap:
+    """Return the entries as they were just after the change ``version``. Raises ValueError if it is not in the log."""
+    log = changes_of(shared)
+    if all(change.record.version != version for change in log):
+        raise ValueError(f"version {version} is not in the change log; list the versions with: ddhcpctl config log")
+    past: dict[str, Record] = {}
+    for change in (each for each in log if each.record.version > version):
+        past |= {key: Record(key, before, 1, "") for key, (before, _) in change.difference.items()}
+    # The author of a later change may not have seen an earlier one, across a partition.
+    for change in (each for each in reversed(log) if each.record.version <= version):
+        for key in change.difference.keys() & past.keys():
+            past[key] = Record(key, change.difference[key][1], change.record.version, "")
+    return RecordMap({**shared.records, **past})
+
+
+def difference_of(before: RecordMap, changes: Changes) -> Difference:
+    """Pair the new values of the changed entries with their old ones."""
+    return {key: (before.values.get(key), value) for key, value in changes.items() if is_entry(key)}

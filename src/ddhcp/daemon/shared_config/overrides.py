@@ -1,0 +1,43 @@
+"""Finds the subnets, classes and reservations whose own values take precedence over a global one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from ...dhcp import option_text
+from ...dhcp.constants import OPT_ROUTER
+from ...settings import Entries, Entry, Settings, dhcp
+from ...settings.options import code_of
+from ...settings.render import to_toml_value
+from ...settings.value_types import toml
+from .entries import OPTION, TABLES, table_key
+
+
+class Override(NamedTuple):
+    """The clients of the subnet, class or reservation ``where`` get ``value`` instead of the global ``key``."""
+
+    key: str
+    where: str
+    value: str
+
+
+def overrides_of(settings: Settings, keys: Iterable[str]) -> Iterator[Override]:
+    """List where ``settings`` override the global settings and options ``keys``, subnets first."""
+    for table in reversed(TABLES.values()):
+        for key in keys:
+            for entry in settings.all_of(table):
+                if (value := _own_value(table, entry, key)) is not None:
+                    yield Override(key, table_key(table, entry), value)
+
+
+def _own_value(table: Entries, entry: Entry, key: str) -> str | None:
+    section, _, name = key.partition(".")
+    if key.startswith(OPTION):
+        code = code_of(name)
+        if (value := entry.get(dhcp.OWN_OPTIONS).get(code)) is not None:
+            return option_text(code, value) if value else "none"
+        routers = entry.get(dhcp.SUBNET_ROUTERS) if code == OPT_ROUTER and table is dhcp.SUBNET else ()
+        return ", ".join(map(str, routers)) or None
+    is_inherited = section == dhcp.GLOBAL_LEASE_TIME.table and any(each.name == name for each in table.profile)
+    return toml(to_toml_value(entry.values[name])) if is_inherited and name in entry.values else None

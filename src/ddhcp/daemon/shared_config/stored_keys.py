@@ -1,0 +1,34 @@
+"""Hides the records that version 0.3 does not know from it, on disk and on the wire.
+
+A node of 0.3 warns about an unknown key, and ``config apply`` there deletes it. But it stores and passes on any record
+whose key begins with "conflict " and otherwise ignores it, so all newer keys travel under such a prefix.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+_HIDDEN: Final = "conflict + "
+_KNOWN_PREFIXES: Final = ("reservation ", "deny ", "subnet ", "class ", "order ", "options.")
+# What version 0.3 shares. This list never grows.
+_KNOWN: Final = frozenset((
+    "network", "dhcp.ranges", "dhcp.lease-time", "dhcp.min-lease-time", "dhcp.max-lease-time", "dhcp.renewal-time",
+    "dhcp.rebinding-time", "dhcp.force-options", "dhcp.next-server", "dhcp.boot-file", "dhcp.server-name",
+    "dhcp.broadcast", "dhcp.v6only-wait", "dhcp.ignore-client-id", "dhcp.echo-client-id", "dhcp.authoritative",
+    "dhcp.rapid-commit", "dhcp.relays", "dhcp.subnet-selection", "dhcp.leasequery-sources", "conflicts.probe",
+    "conflicts.probe-timeout", "conflicts.probation", "conflicts.declines-per-client", "conflicts.max-declined-share",
+    "limits.identities-per-mac", "limits.discover-per-second", "limits.discover-burst",
+    "limits.total-discover-per-second", "limits.total-discover-burst", "limits.nak-per-second", "limits.nak-burst",
+    "limits.total-nak-per-second", "limits.total-nak-burst",
+))  # fmt: skip
+
+
+def to_stored(key: str) -> str:
+    """Return the key under which a shared configuration record is stored, sent and hashed."""
+    subject = key.removeprefix("conflict ")
+    return key if subject.startswith(_KNOWN_PREFIXES) or subject in _KNOWN else _HIDDEN + key
+
+
+def from_stored(key: str) -> str:
+    """Reverse :func:`to_stored`."""
+    return key.removeprefix(_HIDDEN)
