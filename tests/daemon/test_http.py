@@ -11,6 +11,8 @@ import os
 import random
 import select
 import socket
+import ssl
+import subprocess
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -24,13 +26,16 @@ from ddhcp.core import Node, NodeConfig, Pool
 from ddhcp.core import events as e
 from ddhcp.daemon.api.commands import Api
 from ddhcp.daemon.api.request_queue import MAX_WAITING, Busy, RequestQueue
-from ddhcp.daemon.http.access import Access, read_token
+from ddhcp.daemon.http.access import Access
 from ddhcp.daemon.http.connection_limits import MAX_CONNECTIONS
 from ddhcp.daemon.http.event_stream import MAX_STREAMS
 from ddhcp.daemon.http.listeners import BACKLOG
 from ddhcp.daemon.http.metrics import Counters
 from ddhcp.daemon.http.middleware import MAX_BODY, host_is_known
 from ddhcp.daemon.http.service import HttpServer
+from ddhcp.daemon.http.tls import server_context
+from ddhcp.daemon.http.tokens import read_tokens
+from ddhcp.daemon.http.watched_files import Watched
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.logs.recent import RecentEvents
 from ddhcp.primitives.histogram import COMMIT_BOUNDS_S, HANDLING_BOUNDS_S, Histogram
@@ -41,6 +46,7 @@ from support.bridged import BridgedNode
 
 POOL = Pool(0x0A000000, 20, 32)
 TOKEN = "a-token-that-nobody-guesses"
+WRITERS = Watched(lambda: {TOKEN: "admin"})
 PEER = b"\xfe\x80" + bytes(13) + b"\x99"
 TIMEOUT_S = 20
 
@@ -64,7 +70,7 @@ def daemon() -> Iterator[Daemon]:
 
 
 Serve = Callable[..., HttpServer]
-WITH_TOKEN = Access(TOKEN)
+WITH_TOKEN = Access(WRITERS)
 
 
 @pytest.fixture
@@ -340,6 +346,7 @@ def test_a_listen_address_in_use_prevents_startup(serve: Serve, server: HttpServ
 
 
 READER = "a-token-for-reading-alone"
+READERS = Watched(lambda: {READER: "monitor"})
 
 
 def basic(password: str) -> str:
@@ -349,15 +356,15 @@ def basic(password: str) -> str:
 @pytest.mark.parametrize(
     ("access", "authorization", "status"),
     [
-        (Access(TOKEN, is_open=False), "", 401),
-        (Access(TOKEN, is_open=False), "Bearer wrong", 401),
-        (Access(TOKEN, is_open=False), "Basic ?", 401),
-        (Access(TOKEN, is_open=False), "Basic é", 401),
-        (Access(TOKEN, is_open=False), basic("wrong"), 401),
-        (Access(TOKEN, is_open=False), f"Bearer {TOKEN}", 200),
-        (Access(TOKEN, READER, is_open=False), f"Bearer {READER}", 200),
-        (Access(TOKEN, READER, is_open=False), basic(READER), 200),
-        (Access(None, READER, is_open=False), basic(TOKEN), 401),
+        (Access(WRITERS, is_open=False), "", 401),
+        (Access(WRITERS, is_open=False), "Bearer wrong", 401),
+        (Access(WRITERS, is_open=False), "Basic ?", 401),
+        (Access(WRITERS, is_open=False), "Basic é", 401),
+        (Access(WRITERS, is_open=False), basic("wrong"), 401),
+        (Access(WRITERS, is_open=False), f"Bearer {TOKEN}", 200),
+        (Access(WRITERS, READERS, is_open=False), f"Bearer {READER}", 200),
+        (Access(WRITERS, READERS, is_open=False), basic(READER), 200),
+        (Access(None, READERS, is_open=False), basic(TOKEN), 401),
         (Access(is_open=False), "Bearer ", 403),
     ],
 )
@@ -365,18 +372,20 @@ def test_reading_requires_a_valid_token_unless_open(
     serve: Serve, access: Access, authorization: str, status: int
 ) -> None:
     server = serve(access=access)
-    for path in ("/", "/metrics", "/api/v1/leases", "/api/v1/events", "/nothing"):
+    for path in ("/metrics", "/api/v1/leases", "/api/v1/events", "/nothing"):
         found, _, headers = ask(server, path, Authorization=authorization)
         assert found == (404 if path == "/nothing" and status == 200 else status)
         assert ("Basic" in headers.get("www-authenticate", "")) is (status == 401), "a browser asks its user"
-    assert ask(server, "/healthz")[0] == ask(server, "/readyz")[0] == 200
+        headers = ask(server, path, Authorization=authorization, X_Requested_With="dashboard")[2]
+        assert "Basic" not in headers.get("www-authenticate", ""), "the dashboard asks by itself"
+    assert ask(server, "/")[0] == ask(server, "/healthz")[0] == ask(server, "/readyz")[0] == 200
 
 
 @pytest.mark.parametrize("authorization", [basic(TOKEN), f"Bearer {READER}", basic(READER)])
 def test_basic_credentials_and_the_read_token_permit_no_changes(
     serve: Serve, daemon: Daemon, authorization: str
 ) -> None:
-    server = serve(access=Access(TOKEN, READER, is_open=False))
+    server = serve(access=Access(WRITERS, READERS, is_open=False))
     assert ask(server, "/api/v1/drain", "POST", Authorization=authorization)[0] == 401
     assert not daemon.drained.is_set()
 
@@ -507,10 +516,15 @@ def test_invalid_listen_addresses_are_rejected(text: str) -> None:
     [
         (b"short", 0o600, "16 to 512"),
         (b"two words are not a token", 0o600, "one word"),
+        (b"", 0o600, "empty"),
+        (f"ann {TOKEN}\nbob short".encode(), 0o600, "line 2"),
+        (f"ann {TOKEN}\nbob {TOKEN}".encode(), 0o600, "line 2 repeats"),
+        (b"x" * 100_000, 0o600, "larger than"),
         (TOKEN.encode(), 0o644, "open to others"),
         (b"\xff" * 20, 0o600, "plain text"),
         (None, 0, "umask"),
     ],
+    ids=lambda value: str(value)[:20],
 )
 def test_bad_token_files(tmp_path: Path, content: bytes | None, mode: int, words: str) -> None:
     path = tmp_path / "token"
@@ -518,15 +532,93 @@ def test_bad_token_files(tmp_path: Path, content: bytes | None, mode: int, words
         path.write_bytes(content)
         path.chmod(mode)
     with pytest.raises(StartError, match=words) as refusal:
-        read_token(str(path))
+        read_tokens(str(path))
     assert "\n" not in str(refusal.value)
+    assert TOKEN not in str(refusal.value)
 
 
-def test_a_token_file(tmp_path: Path) -> None:
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize(
+    ("text", "tokens"),
+    [
+        (f"{TOKEN}\n", {TOKEN: "token"}),
+        (f"#{TOKEN}\n", {f"#{TOKEN}": "token"}),
+        (f"# staff\r\n\r\nzoë:\t{TOKEN}  # laptop\r\n{READER}", {TOKEN: "zoë", READER: "token"}),
+        (f"#ann {TOKEN}\n", {}),
+    ],
+)
+def test_token_files(tmp_path: Path, text: str, tokens: dict[str, str], encoding: str) -> None:
     path = tmp_path / "token"
-    path.write_text(TOKEN + "\n")
+    path.write_bytes(text.encode(encoding))
     path.chmod(0o640)
-    assert read_token(str(path)) == TOKEN
+    assert read_tokens(str(path)) == tokens
+
+
+def test_tokens_are_added_and_revoked_without_a_restart(serve: Serve, daemon: Daemon, tmp_path: Path) -> None:
+    path = tmp_path / "token"
+    path.touch(0o600)
+    path.write_text(f"ann {TOKEN}\n")
+    server = serve(access=Access(Watched(lambda: read_tokens(str(path)), [str(path)])))
+
+    def names() -> list[str | None]:
+        return [ask(server, "/api/v1/token", Authorization=f"Bearer {each}")[1]["name"] for each in (TOKEN, READER)]
+
+    assert names() == ["ann", None]
+    path.write_text(f"ann {TOKEN}\nbob {READER}\n")
+    assert names() == ["ann", "bob"]
+    path.write_text("bob")
+    assert names() == ["ann", "bob"]
+    assert "http-file-ignored" in [event["event"] for event in events_after_a_request(server)]
+    path.write_text(f"bob {READER}\n")
+    assert names() == [None, "bob"]
+    assert act(server, "/api/v1/drain", "POST")[0] == 401
+
+
+def events_after_a_request(server: HttpServer) -> Any:
+    ask(server, "/api/v1/peers")  # the main loop writes pending log events first
+    return ask(server, "/api/v1/events")[1]["events"]
+
+
+def make_certificate(directory: Path, *key_options: str) -> tuple[str, str]:
+    directory.mkdir(exist_ok=True)
+    cert, key = str(directory / "cert"), str(directory / "key")
+    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=test"
+    command += " -addext subjectAltName=IP:127.0.0.1"
+    subprocess.run([*command.split(), "-out", cert, "-keyout", key, *(key_options or ["-nodes"])], check=True)
+    return cert, key
+
+
+def test_https_survives_bad_clients_and_a_renewal_of_its_certificate(serve: Serve, tmp_path: Path) -> None:
+    files = make_certificate(tmp_path)
+    server = serve(access=Access(WRITERS, tls=Watched(lambda: server_context(*files), files)))
+
+    def get(path: str) -> Any:
+        trust = ssl.create_default_context(cafile=files[0])
+        with contextlib.closing(http.client.HTTPSConnection(*server.address, timeout=TIMEOUT_S, context=trust)) as tls:
+            tls.request("GET", path)
+            return json.load(tls.getresponse())
+
+    assert b"200" not in exchange(server, b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    with contextlib.ExitStack() as stack:
+        for _ in range(2 * MAX_CONNECTIONS):  # handshakes that never start
+            stack.enter_context(socket.create_connection(server.address, timeout=TIMEOUT_S))
+        assert get("/healthz") == {"status": "ok"}
+    make_certificate(tmp_path)
+    assert get("/healthz") == {"status": "ok"}
+    assert [event["event"] for event in get("/api/v1/events")["events"]] == ["http-serving"]
+
+
+def test_bad_certificates_are_explained(tmp_path: Path) -> None:
+    cert, key = make_certificate(tmp_path / "a")
+    for files, words in (
+        ((cert, make_certificate(tmp_path / "b")[1]), "does not belong"),
+        (make_certificate(tmp_path / "c", "-passout", "pass:secret"), "has a passphrase"),
+        ((key, key), "needs a certificate"),
+        ((f"{cert}.pem", key), "No such file"),
+        ((cert, f"{key}.pem"), "does not exist"),
+    ):
+        with pytest.raises(StartError, match=words):
+            server_context(*files)
 
 
 def test_the_request_queue_rejects_requests_when_full_or_closed() -> None:

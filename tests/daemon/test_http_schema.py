@@ -29,6 +29,7 @@ from ddhcp.daemon.api.request_queue import RequestQueue
 from ddhcp.daemon.http.access import Access
 from ddhcp.daemon.http.openapi import description
 from ddhcp.daemon.http.service import HttpServer
+from ddhcp.daemon.http.watched_files import Watched
 from ddhcp.daemon.logs.event_log import EventLog
 from ddhcp.daemon.runtime.deferred import Deferred
 from ddhcp.dhcp import Message
@@ -40,6 +41,7 @@ from support.shared_config import config_manager
 pytestmark = pytest.mark.slow
 
 TOKEN = "a-token-that-nobody-guesses"
+ACCESS = Access(Watched(lambda: {TOKEN: "admin"}))
 CLIENTS = 40
 
 
@@ -54,7 +56,7 @@ class Daemon:
         self._request_queue = RequestQueue(Api(self._node, self, self._log.recent, clock=lambda: 40.0))
         histograms = {"handling": Histogram(HANDLING_BOUNDS_S), "commit": Histogram(COMMIT_BOUNDS_S)}
         self._http = HttpServer(
-            parse_listen("127.0.0.1:0"), self._request_queue, self._log, histograms, names=(), access=Access(TOKEN)
+            parse_listen("127.0.0.1:0"), self._request_queue, self._log, histograms, names=(), access=ACCESS
         )
         self._http.start()
         self.url = f"http://127.0.0.1:{self._http.address[1]}/api/v1"

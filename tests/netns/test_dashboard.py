@@ -242,18 +242,40 @@ def test_the_block_map_supports_keyboard_navigation_and_zoom(site: Site, page: P
     expect(mine).to_have_attribute("aria-pressed", "true")
 
 
-def test_the_read_token_works_as_a_basic_auth_password(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
-    token = tmp_path / "token"
-    token.write_text(TOKEN)
-    token.chmod(0o600)
-    make_mesh(1).start(0, "-L", "-t", "2", "--http", f"unix:{tmp_path}/http.sock", "--http-read-token-file", str(token))
+def test_the_browser_asks_for_a_token_once(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
+    reader = "a-token-only-for-reading"
+    for name, text in (("write", f"ann {TOKEN}"), ("read", reader), ("key", "5a" * 32)):
+        (tmp_path / name).touch(0o600)
+        (tmp_path / name).write_text(text)
+    files = (f"--http-token-file={tmp_path}/write", f"--http-read-token-file={tmp_path}/read")
+    make_mesh(1).start(0, "-L", "-t", "2", f"--key-file={tmp_path}/key", f"--http=unix:{tmp_path}/http.sock", *files)
     wait_until((tmp_path / "http.sock").exists, LEASE_PATIENCE_S, "HTTP")
+    expect.set_options(timeout=PATIENCE_MS)
     with closing(Forwarder(tmp_path / "http.sock")) as forwarder, sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=list(FLAGS))
-        page = browser.new_context(http_credentials={"username": "any", "password": TOKEN}).new_page()
-        page.goto(f"http://127.0.0.1:{forwarder.port}/")
-        expect(page.locator("#link")).to_have_text("live", timeout=PATIENCE_MS)
-        expect(page.locator("#events li").filter(has_text="started").first).to_be_visible(timeout=PATIENCE_MS)
+        page, host = browser.new_page(), f"127.0.0.1:{forwarder.port}"
+        page.goto(f"http://{host}/")
+        page.locator("#sign-in-token").fill("wrong")
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("dialog")).to_contain_text("does not know that token")
+        page.locator("#sign-in-token").fill(TOKEN)
+        page.keyboard.press("Enter")
+        expect(page.locator("#events li").filter(has_text="started").first).to_be_visible()
+        page.reload()
+        expect(page.locator("#user")).to_have_text("ann")
+        page.get_by_role("button", name="Add denied device").click()
+        page.get_by_label("MAC address", exact=True).fill("02:00:00:00:00:01")
+        page.keyboard.press("Enter")
+        expect(page.locator("#notice")).to_contain_text("Device denied")
+        page.get_by_role("button", name="Sign out").click()
+        expect(page.locator("#sign-in")).to_be_visible()
+        expect(page.locator("#denied li")).to_have_count(0)
+        for url, user in ((f"{host}/#token={TOKEN}", "ann"), (f"any:{reader}@{host}/", "token (read-only)")):
+            page.goto("about:blank")
+            page.goto(f"http://{url}")
+            expect(page.locator("#user")).to_have_text(user)
+            expect(page.locator("#link")).to_have_text("live")
+            assert TOKEN not in page.url
         browser.close()
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from ddhcp.console.errors import StartError
-from ddhcp.daemon.http.access import read_token
+from ddhcp.daemon.http.tokens import read_tokens
 from ddhcp.daemon.process.swarm_keys import load_keys
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -59,7 +59,7 @@ def can(user: int, read: Callable[[], object]) -> bool:
 @pytest.mark.parametrize(
     ("page", "file", "read"),
     [
-        ("api.md", "http.token", lambda path: read_token(str(path))),
+        ("api.md", "http.token", lambda path: read_tokens(str(path))),
         ("security.md", "keys", lambda path: load_keys(path, is_mixed=False)),
     ],
 )

@@ -64,7 +64,7 @@ _GROUPS: tuple[tuple[str, tuple[Setting[object], ...]], ...] = (
         "HTTP",
         (
             schema.HTTP_LISTEN, schema.HTTP_NAMES, schema.HTTP_TOKEN_FILE, schema.HTTP_READ_TOKEN_FILE,
-            schema.HTTP_OPEN,
+            schema.HTTP_OPEN, schema.HTTP_CERT_FILE, schema.HTTP_KEY_FILE,
         ),
     ),
     (

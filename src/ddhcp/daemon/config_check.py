@@ -20,8 +20,9 @@ from ..settings.config_warnings import config_warnings
 from ..settings.listen_address import parse_listen
 from ..settings.setting import Problem
 from .core_config import hook_command, key_source, network_mismatches, network_warnings, node_config, pool_network
-from .http.access import READ_ACCESS_HINT, is_private, read_token
+from .http.access import READ_ACCESS_HINT, is_private, load_tls
 from .http.service import require_libraries
+from .http.tokens import read_tokens
 from .links.client_link import client_link
 from .links.host_network import detect_network_defaults
 from .links.interfaces import Interface, get_interface
@@ -84,7 +85,8 @@ def _startup_steps(settings: Settings, clients: list[Interface]) -> Iterable[Cal
     yield lambda: with_error_source(settings, to_blame, lambda: find_identity(user, group))
     for setting in (schema.HTTP_TOKEN_FILE, schema.HTTP_READ_TOKEN_FILE):
         if (token := settings[setting]) is not None:
-            yield partial(with_error_source, settings, setting, partial(read_token, token))
+            yield partial(with_error_source, settings, setting, partial(read_tokens, token))
+    yield lambda: with_error_source(settings, schema.HTTP_CERT_FILE, lambda: load_tls(settings))
     if settings[schema.HTTP_LISTEN] is not None:
         yield lambda: with_error_source(settings, schema.HTTP_LISTEN, require_libraries)
     if settings[schema.REGISTRY_ENDPOINTS]:

@@ -191,13 +191,10 @@ def _http(settings: Settings) -> Callable[[Loop], None]:
     if listen is None:
         return lambda loop: None
     from ..settings.listen_address import parse_listen
-    from .http.access import Access, is_private, read_token  # lazy, for faster startup
+    from .http.access import load_access  # lazy, for faster startup
 
-    address, names = parse_listen(listen), settings[schema.HTTP_NAMES]
-    files = (settings[schema.HTTP_TOKEN_FILE], settings[schema.HTTP_READ_TOKEN_FILE])
-    token, reading = (read_token(file) if file is not None else None for file in files)
-    is_open = settings[schema.HTTP_OPEN] or (reading is None and is_private(address))
-    return lambda loop: loop.open_http(address, names, Access(token, reading, is_open))
+    access = load_access(settings)
+    return lambda loop: loop.open_http(parse_listen(listen), settings[schema.HTTP_NAMES], access)
 
 
 def _names(settings: Settings) -> Callable[[Loop, Path | None], None]:

@@ -284,20 +284,28 @@ HTTP_NAMES = Setting(
 )  # fmt: skip
 HTTP_TOKEN_FILE: Setting[str | None] = Setting(
     "http.token-file", PATH, None,
-    "File containing the bearer token for read and write access over HTTP",
+    "File of bearer tokens for read and write access over HTTP, one `NAME TOKEN` or `TOKEN` per line",
     "none: HTTP is read-only", example="/etc/ddhcp/http.token", flags=("--http-token-file",),
-    flag_help="file containing the token for read and write access",
+    flag_help="file of tokens for read and write access",
 )  # fmt: skip
 HTTP_READ_TOKEN_FILE: Setting[str | None] = Setting(
     "http.read-token-file", PATH, None,
-    "File containing the bearer token for read-only access over HTTP",
+    "File of bearer tokens for read-only access over HTTP",
     "none: reading is open on loopback and UNIX sockets, and needs the write token elsewhere",
     example="/etc/ddhcp/http-read.token", flags=("--http-read-token-file",),
-    flag_help="file containing the token for read-only access",
+    flag_help="file of tokens for read-only access",
 )  # fmt: skip
 HTTP_OPEN = Setting(
     "http.open", BOOLEAN, False, "Allow HTTP reads without a token on any listen address",
     flags=("--http-open",), flag_value=True, flag_help="allow HTTP reads without a token",
+)  # fmt: skip
+HTTP_CERT_FILE: Setting[str | None] = Setting(
+    "http.cert-file", PATH, None, "TLS certificate chain of the HTTP server, in PEM format", "none: no encryption",
+    example="/etc/ddhcp/http.pem", flags=("--http-cert-file",), flag_help="serve HTTPS with this certificate (PEM)",
+)  # fmt: skip
+HTTP_KEY_FILE: Setting[str | None] = Setting(
+    "http.key-file", PATH, None, "Private key of the HTTP server's certificate", "read from cert-file",
+    example="/etc/ddhcp/http.key", flags=("--http-key-file",), flag_help="private key of the certificate",
 )  # fmt: skip
 PID_FILE: Setting[str | None] = Setting(
     "process.pid-file", PATH, None, "Path of the PID file", "none; with -d, beside the control socket",
@@ -365,7 +373,8 @@ SETTINGS: tuple[Setting[object], ...] = (
     REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_SWARM, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
     REGISTRY_PASSWORD_FILE,
     HOOK, HOOK_EVENTS, STORE_PATH, RENEWAL_SLACK, HISTORY, CONTROL_SOCKET,
-    HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, *names.SETTINGS,
+    HTTP_LISTEN, HTTP_NAMES, HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, HTTP_CERT_FILE, HTTP_KEY_FILE,
+    *names.SETTINGS,
     PID_FILE, DAEMONIZE, USER, GROUP, LOG_FILE, SYSLOG, LOG_FORMAT, LOG_LEVEL,
     *dhcp.SETTINGS,
 )  # fmt: skip
@@ -402,8 +411,10 @@ def _missing_prerequisites(settings: Settings) -> list[Problem]:
         problems.append(Problem("has no effect without a key; set --key-file (swarm.key-file)", KEY_MODE.place))
     if settings[HTTP_LISTEN] is None:
         reason = "has no effect without HTTP; set --http ADDRESS:PORT (http.listen)"
-        of_http = (HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN)
+        of_http = (HTTP_TOKEN_FILE, HTTP_READ_TOKEN_FILE, HTTP_OPEN, HTTP_CERT_FILE)
         problems += [Problem(reason, setting.place) for setting in of_http if settings[setting] != setting.default]
+    if settings[HTTP_KEY_FILE] is not None and settings[HTTP_CERT_FILE] is None:
+        problems.append(Problem("needs a certificate; set --http-cert-file (http.cert-file)", HTTP_KEY_FILE.place))
     if settings[HTTP_OPEN] and settings[HTTP_READ_TOKEN_FILE] is not None:
         problems.append(
             Problem("has no effect with http.open, which allows anonymous reads", HTTP_READ_TOKEN_FILE.place)

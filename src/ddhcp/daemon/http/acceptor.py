@@ -8,16 +8,22 @@ import errno
 import socket
 from collections.abc import Callable
 from functools import partial
+from typing import TYPE_CHECKING
 
 from ...console.errors import StartError
 from ...settings.listen_address import ListenAddress
 from .connection_limits import ConnectionLimits, Evictable
 from .listeners import Listener, TcpListener, UnixListener, devices
+from .watched_files import Watched
+
+if TYPE_CHECKING:
+    from ssl import SSLContext
 
 ACCEPT_BATCH = 32
 ACCEPT_PAUSE_S = 0.02  # after a full batch, so that a connection flood leaves CPU time for DHCP
 EXHAUSTED_PAUSE_S = 1.0  # after running out of descriptors or memory
 REBIND_INTERVAL_S = 5.0
+TLS_TIMEOUT_S = 5.0  # for the handshake, and for the shutdown
 
 ProtocolFactory = Callable[[Callable[[Evictable], None]], Evictable]
 
@@ -25,7 +31,8 @@ ProtocolFactory = Callable[[Callable[[Evictable], None]], Evictable]
 class Acceptor:
     """Accepts HTTP connections on one listen address. Binds on construction, or raises :class:`StartError`."""
 
-    def __init__(self, listen: ListenAddress) -> None:
+    def __init__(self, listen: ListenAddress, tls: Watched[SSLContext] | None = None) -> None:
+        self._tls = tls
         self._loop: asyncio.AbstractEventLoop | None = None
         self._tasks: set[asyncio.Task[object]] = set()
         self._limits = ConnectionLimits()
@@ -94,7 +101,14 @@ class Acceptor:
         connection.setblocking(False)
         protocol = self._factory(self._limits.remove)
         self._limits.add(protocol, host)
-        task = self._loop.create_task(self._loop.connect_accepted_socket(lambda: protocol, connection))
+        connect = partial(self._loop.connect_accepted_socket, lambda: protocol, connection)
+        if self._tls is None:
+            task = self._loop.create_task(connect())
+        else:
+            task = self._loop.create_task(
+                connect(ssl=self._tls.get(), ssl_handshake_timeout=TLS_TIMEOUT_S, ssl_shutdown_timeout=TLS_TIMEOUT_S)
+            )
+            protocol.abort_handshake = partial(_shut_down, connection)
         self._tasks.add(task)
         task.add_done_callback(partial(self._on_connected, protocol))
 
@@ -122,3 +136,9 @@ class Acceptor:
         for listener in self._listeners:
             self._unwatch(listener)
             listener.close()
+
+
+def _shut_down(connection: socket.socket) -> None:
+    """Make the transport that owns a socket see the end of the stream, upon which it closes the socket."""
+    with contextlib.suppress(OSError):
+        connection.shutdown(socket.SHUT_RDWR)

@@ -1,55 +1,94 @@
-"""Authorise HTTP requests with tokens."""
+"""Decide who may read and who may make changes over HTTP, and whether connections are encrypted."""
 
 from __future__ import annotations
 
 import base64
-import hmac
 import ipaddress
+from collections.abc import Callable
+from contextvars import ContextVar
 from dataclasses import dataclass
-from pathlib import Path
+from functools import partial
+from typing import TYPE_CHECKING
 
 from ...console.errors import StartError
-from ...settings.listen_address import ListenAddress
-from ..process.secret_files import read_secret
+from ...settings import Settings, schema
+from ...settings.listen_address import ListenAddress, parse_listen
+from .tokens import Tokens, name_of, read_tokens
+from .watched_files import Watched
 
-MIN_TOKEN = 16  # characters
-MAX_TOKEN = 512
+if TYPE_CHECKING:
+    from ssl import SSLContext
+
 READ_ACCESS_HINT = "set a token with --http-read-token-file, or allow anonymous reads with --http-open"
+
+
+@dataclass(frozen=True, slots=True)
+class Caller:
+    """What the credentials of an HTTP request permit. ``name`` is that of its token, if it has a valid one."""
+
+    name: str | None
+    may_read: bool
+    may_change: bool
+
+
+CALLER: ContextVar[Caller] = ContextVar("caller")  # of the request that is being handled
 
 
 @dataclass(frozen=True, slots=True)
 class Access:
     """Access rules of the HTTP server.
 
-    ``token`` permits changes and reading; without one the API is read-only. ``read_token`` permits only reading.
-    With ``is_open``, reading needs no token.
+    ``writers`` may read and make changes; without them the API is read-only. ``readers`` may only read.
+    With ``is_open``, reading needs no token. With ``tls``, the server speaks only HTTPS.
     """
 
-    token: str | None = None
-    read_token: str | None = None
+    writers: Watched[Tokens] | None = None
+    readers: Watched[Tokens] | None = None
     is_open: bool = True
+    tls: Watched[SSLContext] | None = None
 
     @property
     def has_readers(self) -> bool:
         """Whether any HTTP client can get read access."""
-        return self.is_open or self.token is not None or self.read_token is not None
+        return self.is_open or self.writers is not None or self.readers is not None
 
-    def may_read(self, authorization: str) -> bool:
-        """Return whether an Authorization header permits reading."""
-        given = _credentials(authorization)
-        return self.is_open or any(_is_same(given, token) for token in (self.token, self.read_token))
+    def caller(self, authorization: str) -> Caller:
+        """Authenticate an Authorization header.
 
-    def may_change(self, authorization: str) -> bool:
-        """Return whether an Authorization header permits changes.
-
-        Basic credentials (RFC 7617) never do: browsers also attach them to cross-site requests.
+        Basic credentials (RFC 7617) never permit changes: browsers also attach them to cross-site requests.
         """
-        scheme, _, given = authorization.partition(" ")
-        return scheme == "Bearer" and _is_same(given, self.token)
+        given = _credentials(authorization)
+        writer, reader = (None if each is None else name_of(given, each.get()) for each in (self.writers, self.readers))
+        name = writer or reader
+        is_bearer = authorization.lower().startswith("bearer ")
+        return Caller(name, self.is_open or name is not None, writer is not None and is_bearer)
+
+    def report_errors(self, on_error: Callable[[StartError], None]) -> None:
+        """Call ``on_error`` whenever an edited token or certificate file is ignored."""
+        for files in (self.writers, self.readers, self.tls):
+            if files is not None:
+                files.on_error = on_error
 
 
-def _is_same(given: str, token: str | None) -> bool:
-    return token is not None and hmac.compare_digest(given.encode("utf-8", "replace"), token.encode())
+def load_access(settings: Settings) -> Access:
+    """Read the token and certificate files of an HTTP server. Raises :class:`StartError`."""
+    writers, readers = (
+        None if path is None else Watched(partial(read_tokens, path), [path])
+        for path in (settings[schema.HTTP_TOKEN_FILE], settings[schema.HTTP_READ_TOKEN_FILE])
+    )
+    is_local = is_private(parse_listen(settings[schema.HTTP_LISTEN] or ""))
+    return Access(writers, readers, settings[schema.HTTP_OPEN] or (readers is None and is_local), load_tls(settings))
+
+
+def load_tls(settings: Settings) -> Watched[SSLContext] | None:
+    """Read the HTTP server's certificate, if it has one. Raises :class:`StartError`."""
+    cert_file = settings[schema.HTTP_CERT_FILE]
+    if cert_file is None:
+        return None
+    from .tls import server_context  # lazy: Python may be built without ssl
+
+    key_file = settings[schema.HTTP_KEY_FILE] or cert_file
+    return Watched(partial(server_context, cert_file, key_file), [cert_file, key_file])
 
 
 def _credentials(authorization: str) -> str:
@@ -70,15 +109,3 @@ def _credentials(authorization: str) -> str:
 def is_private(listen: ListenAddress) -> bool:
     """Return whether only local users can reach the HTTP listen address."""
     return listen.host is None or ipaddress.ip_address(listen.host).is_loopback
-
-
-def read_token(path: str) -> str:
-    """Read an HTTP access token from a file that is not world-readable. Raises :class:`StartError`."""
-    content, _ = read_secret(Path(path), "token file", "openssl rand -hex 24", MAX_TOKEN + 1)
-    try:
-        token = content.decode("ascii").strip()
-    except UnicodeDecodeError:
-        raise StartError(f"token file {path} is not plain text") from None
-    if not MIN_TOKEN <= len(token) <= MAX_TOKEN or not token.isprintable() or " " in token:
-        raise StartError(f"token file {path} must contain one word of {MIN_TOKEN} to {MAX_TOKEN} characters")
-    return token

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from starlette.applications import Starlette
@@ -22,15 +21,9 @@ from .middleware import TooLarge, error_response
 from .openapi import description
 from .queries import Queries, Unavailable
 from .routes import ENDPOINTS, EVENT_STREAM, PREFIX
+from .static_files import FILES
 
 _STATUS_CODES = {"bad-request": 400, "not-found": 404, "conflict": 409}
-_MEDIA_TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
-# Read at import time: the daemon may lose access to the files when it drops privileges.
-_FILES = {
-    path.name: (path.read_bytes(), _MEDIA_TYPES[path.suffix])
-    for path in (Path(__file__).parent / "static").glob("*")
-    if path.suffix in _MEDIA_TYPES
-}
 
 RenderMetrics = Callable[[Mapping[str, Any]], bytes]
 
@@ -40,8 +33,7 @@ def make_app(
 ) -> Starlette:
     """Build the application. ``render_metrics`` formats a status for Prometheus; ``report`` logs internal errors."""
     routes = [
-        Route("/", partial(_static_file, "index.html")),
-        *(Route(f"/{name}", partial(_static_file, name)) for name in _FILES),
+        *(Route(path, partial(_static_file, path)) for path in {"/", *FILES}),
         Route("/metrics", partial(_metrics, queries, render_metrics)),
         Route("/healthz", partial(_liveness, queries)),
         Route("/readyz", partial(_readiness, queries)),
@@ -62,10 +54,10 @@ async def _dispatch(queries: Queries, endpoint: Endpoint, request: Request) -> R
     return _json(await endpoint.handler(queries, **arguments))
 
 
-async def _static_file(name: str, request: Request) -> Response:
-    if name not in _FILES:
+async def _static_file(path: str, request: Request) -> Response:
+    if path not in FILES:
         raise HTTPException(404, "this package does not include the dashboard")
-    content, media_type = _FILES[name]
+    content, media_type = FILES[path]
     return Response(content, media_type=media_type, headers={"cache-control": "no-cache"})
 
 

@@ -51,6 +51,9 @@ class Connection(H11Protocol, Evictable):
         super().connection_lost(exc)
 
     def close_if_idle(self) -> bool:
+        if self.transport is None and self.abort_handshake is not None:
+            self.abort_handshake()
+            return True
         is_idle = self.transport is not None and (self.cycle is None or self.cycle.response_complete)
         if is_idle:
             self.transport.abort()

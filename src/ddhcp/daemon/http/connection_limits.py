@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import ipaddress
+from collections.abc import Callable
 
 MAX_CONNECTIONS = 64
 MAX_PER_HOST = 32  # keeps one remote host from locking out the others
@@ -11,6 +12,8 @@ MAX_PER_HOST = 32  # keeps one remote host from locking out the others
 
 class Evictable(asyncio.BaseProtocol):
     """An HTTP connection that can be closed to make room for a new one."""
+
+    abort_handshake: Callable[[], None] | None = None  # a TLS connection has no transport until its handshake ends
 
     def close_if_idle(self) -> bool:
         """Close the HTTP connection unless a request is in progress. Return whether it was closed."""

@@ -10,8 +10,9 @@ from starlette.datastructures import Headers
 from starlette.responses import JSONResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from .access import Access
+from .access import CALLER, Access
 from .routes import CONFIG, PREFIX
+from .static_files import FILES
 
 MAX_HEAD = 16384  # bytes of request line and headers
 MAX_BODY = 16384  # bytes
@@ -19,7 +20,9 @@ BODY_TIMEOUT_S = 5.0
 MAX_CONFIG_BODY = 4 << 20  # 10,000 reservations take about 1 MB
 CONFIG_TIMEOUT_S = 60.0
 SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
-PROBES = frozenset({"/healthz", "/readyz"})  # need no token: they reveal no client data
+# These need no token, as they reveal no client data. The dashboard must load before it can ask for one.
+PUBLIC = frozenset({"/healthz", "/readyz", *FILES})
+_BEARER = 'Bearer realm="ddhcp"'
 HEADERS = (
     (
         b"content-security-policy",
@@ -112,27 +115,28 @@ class RequestGuard:
             )
         if not _is_length_allowed(headers, max_body):
             return error_response(413, "too-large", f"the request body is limited to {max_body} bytes")
-        given = headers.get("authorization", "")
+        caller = self._access.caller(headers.get("authorization", ""))
+        CALLER.set(caller)
         if method in SAFE_METHODS:
-            return None if path in PROBES or self._access.may_read(given) else self._reject_reading()
-        if self._access.token is None:
+            return None if path in PUBLIC or caller.may_read else self._reject_reading(headers)
+        if self._access.writers is None:
             return error_response(
                 403, "read-only", "the API is read-only; start the daemon with --http-token-file FILE"
             )
-        if not self._access.may_change(given):
-            return error_response(
-                401, "unauthorized", "missing or wrong API token", {"www-authenticate": 'Bearer realm="ddhcp"'}
-            )
+        if not caller.may_change:
+            text = "missing or wrong API token" if caller.name is None else "these credentials permit only reading"
+            return error_response(401, "unauthorized", text, {"www-authenticate": _BEARER})
         return None
 
-    def _reject_reading(self) -> JSONResponse:
+    def _reject_reading(self, headers: Headers) -> JSONResponse:
         if not self._access.has_readers:
             return error_response(
                 403, "closed",
                 "reading is disabled; start the daemon with --http-read-token-file FILE, or with --http-open to "
                 "allow reading without a token",
             )  # fmt: skip
-        challenges = 'Basic realm="ddhcp", charset="UTF-8", Bearer realm="ddhcp"'
+        # A Basic challenge opens the browser's own dialog, and the dashboard has one already.
+        challenges = _BEARER if "x-requested-with" in headers else f'Basic realm="ddhcp", charset="UTF-8", {_BEARER}'
         text = "reading needs a token; send it as Authorization: Bearer TOKEN, or as the password, with any user name"
         return error_response(401, "unauthorized", text, {"www-authenticate": challenges})
 

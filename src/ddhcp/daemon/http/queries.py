@@ -25,6 +25,7 @@ from ..api.arguments import RequestError
 from ..api.commands import API_VERSION, MAX_PAGE
 from ..api.request_queue import Busy, RequestQueue
 from ..logs.recent import RecentEvents
+from .access import CALLER
 
 Object = dict[str, Any]
 
@@ -64,7 +65,7 @@ class Queries:
 
     async def change(self, command: str, /, **arguments: object) -> Object:
         """Run a control command that changes state, and invalidate the cache. Raises ValueError if it is rejected."""
-        answer = await self._run(command, arguments, CHANGE_TIMEOUT_S)
+        answer = await self._run(command, arguments | {"by": f"token {CALLER.get().name}"}, CHANGE_TIMEOUT_S)
         self._cache.clear()
         return answer
 
@@ -107,6 +108,11 @@ class Queries:
     async def status(self) -> Object:
         """Return the node's status."""
         return await self._cached(("status",), STATUS_TTL_S, lambda: self.command("status"))
+
+    async def caller(self) -> Object:
+        """Return the name of the request's token, and whether it permits changes."""
+        caller = CALLER.get()
+        return {"api": API_VERSION, "name": caller.name, "may_change": caller.may_change}
 
     async def subnets(self) -> Object:
         """Return the subnets and their utilisation."""

@@ -126,6 +126,10 @@ STATUS = response(
     latest_event=unsigned(),
     statistics=mapping("All counters", additionalProperties=integer()),
 )
+TOKEN = response(
+    name=nullable(string("Name in the token file; null without a valid token")),
+    may_change=boolean("Whether the token permits changes"),
+)
 SAMPLES = response(every_s=unsigned("Sampling interval"), samples=array(mapping()))
 
 BLOCK = record(

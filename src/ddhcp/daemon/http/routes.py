@@ -31,6 +31,7 @@ _NO_OTHER_KEYS = {"additionalProperties": False}
 
 ENDPOINTS = (
     Endpoint("GET", "/status", Queries.status, "Get the node's state and health", responses.STATUS),
+    Endpoint("GET", "/token", Queries.caller, "Check the request's token", responses.TOKEN),
     Endpoint("GET", "/history", Queries.samples, "Get statistics of the last hour", responses.SAMPLES),
     Endpoint(
         "GET", "/blocks", Queries.blocks, "List blocks in use, by index", responses.BLOCKS,

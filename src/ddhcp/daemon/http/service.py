@@ -50,7 +50,8 @@ class HttpServer:
         self._histograms = histograms
         self._names = names
         self._access = access
-        self._acceptor = Acceptor(listen)
+        self._acceptor = Acceptor(listen, access.tls)
+        access.report_errors(self._report_ignored_file)
         self._server: Any = None
         self._reported: set[str] = set()
         self._thread = threading.Thread(target=self._run, name="ddhcp-http", daemon=True)
@@ -65,7 +66,8 @@ class HttpServer:
         fields = {
             "address": str(self._listen),
             "reading": "open" if self._access.is_open else "token" if self._access.has_readers else "nobody",
-            "changes": self._access.token is not None,
+            "changes": self._access.writers is not None,
+            "tls": self._access.tls is not None,
         }
         self._log.write(logging.INFO, "http-serving", fields)
         if not self._access.has_readers:
@@ -93,6 +95,10 @@ class HttpServer:
             asyncio.run(self._server.serve())
         except Exception as error:
             self._report(error)
+
+    def _report_ignored_file(self, error: StartError) -> None:
+        fields = {"error": str(error)}
+        self._request_queue.call_soon(lambda: self._log.write(logging.WARNING, "http-file-ignored", fields))
 
     def _report(self, error: Exception) -> None:
         """Log an exception once per type and location. The log belongs to the main loop's thread."""

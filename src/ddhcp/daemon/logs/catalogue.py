@@ -385,11 +385,15 @@ EVENTS: tuple[LogEvent, ...] = (
     _event(
         "http-serving", _I, "The HTTP server is listening.",
         address="listen address", reading="read access: open, token or nobody",
-        changes="whether write requests are enabled",
+        changes="whether write requests are enabled", tls="whether it speaks HTTPS",
     ),
     _event(
         "http-closed", _W,
         "HTTP listens on a non-loopback address without an access token, so all requests are denied.", advice=ADVICE,
+    ),
+    _event(
+        "http-file-ignored", _W,
+        "A token or certificate file changed but is unusable; its earlier content stays in force.", error=ERROR,
     ),
     _event("http-error", _E, "An error occurred in the HTTP server.", error=ERROR, where=WHERE),
     _event(

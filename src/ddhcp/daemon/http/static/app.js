@@ -1,6 +1,6 @@
 // Entry point: decides when each panel is refreshed.
 
-import { get } from "./api.js";
+import { get, identify } from "./api.js";
 import { refreshClients } from "./clients.js";
 import { followEvents } from "./events.js";
 import { PoolMap } from "./map.js";
@@ -9,6 +9,7 @@ import { refreshReservations } from "./reservations.js";
 import { refreshCharts, refreshStatus } from "./status.js";
 import { refreshSubnets } from "./subnets.js";
 import { initTheme } from "./theme.js";
+import { signIn, token } from "./token.js";
 
 const INTERVAL_MS = { status: 2000, lists: 6000, charts: 10000, reservations: 60000 };
 const MIN_PAUSE_MS = 400;
@@ -60,6 +61,7 @@ const panels = [
 ];
 const refreshPanels = () => panels.forEach((request) => request());
 
+if (token()) signIn(token(), identify).catch(console.warn);
 initTheme(() => map.repaint());
 poll(refreshCharts, INTERVAL_MS.charts)();
 refreshPanels();

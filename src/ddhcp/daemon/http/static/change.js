@@ -1,8 +1,9 @@
 // The dialog through which every change is made, and the notice that reports which nodes confirmed it.
 
-import { send } from "./api.js";
+import { identify, send } from "./api.js";
 import { byId, element, setText } from "./dom.js";
 import { duration, nodeName, plain, shortList } from "./format.js";
+import { hasWriteToken, signIn, token } from "./token.js";
 
 const NOTICE_MS = 8000;
 const UNCONFIRMED = { "opted-out": "opted out", older: "older version", "no-key": "no swarm key" };
@@ -21,12 +22,17 @@ export function openForm(form) {
   byId("change-submit").className = form.isDestructive ? "danger" : "primary";
   byId("change-submit").disabled = false;
   byId("change-fields").replaceChildren(...(form.fields ?? []).map(field));
+  showTokenField(!hasWriteToken());
   byId("why").close();
   byId("change").showModal();
 }
 
-export const hasToken = () => byId("token-field").hidden;
 export const submitForm = () => byId("change-form").requestSubmit();
+
+function showTokenField(isShown) {
+  byId("token-field").hidden = byId("token").disabled = !isShown;
+  if (!isShown) byId("token").value = "";
+}
 
 function field({ label, ...attributes }) {
   const input = element("input", { autocomplete: "off", autocapitalize: "off", spellcheck: "false", ...attributes });
@@ -71,13 +77,14 @@ async function submit(event) {
   try {
     const request = form.request(values);
     if (request) {
-      report(form.done, await send(request, byId("token").value.trim()));
-      byId("token-field").hidden = true; // the token stays in the input until the page is closed
+      const entered = byId("token").value.trim();
+      if (entered && (await signIn(entered, identify))) showTokenField(!hasWriteToken());
+      report(form.done, await send(request, entered || token()));
       document.dispatchEvent(new Event("changed"));
     }
     if (isShown()) byId("change").close();
   } catch (error) {
-    if (error.status === 401) byId("token-field").hidden = false;
+    if (error.status === 401) showTokenField(true);
     if (isShown()) setText("change-error", plain(error.message));
     else showNotice(`${form.title}: ${error.message}`, true);
   }

@@ -1,6 +1,6 @@
 // The event log, fed by the server-sent event stream.
 
-import { API, get } from "./api.js";
+import { get, read } from "./api.js";
 import { byId, element, setPill, setText } from "./dom.js";
 import { plain, shortList } from "./format.js";
 
@@ -12,22 +12,37 @@ let pending = [];
 let isPaused = false;
 
 // Calls onConnect() after each (re)connection and onEvent(name) for each live event.
-export function followEvents(onConnect, onEvent) {
-  const source = new EventSource(`${API}events/stream`);
-  source.onopen = () => {
-    setPill("link", "ok", "live");
-    get("events?limit=100").then(({ events, instance }) => add(events, instance), console.warn);
-    onConnect();
-  };
-  source.onmessage = (message) => {
-    const event = JSON.parse(message.data);
-    add([event], message.lastEventId.split("-")[0]);
-    onEvent(event.event);
-  };
-  source.onerror = () => {
+// EventSource cannot send a token, so the stream is read with fetch().
+export async function followEvents(onConnect, onEvent) {
+  for (;;) {
+    try {
+      const stream = await read("events/stream");
+      setPill("link", "ok", "live");
+      get(`events?limit=${MAX_EVENTS}`).then(({ events, instance }) => add(events, instance), console.warn);
+      onConnect();
+      for await (const message of messages(stream)) {
+        const [, instance, data] = message.match(/^id: (\w+)-\d+\ndata: (.*)$/s) ?? [];
+        if (!data) continue;
+        const event = JSON.parse(data);
+        add([event], instance);
+        onEvent(event.event);
+      }
+    } catch (error) {
+      console.warn(error);
+    }
     setPill("link", "failing", "reconnecting");
-    if (source.readyState === EventSource.CLOSED) setTimeout(followEvents, RECONNECT_MS, onConnect, onEvent);
-  };
+    await new Promise((resolve) => setTimeout(resolve, RECONNECT_MS));
+  }
+}
+
+async function* messages(response) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    const parts = (rest + chunk.value).split("\n\n");
+    rest = parts.pop();
+    yield* parts;
+  }
 }
 
 function add(events, instance) {

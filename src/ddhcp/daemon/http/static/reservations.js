@@ -1,9 +1,10 @@
 // The reservation list, the deny list, and their forms.
 
 import { get } from "./api.js";
-import { hasToken, openForm, submitForm } from "./change.js";
+import { openForm, submitForm } from "./change.js";
 import { button, byId, clipped, element, renderList, setNote, setText } from "./dom.js";
 import { count, ipv4Number, plain } from "./format.js";
+import { hasWriteToken } from "./token.js";
 
 const MAX_SHOWN = 200;
 const SEARCHED = ["name", "hostname", "address", "mac"];
@@ -100,7 +101,7 @@ export function reserve({ mac, address, hostname }) {
 
 // Once the token is known, reserves the address without confirmation. A client's own name is never adopted unreviewed.
 export function reserveWithOneClick(client) {
-  const isImmediate = hasToken() && !client.reserved && !reservations.some((row) => row.mac === client.mac);
+  const isImmediate = hasWriteToken() && !client.reserved && !reservations.some((row) => row.mac === client.mac);
   reserve(isImmediate ? { ...client, hostname: null } : client);
   if (isImmediate) submitForm();
 }

@@ -13,9 +13,13 @@ let previous = null; // the last reading of the request counter
 
 // Resolves to the status, or to null if the daemon is unreachable.
 export async function refreshStatus() {
-  const status = await get("status").catch(() => null);
+  let failure = OFFLINE;
+  const status = await get("status").catch((error) => {
+    if (error.status === 403) failure = error.message;
+    return null;
+  });
   renderRedundancy(status);
-  renderProblems(status?.problems ?? [{ level: "failing", text: OFFLINE }]);
+  renderProblems(status?.problems ?? [{ level: "failing", text: failure }]);
   if (status) {
     renderHeader(status);
     renderCards(status);

@@ -1,0 +1,15 @@
+"""The dashboard's files, read at import time: the daemon may lose access to them when it drops privileges."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+_MEDIA_TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
+
+# The content and media type by URL path. Empty in a package without the dashboard.
+FILES = {
+    url: (path.read_bytes(), _MEDIA_TYPES[path.suffix])
+    for path in (Path(__file__).parent / "static").glob("*")
+    if path.suffix in _MEDIA_TYPES
+    for url in (f"/{path.name}", *(["/"] if path.name == "index.html" else []))
+}

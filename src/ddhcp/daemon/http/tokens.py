@@ -1,0 +1,64 @@
+"""Read files of named HTTP access tokens: one ``NAME TOKEN`` or ``TOKEN`` per line."""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Mapping
+from pathlib import Path
+
+from ...console.errors import StartError
+from ...settings.toml_syntax import decode
+from ..process.secret_files import read_secret
+
+MIN_TOKEN = 16  # characters
+MAX_TOKEN = 512
+MAX_NAME = 64  # characters
+MAX_FILE_BYTES = 64 << 10  # about 1000 tokens, each of which is compared at every request
+UNNAMED = "token"
+
+Tokens = Mapping[str, str]  # the name of each token
+
+
+def name_of(given: str, tokens: Tokens) -> str | None:
+    """Return the name of a token, or None if it is unknown. The time taken reveals nothing about the tokens."""
+    secret = given.encode("utf-8", "replace")
+    names = [name for token, name in tokens.items() if hmac.compare_digest(secret, token.encode())]
+    return names[0] if names else None
+
+
+def read_tokens(path: str) -> Tokens:
+    """Read a token file that is not world-readable. Raises :class:`StartError`, which never quotes the content."""
+    content, _ = read_secret(Path(path), "token file", "openssl rand -hex 24", MAX_FILE_BYTES)
+    if len(content) > MAX_FILE_BYTES:
+        raise StartError(f"token file {path} is larger than {MAX_FILE_BYTES >> 10} kB; is it the right file?")
+    try:
+        lines = [line.split() for line in decode(content).splitlines()]
+    except UnicodeDecodeError:
+        raise StartError(f"token file {path} is not plain text") from None
+    entries = {number: words for number, words in enumerate(lines, 1) if words}
+    if not entries:
+        raise _malformed(path, "it is empty")
+    if len(entries) == 1 and _is_token(only := " ".join(*entries.values())):
+        return {only: UNNAMED}  # the format of earlier releases, in which a token may start with "#"
+    tokens: dict[str, str] = {}
+    for number, words in entries.items():
+        if words[0].startswith("#"):
+            continue
+        words = words[: next((at for at, word in enumerate(words) if word == "#"), None)]
+        name, token = words[0].removesuffix(":") if words[1:] else UNNAMED, words[-1]
+        if len(words) > 2 or not _is_token(token) or not (0 < len(name) <= MAX_NAME and name.isprintable()):
+            raise _malformed(path, f"see line {number}")
+        if tokens.setdefault(token, name) != name:
+            raise StartError(f"token file {path}: line {number} repeats an earlier token; give each name its own")
+    return tokens
+
+
+def _is_token(text: str) -> bool:
+    return MIN_TOKEN <= len(text) <= MAX_TOKEN and text.isascii() and text.isprintable() and " " not in text
+
+
+def _malformed(path: str, detail: str) -> StartError:
+    return StartError(
+        f"token file {path} must contain one word of {MIN_TOKEN} to {MAX_TOKEN} characters per line, "
+        f"optionally after a name without spaces; {detail}"
+    )
