@@ -8,7 +8,8 @@ import io
 import pytest
 
 from ddhcp.ctl.connection import CtlError
-from ddhcp.ctl.spreadsheet import read_reservations, write
+from ddhcp.ctl.spreadsheet import MAX_ROWS, read_reservations, write
+from ddhcp.daemon.shared_config.records import MAX_ENTRIES
 
 MAC, ADDRESS = "02:00:5e:10:00:01", "192.168.100.200"
 
@@ -21,12 +22,14 @@ MAC, ADDRESS = "02:00:5e:10:00:01", "192.168.100.200"
         f"Geräte, Büro;;\r\n;;\r\nName;IP-Adresse;MAC-Adresse\r\nprinter;{ADDRESS};02-00-5E-10-00-01\r\n;;\r\n",
         f'sep=;\n#;Host name;Notes;MAC Address;IP\n1;printer;"a; b,\nc";{MAC};{ADDRESS}\n',
         f"Device\tHostname\tIPv4 address\tHW address\rLaser Jet\tprinter\t{ADDRESS}\t0200.5e10.0001\r",
+        f"Gerätename;MAC;IP\nprinter;{MAC};{ADDRESS}",
+        f"Nom d'hôte;Adresse MAC;Adresse IP\nprinter;{MAC};{ADDRESS}",
         f"Our devices\n{ADDRESS}, printer, 02005E100001\n# a comment\n",
         f'#TYPE x\n"IPAddress","ScopeId","ClientId","Name"\n"{ADDRESS}","192.168.100.0","{MAC}","printer"\n',
     ],
 )
 def test_common_layouts_are_read(text: str, encoding: str) -> None:
-    (host,) = read_reservations(text.encode(encoding), "f.csv")
+    (host,) = read_reservations(text.encode(encoding), "f.csv").hosts
     assert (host["mac"], host["address"], host["name"]) == (MAC, ADDRESS, "printer")
 
 
@@ -45,6 +48,25 @@ def test_common_layouts_are_read(text: str, encoding: str) -> None:
 def test_bad_rows_are_named(text: str, message: str) -> None:
     with pytest.raises(CtlError, match=message):
         read_reservations(text.encode(), "f.csv")
+
+
+@pytest.mark.parametrize(
+    ("text", "ignored"),
+    [
+        (f"Nazwa;MAC;IP;Empty\nprinter;{MAC};{ADDRESS};", ["Nazwa"]),
+        (f"mac,ip,ip,name,Device\n{MAC},{ADDRESS},10.0.0.1,a,b,c", ["ip", "Device", "column 6"]),
+        (f"{MAC},{ADDRESS}\n02:00:5e:10:00:02,10.0.0.2,printer", ["column 3"]),
+        (f"mac,ip,name\n{MAC},{ADDRESS},printer", []),
+    ],
+)
+def test_columns_that_are_left_out_are_named(text: str, ignored: list[str]) -> None:
+    assert read_reservations(text.encode(), "f.csv").ignored_columns == ignored
+
+
+def test_too_many_rows_are_refused_before_they_are_checked() -> None:
+    assert MAX_ROWS == MAX_ENTRIES
+    with pytest.raises(CtlError, match=r"^f\.csv has 100,000 rows; the limit is 32,768$"):
+        read_reservations(b"mac,ip\n" + b"bad,row\n" * 100_000, "f.csv")
 
 
 @pytest.mark.parametrize("delimiter", ",;\t")

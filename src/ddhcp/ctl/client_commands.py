@@ -75,10 +75,7 @@ def _list(daemon: Daemon, options: argparse.Namespace) -> Object:
 
     reply = daemon.reservations()
     if options.csv and not options.json:
-        hosts = [host for host in reply["hosts"] if host["macs"] and not host["deny"]]
-        rows = sorted(((host["macs"][0], host["address"], host.get("hostname")) for host in hosts), key=str)
-        spreadsheet.write(sys.stdout, ("mac", "address", "name"), rows)
-        if left_out := len(reply["hosts"]) - len(hosts):
+        if left_out := spreadsheet.write_reservations(sys.stdout, reply["hosts"]):
             print(f"ddhcpctl: left out {left_out} host(s) that are denied or have no MAC address", file=sys.stderr)
     else:
         show(options, lambda: views.reservations(reply))
@@ -88,7 +85,11 @@ def _list(daemon: Daemon, options: argparse.Namespace) -> Object:
 def _import(daemon: Daemon, options: argparse.Namespace) -> Object:
     from .spreadsheet import read_reservations
 
-    return change(daemon, options, "import-hosts", hosts=read_reservations(read_input(options.file), options.file))
+    sheet = read_reservations(read_input(options.file), options.file)
+    reply = change(daemon, options, "import-hosts", hosts=sheet.hosts)
+    if sheet.ignored_columns and not options.json:
+        print_lines(f"Columns left out: {', '.join(sheet.ignored_columns)}. Only mac, address and name are read.")
+    return reply | {"ignored_columns": sheet.ignored_columns}
 
 
 def deny(daemon: Daemon, options: argparse.Namespace) -> Object:

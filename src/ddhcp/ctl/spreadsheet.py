@@ -5,21 +5,30 @@ from __future__ import annotations
 import csv
 import io
 import re
-from collections.abc import Iterable, Sequence
-from typing import TextIO
+import unicodedata
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import Any, TextIO
 
 from ..settings.addresses import read_ipv4, read_mac
 from ..settings.toml_syntax import decode
 from .connection import CtlError
 
+MAX_ROWS = 32_768  # the entries of the shared configuration
 MAX_ERRORS = 20  # bad rows that are listed
+_MAX_HEADING = 40  # characters quoted
 _MAX_TITLE_ROWS = 100
 _DELIMITERS = ",;\t|"
-# Column headings, lower-cased and without punctuation. Earlier patterns win.
+# Column headings, lower-cased and without accents or punctuation. Earlier patterns win.
 _HEADINGS = {
     "mac": (r"(client|device|host)?(mac|hw|hardware|ethernet|physical)(ad+r(es+e?)?|id)?|adressemac", "clientid"),
     "address": (r"(fixed|static|reserved)?ip(v4)?(ad+r(es+e?)?)?|adresseip", r"(fixed|reserved)?ad+res+e?"),
-    "name": ("hostname", r"(dns|device|client|computer)?name", "host|device|client|computer"),
+    "name": (
+        "host(name|naam)|nomdh?ote|nomhote|nombredehost|nomehost",
+        "(dns|device|client|computer|machine|pc|gerate|geraete|rechner)?name",
+        "host|device|client|computer|rechner|gerat|nom|nombre|nome|naam",
+    ),
 }
 _HOST_NAME = re.compile(r"[!-~]{0,63}")
 _FORMULA_START = "=+-@\uff1d\uff0b\uff0d\uff20"  # also in full width
@@ -29,9 +38,25 @@ _FORMULA = re.compile(f'(^|[{_DELIMITERS}])(?=[\\s"]*[{re.escape(_FORMULA_START)
 Row = tuple[int, list[str]]  # its number in the spreadsheet, and its cells
 
 
-def read_reservations(data: bytes, source: str) -> list[dict[str, str]]:
+@dataclass(frozen=True, slots=True)
+class Sheet:
+    """The reservations in a CSV file, and the headings of the columns with content that was not read."""
+
+    hosts: list[dict[str, str]]
+    ignored_columns: list[str]
+
+
+@dataclass(frozen=True, slots=True)
+class _Layout:
+    columns: dict[str, int]  # the position of "mac", "address" and "name"
+    headings: list[str]
+    first_row: int  # the number of the first data row
+
+
+def read_reservations(data: bytes, source: str) -> Sheet:
     """Parse CSV rows of MAC address, IP address and host name. Raises :class:`CtlError` naming the bad rows."""
-    columns, rows = _find_table(_text(data, source), source)
+    layout, rows = _find_table(_text(data, source), source)
+    columns = layout.columns
     hosts, errors = [], []
     first_use: dict[str, int] = {}
     for number, cells in rows:
@@ -47,7 +72,15 @@ def read_reservations(data: bytes, source: str) -> list[dict[str, str]]:
             errors.append(f"{source}: row {number}: {error}")
     if errors:
         raise CtlError("\n".join((*errors[:MAX_ERRORS], f"nothing was imported; bad rows: {len(errors)}")))
-    return hosts
+    return Sheet(hosts, _ignored_columns(layout, rows))
+
+
+def _ignored_columns(layout: _Layout, rows: list[Row]) -> list[str]:
+    filled = {at for _, cells in rows for at, cell in enumerate(cells) if cell}
+    headings = dict(enumerate(layout.headings))
+    ignored = sorted(filled - set(layout.columns.values()))
+    names = [headings.get(at, "")[:_MAX_HEADING] or f"column {at + 1}" for at in ignored[:MAX_ERRORS]]
+    return [*names, f"{len(ignored) - len(names)} more"] if ignored[MAX_ERRORS:] else names
 
 
 def _text(data: bytes, source: str) -> str:
@@ -59,46 +92,58 @@ def _text(data: bytes, source: str) -> str:
         return data.decode("cp1252", "replace")  # Excel's plain "CSV"
 
 
-def _find_table(text: str, source: str) -> tuple[dict[str, int], list[Row]]:
-    """Detect the CSV delimiter, and return the column positions and the data rows."""
-    tables = []
-    for delimiter in _DELIMITERS:
-        reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter, skipinitialspace=True)
-        try:
-            rows = [(n, [cell.strip().removeprefix("'") for cell in cells]) for n, cells in enumerate(reader, 1)]
-        except csv.Error as error:
-            raise CtlError(f"{source}: line {reader.line_num}: {error}; is a quote missing?") from None
-        tables.append(_split_heading([row for row in rows if any(row[1])]))
-    columns, rows = max(tables, key=lambda table: len(table[0]))
-    if not columns:
+def _rows(text: str, delimiter: str, source: str) -> Iterator[Row]:
+    """Yield the rows that are not empty."""
+    reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter, skipinitialspace=True)
+    try:
+        for number, cells in enumerate(reader, 1):
+            if any(cells) and any(stripped := [cell.strip().removeprefix("'") for cell in cells]):
+                yield number, stripped
+    except csv.Error as error:
+        raise CtlError(f"{source}: line {reader.line_num}: {error}; is a quote missing?") from None
+
+
+def _find_table(text: str, source: str) -> tuple[_Layout, list[Row]]:
+    """Detect the CSV delimiter and the columns from the first rows, and return them with the data rows."""
+    layouts = {each: _layout(list(islice(_rows(text, each, source), _MAX_TITLE_ROWS))) for each in _DELIMITERS}
+    delimiter, layout = max(layouts.items(), key=lambda each: len(each[1].columns))
+    if not layout.columns:
         raise CtlError(f"{source}: found no column of MAC addresses; use the headings mac, address and name")
+    body = (row for row in _rows(text, delimiter, source) if row[0] >= layout.first_row and not _is_comment(row))
+    rows = list(islice(body, MAX_ROWS))
+    if excess := sum(1 for _ in body):
+        raise CtlError(f"{source} has {MAX_ROWS + excess:,} rows; the limit is {MAX_ROWS:,}")
     for number, cells in rows:
         if any(read_mac(part) for cell in cells if "\n" in cell for part in re.split(f"[\n{_DELIMITERS}]", cell)):
             raise CtlError(f"{source}: row {number}: a cell contains further rows; is a quote missing?")
-    return columns, [row for row in rows if not row[1][0].startswith("#") or row[1][0][1:].isdigit()]
+    return layout, rows
 
 
-def _split_heading(rows: list[Row]) -> tuple[dict[str, int], list[Row]]:
-    """Identify CSV columns by heading, or else by the first data row; return them and the data rows."""
-    columns: dict[str, int] = {}
-    start = 0
-    for position, (_, cells) in enumerate(rows[:_MAX_TITLE_ROWS]):
+def _is_comment(row: Row) -> bool:
+    first = row[1][0]
+    return first.startswith("#") and not first[1:].isdigit() and "\n" not in "".join(row[1])
+
+
+def _layout(rows: list[Row]) -> _Layout:
+    """Identify CSV columns by heading, or else by the first data row."""
+    layout = _Layout({}, [], 0)
+    for position, (number, cells) in enumerate(rows):
         by_content = _columns_by_content(cells)
         if "mac" in by_content:
-            if not columns:  # an earlier row with an address in the same column is a data row with a bad MAC
+            if not layout.columns:  # an earlier row with an address in the same column is a data row with a bad MAC
                 at = by_content.get("address", -1)
-                earlier = (n for n in range(position) if _columns_by_content(rows[n][1]).get("address") == at)
-                return by_content, rows[next(earlier, position) :]
-            if "address" in by_content and by_content["address"] not in columns.values():
-                columns.setdefault("address", by_content["address"])
+                earlier = (n for n, above in rows[:position] if _columns_by_content(above).get("address") == at)
+                return _Layout(by_content, [], next(earlier, number))
+            if "address" in by_content and by_content["address"] not in layout.columns.values():
+                layout.columns.setdefault("address", by_content["address"])
             break
         if "mac" in (by_heading := _columns_by_heading(cells)):
-            columns, start = by_heading, position + 1
-    return columns, rows[start:]
+            layout = _Layout(by_heading, cells, number + 1)
+    return layout
 
 
 def _columns_by_heading(cells: Sequence[str]) -> dict[str, int]:
-    headings = [re.sub(r"\(.*\)|[^a-z0-9]", "", cell.lower()) for cell in cells]
+    headings = [re.sub(r"\(.*\)|[^a-z0-9]", "", unicodedata.normalize("NFKD", cell).lower()) for cell in cells]
     columns: dict[str, int] = {}
     for name, patterns in _HEADINGS.items():
         for pattern in patterns:
@@ -126,6 +171,19 @@ def _host(mac: str, address: str = "", name: str = "") -> dict[str, str]:
     if not _HOST_NAME.fullmatch(name):
         raise ValueError(f"{name[:70]!r} is not a host name; use up to 63 letters, digits and hyphens")
     return {"mac": octets.hex(":"), "address": str(ipv4 or ""), "name": name}
+
+
+def write_reservations(file: TextIO, hosts: Iterable[Mapping[str, Any]]) -> int:
+    """Write the ``hosts`` of the control command ``reservations`` as CSV that can be imported again.
+
+    Return how many were left out because they are denied or have no MAC address.
+    """
+    rows = [
+        (host["macs"][0], host["address"], host.get("hostname")) if host["macs"] and not host["deny"] else None
+        for host in hosts
+    ]
+    write(file, ("mac", "address", "name"), sorted(filter(None, rows), key=str))
+    return rows.count(None)
 
 
 def write(file: TextIO, headings: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
