@@ -50,6 +50,9 @@ def test_notes_are_grouped_and_ordered_by_severity(tmp_path: Path) -> None:
     ("text", "line"),
     [
         (DNSMASQ % "port=0\nenable-tftp\ndhcp-range=::1,::9", "old.conf:1: dhcp-range=10.1.0.10,10.1.0.99\n\n"),
+        (DNSMASQ % "domain=home.example", 'domain = "home.example"\n#   listen = "10.1.0.1:1053"'),
+        (DNSMASQ % "domain=home.example", "server=/home.example/10.1.0.1#1053\n#   server=/0.1.10.in-addr.arpa/"),
+        (PIHOLE % "", "true,10.1.0.0/24,10.1.0.1#1053,lan"),
         (OPENWRT % "", "uci set dhcp.lan.dhcpv4=disabled"),
         (PIHOLE % "", "pihole-FTL --config dhcp.active false"),
         (ISC % 'failover peer "x" { primary; }', "second server"),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 import os
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,7 +17,7 @@ _BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF8, "utf-8-sig"), (codecs.BOM_UTF32_LE, "utf-32"), (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"), (codecs.BOM_UTF16_BE, "utf-16"),
 )  # fmt: skip
-_BACKUP_SUFFIXES = ("~", ".dpkg-dist", ".dpkg-old", ".dpkg-new")
+_HIDDEN_OR_BACKUP = re.compile(r"\..*|.*~|#.*#")
 _DECOMPRESSORS = {b"\x1f\x8b": "gunzip", b"\xfd7zXZ": "unxz", b"BZh": "bunzip2", b"\x28\xb5\x2f\xfd": "unzstd"}
 
 
@@ -44,15 +45,12 @@ class Files:
 
     def __init__(self) -> None:
         self._seen: set[Path] = set()
+        self.skipped: set[Path] = set()  # resolved; excluded from a directory, but may still be included by name
         self._count = 0
 
     def read(self, path: Path) -> str | None:
         """Return a file's text, or None if it has been read before. Raises :class:`ImportFailed`."""
         return None if path.resolve() in self._seen else self.include(path)
-
-    def skip(self, path: Path) -> None:
-        """Treat an input file as already imported."""
-        self._seen.add(path.resolve())
 
     def include(self, path: Path) -> str:
         """Return a file's text, even if it has been read before. Raises :class:`ImportFailed`."""
@@ -70,12 +68,13 @@ class Files:
 def locate(name: str, referrer: str) -> Path:
     """Find an included file at its path or, for a copied configuration, next to the file that includes it."""
     directory, parts = Path(referrer).parent, Path(name).parts
-    candidates = [directory.joinpath(*parts[at:]) for at in range(len(parts))]
+    directories = [directory, directory.parent] if directory.name in ("default", "config") else [directory]  # of /etc
+    candidates = [each.joinpath(*parts[at:]) for each in directories for at in range(len(parts))]
     return next(filter(os.path.exists, candidates), directory / name)
 
 
 def in_directory(directory: Path) -> Iterator[Path]:
-    """Yield the files of a configuration directory in order, without editor and package backups."""
+    """Yield the files of a configuration directory in order, without those that dnsmasq ignores."""
     for path in sorted(directory.iterdir()):
-        if path.is_file() and not path.name.startswith((".", "#")) and not path.name.endswith(_BACKUP_SUFFIXES):
+        if path.is_file() and not _HIDDEN_OR_BACKUP.fullmatch(path.name):
             yield path

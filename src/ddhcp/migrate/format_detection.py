@@ -20,6 +20,7 @@ class Format(enum.Enum):
     ISC_LEASES = "ISC dhcpd's leases"
     ISC_DEFAULTS = "ISC dhcpd's interfaces"
     DNSMASQ = "dnsmasq's configuration"
+    DNSMASQ_DEFAULTS = "dnsmasq's start options"
     DNSMASQ_LEASES = "dnsmasq's leases"
     ODHCPD_LEASES = "odhcpd's leases"
     OPENWRT = "OpenWrt's configuration"
@@ -34,6 +35,7 @@ _SIGNATURES = (
     (Format.OPENWRT, re.compile(r"^\s*config\s+['\"]?[\w-]+['\"]?(\s+['\"]?[\w-]+['\"]?)?\s*$", _LINES)),
     (Format.PIHOLE, re.compile(r"^\s*\[(dhcp|dns)\]\s*(#.*)?$", _LINES)),
     (Format.ISC_DEFAULTS, re.compile(r"^\s*INTERFACES(v4|v6)?=", _LINES)),
+    (Format.DNSMASQ_DEFAULTS, re.compile(r"^\s*(CONFIG_DIR|DNSMASQ_(OPTS|EXCEPT|INTERFACE))=", _LINES)),
     (
         Format.ISC,
         re.compile(

@@ -150,6 +150,7 @@ class ImportModel:
     pools_of_reserved: Callable[[Subnet, IPv4Address], list[tuple[int, Condition]]] = lambda subnet, address: []
     interfaces: list[str] = field(default_factory=list)  # may contain wildcards; none: those in a declared subnet
     excluded_interfaces: list[str] = field(default_factory=list)
+    dns_domains: list[str] | None = None  # in which the old server resolves its clients; None if it serves no DNS
     ddns: Ddns = field(default_factory=Ddns)
     leases: dict[IPv4Address, Lease] = field(default_factory=dict)
     lease_file: str = ""
@@ -167,6 +168,10 @@ class ImportModel:
             self.notes[Note(location, quoted, str(cause), severity)] = None
         else:
             self.more_notes += 1
+
+    def note_ipv6(self, location: Location, statement: object) -> None:
+        """Report a setting of DHCPv6 or router advertisements."""
+        self.note(location, statement, "ddhcp serves IPv4 only; keep the old server for IPv6", Severity.OPERATION)
 
     def note_failover(self, location: Location, statement: str) -> None:
         """Report a failover or high-availability section, and explain how to start the second node."""

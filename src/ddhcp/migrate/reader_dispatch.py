@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+from .dnsmasq import debian, odhcpd_leases, pihole
 from .dnsmasq import leases as dnsmasq_leases
-from .dnsmasq import odhcpd_leases, pihole
 from .dnsmasq.config import Dnsmasq
 from .dnsmasq.openwrt import OpenWrt
 from .files import Files, in_directory
@@ -14,7 +14,7 @@ from .format_detection import Format, detect
 from .host_network import HostNetwork
 from .isc import leases as isc_leases
 from .isc.config import LEASE_FILE as ISC_LEASE_FILE
-from .isc.config import Isc, interfaces_of
+from .isc.config import Isc, read_defaults
 from .kea import leases as kea_leases
 from .kea.config import Kea
 from .model import ImportFailed, ImportModel
@@ -25,14 +25,14 @@ _SERVERS = {
     Format.PIHOLE: "Pi-hole",
 }  # fmt: skip
 _DNSMASQ_FAMILY = {Format.DNSMASQ, Format.OPENWRT, Format.PIHOLE}
-_ISC_CONFIG, _ISC_DEFAULTS = Path("/etc/dhcp/dhcpd.conf"), Path("/etc/default/isc-dhcp-server")
+_PACKAGE_BACKUPS = (".dpkg-dist", ".dpkg-old", ".dpkg-new")
 
 
 def read_all(paths: Sequence[Path], model: ImportModel, host_network: HostNetwork, now: float) -> bool:
     """Read all input files into ``model``; return whether any was a configuration. Raises :class:`ImportFailed`."""
     readers = _Readers(model, host_network, now)
     for given in paths:
-        files = _files_of(given)
+        files = readers.files_of(given)
         for path in files:
             readers.read(path, is_named=files == [given])
     try:
@@ -52,8 +52,24 @@ class _Readers:
         self._formats = set[Format]()
         self._omapi_hosts: Location | None = None
 
+    def files_of(self, given: Path) -> list[Path]:
+        """Expand a directory, and add the files that the imported DHCP server's start script reads as well."""
+        if given.is_dir():
+            return _without_backups(given)
+        directory, defaults = given.with_name("dnsmasq.d"), given.parent / "default" / "dnsmasq"
+        if given.name == "dnsmasq.conf" and defaults.is_file():
+            self._formats.add(Format.DNSMASQ)
+            return [given] if debian.read(self._files.read(defaults) or "", str(defaults), self._dnsmasq) else []
+        if given.name == "dnsmasq.conf" and directory.is_dir():  # a copy without the defaults file
+            return [given, *_without_backups(directory)]
+        companion = {
+            "dhcp": given.with_name("network"),
+            "dhcpd.conf": given.absolute().parent.parent / "default" / "isc-dhcp-server",
+        }.get(given.name)
+        return [given, companion] if companion and companion.is_file() else [given]
+
     def read(self, path: Path, *, is_named: bool) -> None:
-        text, name = self._files.read(path), str(path)
+        text, name = None if path.resolve() in self._files.skipped else self._files.read(path), str(path)
         if text is None or (path.name == "README" and not is_named):  # Debian puts one into dnsmasq.d
             return
         kind = detect(text, name)
@@ -70,7 +86,9 @@ class _Readers:
             case Format.ISC:
                 self._isc.read(text, name)
             case Format.ISC_DEFAULTS:
-                self._model.interfaces += interfaces_of(text)
+                read_defaults(text, name, self._model)
+            case Format.DNSMASQ_DEFAULTS:
+                debian.read(text, name, self._dnsmasq)
             case _:
                 before = dict(self._model.leases)
                 self._read_leases(kind, text, path)
@@ -114,12 +132,5 @@ class _Readers:
             model.note(self._omapi_hosts, "", cause, Severity.SERVICE)
 
 
-def _files_of(given: Path) -> list[Path]:
-    """Expand a directory, and add the files that the imported DHCP server's start script reads as well."""
-    if given.is_dir():
-        return list(in_directory(given))
-    directory = given.with_name("dnsmasq.d")
-    if given.name == "dnsmasq.conf" and directory.is_dir():
-        return [given, *in_directory(directory)]
-    companion = given.with_name("network") if given.name == "dhcp" else _ISC_DEFAULTS if given == _ISC_CONFIG else None
-    return [given, companion] if companion and companion.is_file() else [given]
+def _without_backups(directory: Path) -> list[Path]:
+    return [path for path in in_directory(directory) if not path.name.endswith(_PACKAGE_BACKUPS)]

@@ -9,7 +9,7 @@ from ipaddress import IPv4Address, IPv4Network
 
 from ..settings.dhcp import MAX_CLASSES
 from ..settings.value_types import toml, toml_key
-from . import ddns
+from . import ddns, name_resolution
 from .classes import Classes
 from .client_interfaces import ClientInterfaces
 from .conditions import ALWAYS, KNOWN, NEVER, Condition, any_of
@@ -56,6 +56,7 @@ def write(model: ImportModel, host_network: HostNetwork, overrides: Overrides) -
     }
     global_settings = policy.global_settings()
     options = global_settings.pop("options", {})
+    name_resolution.add_steps(model, host_network, subnets)
     updates, key = ddns.convert(model, overrides.key_file)
     tables = [
         ("", {name: value for name, value in top.items() if value}),

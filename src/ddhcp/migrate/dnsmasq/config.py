@@ -74,13 +74,20 @@ class Dnsmasq:
                 _HANDLERS[key](self, location, values or [""])
             elif key in _SWITCHES:
                 self._service.switches[_SWITCHES[key]] = True
-            elif key in ("enable-tftp", "enable-ra"):
-                self._other_services.add("TFTP" if key == "enable-tftp" else "IPv6")
+            elif key == "enable-tftp":
+                self._other_services.add("TFTP")
+            elif key in keywords.IPV6:
+                self.note_ipv6(location, line.strip())
             elif (key or values) and not keywords.has_no_effect(key):
                 self.model.note(location, line.strip(), *keywords.CAUSES.get(key, (NO_EQUIVALENT, Severity.OPTIONS)))
         except (ValueError, ImportFailed, OSError) as error:
             is_service = key.startswith(("dhcp-range", "dhcp-host", "conf-"))
             self.model.note(location, line.strip(), error, Severity.SERVICE if is_service else Severity.OPTIONS)
+
+    def note_ipv6(self, location: Location, statement: str) -> None:
+        """Report an IPv6 setting, for which the old server must keep running."""
+        self.model.note_ipv6(location, statement)
+        self._other_services.add("IPv6")
 
     # --- files ---
 
@@ -98,7 +105,7 @@ class Dnsmasq:
             if each == path or (each.name.endswith(wanted or "") and not each.name.endswith(unwanted)):
                 self.read(self._files.read(each) or "", str(each), prefix)
             else:
-                self._files.skip(each)
+                self._files.skipped.add(each.resolve())
 
     def _ethers(self, location: Location, values: list[str]) -> None:
         if ETHERS.exists():  # it is optional, and OpenWrt always enables it
@@ -116,7 +123,7 @@ class Dnsmasq:
             tag = rest.pop(0)
             (requires if tag.startswith(("tag:", "net:")) else sets).append(tag_of(tag))
         if ":" in rest[0]:
-            self._other_services.add("IPv6")
+            self.note_ipv6(location, f"dhcp-range={','.join(values)}")
             return
         first, last, *more = [*rest, ""][: max(2, len(rest))]
         if last == "proxy":
@@ -174,7 +181,7 @@ class Dnsmasq:
             self.names.learn(address, [value for value in values if not is_address(value)])
 
     def _host(self, location: Location, values: list[str]) -> None:
-        host, patterns = Host(location, scopes=[[]]), list[Condition]()
+        host, patterns, foreign = Host(location, scopes=[[]]), list[Condition](), list[str]()
         for value in filter(None, values):
             if value.startswith(("set:", "net:")):
                 host.tags.add(tag_of(value))
@@ -184,8 +191,13 @@ class Dnsmasq:
                 host.client_ids += [octets(value[3:])] if value[3:] != "*" else []
             elif "*" in value:
                 patterns.append(_mac_pattern(value))
-            elif value[0] != "[":  # else an IPv6 address
-                _host_field(host, value)
+            elif value[0] == "[":
+                self.model.note_ipv6(location, value)
+            elif not _host_field(host, value):
+                foreign.append(value)
+        for value in foreign:  # dnsmasq still finds the host by its other identifiers
+            severity = Severity.OPERATION if host.macs or host.client_ids else Severity.SERVICE
+            self.model.note(location, value, 'not an Ethernet address; a client identifier needs "id:"', severity)
         if patterns:
             self._wildcard_host(host, all_of(any_of(patterns), negate(KNOWN)))
         if host.identity == NEVER and host.hostname:
@@ -244,6 +256,7 @@ class Dnsmasq:
     def _option(self, location: Location, values: list[str], *, is_forced: bool = False) -> None:
         required, space, (name, *given) = _option_fields(values)
         if name.startswith("option6:"):
+            self.model.note_ipv6(location, name)
             return
         code = int(name) if name.isdecimal() else code_of(name.removeprefix("option:"))
         data, kind = value_of(0 if space else code, given) if any(given) else (b"", Kind.BYTES)
@@ -270,6 +283,8 @@ class Dnsmasq:
         SubnetBuilder(self._service, model, self.host_network).build()
         model.interfaces = model.interfaces or ["*"]
         self._complete_hosts()
+        if self._service.has_dns:
+            model.dns_domains = [each[1].decode() for each in self._service.domains]
         if services := sorted(self._other_services | ({"DNS"} if self._service.has_dns else set())):
             how = "run" if self.disabling else "remove these lines and restart it"
             step = f"The old server also provides {', '.join(services)}. To switch off only its DHCPv4, {how}:"
@@ -309,7 +324,8 @@ class Dnsmasq:
                 host.scopes.insert(0, [Rule(DEFAULT_DOMAIN, names[-1] if names else None)])
 
 
-def _host_field(host: Host, value: str) -> None:
+def _host_field(host: Host, value: str) -> bool:
+    """Apply a field of a dhcp-host line. Return False if it is a hardware address of another kind than Ethernet."""
     mac = hardware(value.removeprefix("01-") if ":" in value else value) if 5 in map(value.count, ":-") else None
     if mac is not None:
         host.macs.append(mac)
@@ -320,10 +336,11 @@ def _host_field(host: Host, value: str) -> None:
     elif (seconds := duration_s(value)) is not None:
         host.scopes[0].append(Rule(LEASE_TIME, seconds))
     elif ":" in value:
-        raise ValueError("not an Ethernet address")
+        return False
     else:
         host.hostname, _, domain = value.partition(".")
         host.scopes[0] += [Rule(DEFAULT_DOMAIN, domain.encode())] if domain else []
+    return True
 
 
 def _mac_pattern(text: str) -> Condition:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..report import Severity
 
-# DNS, TFTP, IPv6, logging and the process itself: no effect on the replies to DHCPv4 clients.
+# DNS, TFTP, logging and the process itself: no effect on the replies to DHCPv4 clients.
 _NO_EFFECT_PREFIXES = (
     "tftp-", "dnssec", "auth-", "log-", "quiet-", "filter", "rebind-", "add-", "strip-", "connmark-", "bind-", "dns-",
     "cache-", "bogus-", "mx-", "dump", "local", "max-", "min-",
@@ -16,10 +16,11 @@ _NO_EFFECT = frozenset((
     "domain-needed", "alias", "edns-packet-max", "srv-host", "txt-record", "caa-record", "ptr-record", "naptr-record",
     "cname", "interface-name", "dynamic-host", "synth-domain", "clear-on-reload", "stop-dns-rebind", "proxy-dnssec",
     "trust-anchor", "conntrack", "ipset", "nftset", "umbrella", "fast-dns-retry", "use-stale-cache", "no-ident",
-    "enable-dbus", "enable-ubus", "ra-param", "dhcp-duid", "no-dhcpv6-interface", "dhcp-sequential-ip", "no-ping",
+    "enable-dbus", "enable-ubus", "no-dhcpv6-interface", "dhcp-sequential-ip", "no-ping",
     "dhcp-no-override", "dhcp-fqdn", "dhcp-client-update", "dhcp-ttl", "leasefile-ro", "dhcp-scriptuser", "script-arp",
     "script-on-renewal", "dhcp-pxe-vendor",
 ))  # fmt: skip
+IPV6 = frozenset(("enable-ra", "ra-param", "dhcp-duid"))
 
 _SCRIPT = "scripts are not imported; use hook.command", Severity.OPERATION
 _MENU = "ddhcp has no PXE boot menu; set boot-file, or keep the menu with a dhcp-range in proxy mode", Severity.OPTIONS

@@ -5,7 +5,9 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+from pathlib import Path
 
 from ..model import NO_EQUIVALENT
 from ..options import is_address
@@ -16,6 +18,8 @@ from .uci import Section, parse
 LEASE_FILE = "/tmp/dhcp.leases"
 _DEFAULT_START, _DEFAULT_LIMIT, _DEFAULT_LEASE = "100", "150", "12h"
 _DEFAULT_MASK = "255.255.255.0"
+_MAX_ALIASES = 8  # in a chain of "@NAME" devices, which may be a loop
+_IPV6_OPTIONS = ("dhcpv6", "ra", "ndp", "duid", "hostid")
 _BROADCAST_TAG = "needs-broadcast"
 _VALUES = {
     "domain": "domain", "leasefile": "dhcp-leasefile", "port": "port", "dhcphostsfile": "dhcp-hostsfile",
@@ -65,11 +69,18 @@ class OpenWrt:
             model.note(extra.location, "config dnsmasq", "the settings of several instances are merged")
         order = {kind: at for at, kind in enumerate(_SECTIONS)}
         for section in sorted(self._sections, key=lambda each: order.get(each.kind, 0)):
+            self._note_ipv6(section)
             is_off = section.is_on("disabled") or section.is_on("ignore") or not section.is_on("enable", "1")
             if not (is_off or section.get("instance") in disabled or section.kind in _NO_EFFECT_SECTIONS):
                 self._translate(section)
         model.lease_file = model.lease_file or LEASE_FILE
         self.dnsmasq.disabling += ["uci commit dhcp", "reload_config"]
+
+    def _note_ipv6(self, section: Section) -> None:
+        if section.kind == "boot6":
+            self.dnsmasq.note_ipv6(section.location, "config boot6")
+        for key in filter(section.is_on, _IPV6_OPTIONS):  # "ignore" switches off only DHCPv4
+            self.dnsmasq.note_ipv6(section.locations[key], f"option {key} {section.get(key)}")
 
     def _translate(self, section: Section) -> None:
         note, title = self.dnsmasq.model.note, f"config {section.kind} {section.name}".strip()
@@ -89,6 +100,10 @@ class OpenWrt:
         self.dnsmasq.read_line(section.locations.get(option, section.location), f"{key}={','.join(values)}")
 
     def _server(self, section: Section) -> None:
+        directory = Path(section.location.file).absolute().parent
+        own_files = (directory.parent / name for name in (f"dnsmasq.{section.name}.conf", "dnsmasq.conf"))
+        if directory.name == "config" and (path := next(filter(Path.is_file, own_files), None)):
+            self._emit(section, "conf-file", str(path))
         for option, key in _VALUES.items():
             for value in section.items(option):
                 self._emit(section, key, value, option=option)
@@ -97,6 +112,8 @@ class OpenWrt:
                 self._emit(section, key, option=option)
         if section.get("confdir") and not section.get("confdir").startswith("/tmp/"):  # else generated block lists
             self._emit(section, "conf-dir", section.get("confdir"), option="confdir")
+        for line in section.get("extraconftext").split("\\n"):
+            self.dnsmasq.read_line(section.locations.get("extraconftext", section.location), line)
         section.read |= {"interface", "notinterface"}  # applied per pool
         self._options(section, "")
 
@@ -106,14 +123,44 @@ class OpenWrt:
             cause = "read as settings of dnsmasq; odhcpd's dns, domain and ntp lists are not imported"
             self.dnsmasq.model.note(section.location, "option maindhcp", cause)
 
-    def _is_served(self, name: str) -> bool:
-        servers = [each for each in self._sections if each.kind == "dnsmasq"]
-        listens = [name in (x.words("interface") or [name]) and name not in x.words("notinterface") for x in servers]
-        is_static = name not in self._interfaces or self._interfaces[name].get("proto", "static") == "static"
-        return is_static and (any(listens) or not servers)
+    def _is_served(self, pool: Section, name: str) -> bool:
+        """Return whether a logical interface is up with a static address, and its dnsmasq instance listens there."""
+        section = self._interfaces.get(name) or Section(pool.location, "interface", name)
+        if section.get("proto", "static") != "static" or section.is_on("disabled"):
+            return False
+        servers = [each for each in self._sections if each.kind == "dnsmasq" and not each.is_on("disabled")]
+        servers = [each for each in servers if each.name == pool.get("instance")] or servers
+        return not servers or any(self._listens(each, name, section) for each in servers)
 
-    def _interface(self, name: str) -> tuple[str, IPv4Interface]:
-        """Return the device and address of an OpenWrt logical interface."""
+    def _listens(self, server: Section, name: str, section: Section) -> bool:
+        """Apply dnsmasq's rules: a listen address decides, and otherwise an exclusion beats an inclusion."""
+        addresses = server.words("listen_address")
+        if any(each.partition("/")[0] in addresses for each in section.words("ipaddr")):
+            return True
+        device = self._device(name)
+
+        def is_listed(option: str) -> bool:  # the init script takes a word that is no logical interface as a device
+            patterns = (self._device(word) if word in self._interfaces else word for word in server.words(option))
+            return name in server.words(option) or any(each and fnmatchcase(device, each) for each in patterns)
+
+        is_everywhere = not server.words("interface") and not (addresses and section.words("ipaddr"))
+        return (is_everywhere or is_listed("interface")) and not is_listed("notinterface")
+
+    def _device(self, name: str, aliases: int = _MAX_ALIASES) -> str:
+        """Return the device of a logical interface, or "" if neither the files nor this machine tell."""
+        section = self._interfaces.get(name)
+        if section is None or not section.words("ipaddr") or section.get("type") == "bridge":
+            return f"br-{name}"
+        device = section.get("device") or section.get("ifname")
+        if device.startswith("@"):
+            parent, dot, vlan = device[1:].partition(".")
+            return self._device(parent, aliases - 1) + dot + vlan if aliases else ""
+        # A radio joins its network from /etc/config/wireless, and gets its device name at run time.
+        address = section.words("ipaddr")[0].partition("/")[0]
+        return device or (self.dnsmasq.host_network.interface_in(IPv4Network(address)) if is_address(address) else "")
+
+    def _address(self, name: str) -> IPv4Interface:
+        """Return the address of a logical interface."""
         section = self._interfaces.get(name)
         if section is None or not section.words("ipaddr"):
             found = self.dnsmasq.host_network.of_interface(f"br-{name}")
@@ -121,19 +168,20 @@ class OpenWrt:
                 found = self.dnsmasq.host_network.of_interface("")  # from --address
             if found is None:
                 raise ValueError("the interface has no known address; pass /etc/config/network too")
-            return f"br-{name}", found
+            return found
         address = section.words("ipaddr")[0]
-        device = f"br-{name}" if section.get("type") == "bridge" else section.get("device") or section.get("ifname")
-        return device, IPv4Interface(
-            address if "/" in address else f"{address}/{section.get('netmask', _DEFAULT_MASK)}"
-        )
+        return IPv4Interface(address if "/" in address else f"{address}/{section.get('netmask', _DEFAULT_MASK)}")
 
     def _pool(self, section: Section) -> None:
         name = section.get("interface", section.name)
-        if not section.is_on("dhcpv4", "server") or not self._is_served(name):
+        if not section.is_on("dhcpv4", "server") or not self._is_served(section, name):
             section.read.update(section.options)
             return
-        device, address = self._interface(name)
+        address = self._address(name)
+        device = self._device(name) or self.dnsmasq.host_network.interface_in(address.network)
+        if not device:
+            cause = "the network has no device, as when only a radio joins it; add its interface to client-interfaces"
+            self.dnsmasq.model.note(section.location, f"{name} ({address.network})", cause, Severity.SERVICE)
         self.dnsmasq.host_network.add(device, address)
         self.dnsmasq.model.interfaces += [device] if device else []
         network = IPv4Network(f"{address.ip}/{section.get('netmask', str(address.netmask))}", strict=False)

@@ -12,6 +12,7 @@ from .config import Dnsmasq
 
 LEASE_FILE = "/etc/pihole/dhcp.leases"
 NO_EFFECT = frozenset(("logging",))  # keys of [dhcp] that do not affect replies
+_READS_ALL = re.compile(r"# Pi-hole configuration file \(v6\.0(\.[0-3])?\)")  # later versions read only *.conf
 _SWITCHES = {
     "multiDNS": "dhcp-option=option:dns-server,0.0.0.0,0.0.0.0,0.0.0.0", "rapidCommit": "dhcp-rapid-commit",
     "ignoreUnknownClients": "dhcp-ignore=tag:!known", "ipv6": "enable-ra",
@@ -34,7 +35,7 @@ def read(text: str, name: str, dnsmasq: Dnsmasq) -> None:
     if _table(_table(document, "ntp"), "ipv4").get("active"):
         lines.append(("ntp.active", "dhcp-option=option:ntp-server,0.0.0.0"))
     if misc.get("etc_dnsmasq_d"):
-        lines.append(("misc.etc_dnsmasq_d", "conf-dir=/etc/dnsmasq.d"))
+        lines.append(("misc.etc_dnsmasq_d", "conf-dir=/etc/dnsmasq.d" + ("" if _READS_ALL.match(text) else ",*.conf")))
     lines += (("misc.dnsmasq_lines", line) for line in _strings(misc.get("dnsmasq_lines")))
     for key, line in lines:
         dnsmasq.read_line(_location(text, name, key), line)

@@ -38,13 +38,14 @@ from ..rules import (
     Parameters,
     Rule,
 )  # fmt: skip
+from ..shell_variables import variables
 from . import keywords, scopes
 from .options import SITE_SPACE, VENDOR_SPACE, Options, octets
 from .scopes import ClassScope, HostScope, PoolScope, Scope, SharedNetwork
 from .syntax import MAX_DEPTH, Quoted, Statement, parse
 
 LEASE_FILE = "/var/lib/dhcp/dhcpd.leases"
-_INTERFACES = re.compile(r"""^\s*(?:export\s+)?INTERFACES(?:v4)?\s*=\s*["']?([^"'\n]*)""", re.MULTILINE)
+
 _TEXTS = {"filename": BOOT_FILE, "server-name": SERVER_NAME, "ddns-domainname": DNS_DOMAIN}
 _FLAGS = {"always-broadcast": BROADCAST, "use-host-decl-names": scopes.NAME_HOSTS, "ddns-updates": scopes.DDNS_UPDATES}
 _SWITCHES = {"ignore-client-uids": "ignore-client-id", "echo-client-id": "echo-client-id"}
@@ -69,9 +70,13 @@ _BLOCKS = (
 S = TypeVar("S", bound=Scope)
 
 
-def interfaces_of(text: str) -> list[str]:
-    """Return the interfaces in Debian's /etc/default/isc-dhcp-server."""
-    return [name for found in _INTERFACES.finditer(text) for name in found[1].split()]
+def read_defaults(text: str, name: str, model: ImportModel) -> None:
+    """Read the interfaces in Debian's /etc/default/isc-dhcp-server."""
+    found = {key: each for key, each in variables(text, name).items() if each[1]}
+    if listed := found.get("INTERFACESv4") or found.get("INTERFACES"):
+        model.interfaces += listed[1].split()
+    if "INTERFACESv6" in found:
+        model.note_ipv6(found["INTERFACESv6"][0], "INTERFACESv6")
 
 
 class Isc:
@@ -127,10 +132,15 @@ class Isc:
 
     def _statement(self, statement: Statement) -> None:
         keyword = statement.keyword
-        if statement.block is not None and keyword not in (*_BLOCKS, *keywords.CAUSES):
+        if keyword in keywords.IPV6:
+            self._ipv6(statement)
+        elif statement.block is not None and keyword not in (*_BLOCKS, *keywords.CAUSES):
             self._note(statement, "unknown block, skipped; is a semicolon missing?", Severity.SERVICE)
         else:
             _HANDLERS.get(keyword, Isc._unread)(self, statement)
+
+    def _ipv6(self, statement: Statement) -> None:
+        self._model.note_ipv6(self._location(statement), statement.text())
 
     def _unread(self, statement: Statement) -> None:
         text = " ".join({"on": "true", "off": "false"}.get(word, word) for word in statement.text().lower().split())
@@ -206,7 +216,7 @@ class Isc:
         elif space == "server":  # OMAPI's spelling of a parameter
             self._statement(Statement(statement.line, [short_name, *words[2:]]))
         elif space == "dhcp6":
-            self._note(statement, *keywords.CAUSES["subnet6"])
+            self._ipv6(statement)
         elif words[2].lower() == "code" and words[4:5] == ["="]:
             self._options.define(statement)
         else:

@@ -10,8 +10,10 @@ NO_EFFECT = frozenset((
     "lease-id-format", "authoring-byte-order", "dont-use-fsync", "delayed-ack", "max-ack-delay", "dhcp-cache-threshold",
     "ping-check", "ping-timeout", "ping-timeout-ms", "ping-cltt-secs", "abandon-lease-time", "one-lease-per-client",
     "stash-agent-options", "check-secs-byte-order", "server-id-check", "update-optimization", "omapi-key", "dynamic",
-    "always-reply-rfc1048", "set", "unset", "preferred-lifetime", "dhcpv6-lease-file-name", "dhcpv6-pid-file-name",
-    "server-duid", "fixed-address6", "fixed-prefix6",
+    "always-reply-rfc1048", "set", "unset", "dhcpv6-lease-file-name", "dhcpv6-pid-file-name",
+))  # fmt: skip
+IPV6 = frozenset((
+    "subnet6", "pool6", "range6", "prefix6", "fixed-address6", "fixed-prefix6", "preferred-lifetime", "server-duid",
 ))  # fmt: skip
 
 # Statements that match ddhcp's built-in behaviour, with "on" and "off" spelled "true" and "false".
@@ -31,7 +33,6 @@ CAUSES = {
     "execute": ("event handlers are not imported; use hook.command", Severity.OPERATION),
     "lease": ("ddhcp has no lease limit per class", Severity.SERVICE),
     "min-secs": ("ddhcp answers without delay", Severity.SERVICE),
-    "subnet6": ("ddhcp serves IPv4 only; keep dhcpd -6 running", Severity.OPERATION),
     "ldap-server": ("settings in LDAP are not imported", Severity.SERVICE),
     "leasequery": ("list the permitted hosts in dhcp.leasequery-sources", Severity.OPERATION),
     "bootp": ("ddhcp answers BOOTP clients that have a reserved address", Severity.SERVICE),

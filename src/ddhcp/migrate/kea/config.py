@@ -86,6 +86,8 @@ class Kea:
         ddns = document.get("DhcpDdns", Node)
         if root is None and ddns is None:
             raise ImportFailed(f'{name} has no "Dhcp4"; pass the configuration of kea-dhcp4')
+        if "Dhcp6" in document.locations:
+            self._model.note_ipv6(document.locations["Dhcp6"], "Dhcp6")
         if root is not None:
             self._server(root)
             keywords.report_unread(root, self._model)
