@@ -44,6 +44,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows addresses that two clients hold"
           description: "Servers leased them while they were not in contact. ddhcpctl status names the clients; reconnect them, or wait until they renew."
+      - alert: DdhcpOtherServer
+        expr: ddhcp_problem{name="other-server"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A server that is no partner of {{ $labels.instance }} leases from its ranges"
+          description: "Two clients may get one address. ddhcpctl status names the server and the cause: give both the same key, open UDP ports 1234 and 1235, set swarm.peers, or stop that server."
       - alert: DdhcpPeerUnreachable
         expr: ddhcp_peer_state{state="unreachable"} == 1
         for: 2m

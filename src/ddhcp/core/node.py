@@ -102,6 +102,7 @@ class Node:
             self._handlers[type(event)](event, now)
         elif event.data.startswith(BEACON):
             components.detector.on_beacon(event.data, now)
+            components.strangers.on_beacon(event, now)
         else:
             self._server.receive(event, now)
         components.settle(now)
@@ -149,6 +150,7 @@ class Node:
         at = min(at, components.discovery.deadline())
         at = min(at, components.subnet_exchange.deadline())
         at = min(at, components.usage.deadline())
+        at = min(at, components.strangers.deadline())
         at = min(at, components.directory.deadline())
         at = min(at, components.lookup.pending.deadline())
         at = min(at, components.borrowing.pending.deadline())
@@ -214,6 +216,7 @@ class Node:
         components.discovery.run(now)
         components.subnet_exchange.run(now)
         components.usage.run(now)
+        components.strangers.run(now)
         components.directory.run(now)
         components.lookup.pending.run(now)
         components.borrowing.pending.run(now)

@@ -56,6 +56,7 @@ from .membership.persisted_claims import PersistedClaims
 from .membership.persisted_peers import PersistedPeers
 from .membership.ring_placement import Placement
 from .membership.startup_learning import Learning
+from .membership.strangers import Strangers
 from .membership.subnet_exchange import SubnetExchange
 from .ownership.allocation_holds import AllocationHolds
 from .ownership.block_claiming import BlockClaimer
@@ -89,6 +90,7 @@ from .state.internal_events import (
     AddressesFree,
     BlockSettled,
     ClientLocated,
+    OtherServerChosen,
     PeerChanged,
     RecordsStored,
     RenewalAnswered,
@@ -114,6 +116,7 @@ class Components(State):
         self.persisted_peers = PersistedPeers(self)
         detector = self.detector = FailureDetector(self)
         self.peer_log = PeerLog(self)
+        self.strangers = Strangers(self, discovery, learning)
         activity = self.activity = PeerActivity(self, sync, self.peer_log)
 
         # ownership: block claims
@@ -263,6 +266,8 @@ class Components(State):
                     self.requests.owner_answered(event, now)
                 elif isinstance(event, ClientLocated):
                     self.server.client_located(event, now)
+                elif isinstance(event, OtherServerChosen):
+                    self.strangers.on_selection(event, now)
                 elif isinstance(event, BlockSettled):
                     self.server.block_settled(event.index, now)
                 elif isinstance(event, UnknownLeasesExpired):

@@ -144,6 +144,11 @@ def is_sealed(data: bytes) -> bool:
     return command_of(data) == c.SEALED
 
 
+def key_id_of(data: bytes) -> bytes:
+    """Return the ID of the key that an authenticated datagram names, without verifying it."""
+    return data[c.HEADER_SIZE + 2 : c.HEADER_SIZE + 2 + _ID_SIZE]
+
+
 def _tag(key: Key, source: bytes, destination: bytes, head: bytes, inner: bytes) -> bytes:
     # The addresses and the head have fixed lengths, so the concatenation is unambiguous.
     mac = blake2b(source, digest_size=_TAG_SIZE, key=key.secret, person=b"ddhcp-seal")

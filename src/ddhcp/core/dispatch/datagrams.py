@@ -46,6 +46,8 @@ class PeerDispatcher(Component):
         if event.source == context.address:
             context.count("swarm.drop.own")
             return
+        if not self._components.strangers.can_read(event.data, event.source, now):
+            return
         if not self._unauthenticated.accepts_datagram(event.data, event.source, now):
             return
         for data, is_multicast in context.authenticator.incoming(event.data, event.source, event.multicast, now):

@@ -6,6 +6,7 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import Final
 
+from ..membership.strangers import StrangerView
 from ..state.component import Component
 from ..state.lease import LEASED
 from ..state.outcomes import SAME_ATTEMPT_S, Attempts, Contest
@@ -67,6 +68,11 @@ class ServiceInspection(Component):
         super().__init__(components)
         self._outcomes = components.decisions.outcomes
         self._learning = components.learning
+        self._strangers = components.strangers
+
+    def strangers(self, now: float) -> list[StrangerView]:
+        """Return the servers that lease from this node's ranges without being its peers."""
+        return self._strangers.view(now)
 
     def view(self, now: float) -> ServiceView:
         """Return what clients have got recently."""

@@ -73,3 +73,17 @@ class ClientLocated:
     identity: bytes
     address: int | None
     is_held: bool
+
+
+@dataclass(slots=True)
+class OtherServerChosen:
+    """A client has requested ``address`` from a ``server`` that no peer has advertised.
+
+    ``source``: this node's address on ``link``.
+    """
+
+    server: int
+    chaddr: bytes
+    address: int
+    link: str
+    source: int

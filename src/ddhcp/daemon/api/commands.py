@@ -56,6 +56,7 @@ from .rows import (
     reservation_row,
 )
 from .service import service_problems
+from .strangers import stranger_problems
 from .subnets import subnet_problems, subnet_rows
 
 API_VERSION = 1
@@ -216,6 +217,7 @@ class Api:
         usage = node.subnets.usage(now)
         found += self._config.problems() + subnet_problems(node, usage, now)
         redundancy = inspect.redundancy(now)
+        found += stranger_problems(node, now)
         found += [*service_problems(node, usage, redundancy, now), *redundancy_problems(redundancy)]
         found.sort(key=lambda problem: problem.level != FAILING)
         wait = inspect.wait(now)

@@ -25,7 +25,7 @@ PROBLEM_NAMES = (
     "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",
     "hook-failing", "names-failing", "ddns-failing", "reservations-overruled",
     "store-replaced", "interface-unserved", "relay-dropped", "config-not-saved", "config-rejected", "config-conflict",
-    "clients-refused", "addresses-contested",
+    "clients-refused", "addresses-contested", "other-server",
 )  # fmt: skip
 
 WARNING, FAILING = "warning", "failing"

@@ -20,6 +20,7 @@ from ...events import ClientLink
 from ...identity.peer import Peer
 from ...pool import dotted
 from ...state.component import Component, State
+from ...state.internal_events import OtherServerChosen
 from ..exchange import Exchange
 from ..subnets.client_policy import PolicyResolver
 
@@ -148,10 +149,14 @@ class LoadBalancer(Component):
     def on_server_selected(self, exchange: Exchange, server_id: int) -> None:
         """Drop the deferred DISCOVER of a client that selected ``server_id``, and mark that server as alive."""
         self._deferred.pop((exchange.link, exchange.key), None)
-        for server in self._known.values():
-            if server_id in server.addresses:
-                server.links.add(exchange.link)
-                server.missed = 0
+        selected = [server for server in self._known.values() if server_id in server.addresses]
+        for server in selected:
+            server.links.add(exchange.link)
+            server.missed = 0
+        if not selected:
+            address = exchange.request.requested_address or 0
+            chosen = OtherServerChosen(server_id, exchange.chaddr, address, exchange.link, exchange.policy.source)
+            self._context.internal_events.append(chosen)
 
     def take_due(self, now: float) -> list[Exchange]:
         """Remove and return the deferred DISCOVERs whose delay is over."""

@@ -1,0 +1,341 @@
+"""Detect strangers: servers that lease from this node's ranges without being its peers. Affects no lease.
+
+The signs are a client's REQUEST that selects one, a beacon from a partner that this node does not hear, and peer
+messages with the wrong key. Often only one side sees a sign: the slower server, or the one without a firewall. So it
+sends the other a notice. While both keep answering notices, both warn, and each can name the cause.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from collections import OrderedDict
+from dataclasses import dataclass, field
+from typing import Final
+
+from ...dhcp.constants import BROADCAST_ADDRESS, SERVER_PORT
+from ...swarm import DecodeError, decode, is_sealed, key_id_of
+from ...swarm.notice import KEY_HINT_SIZE, NOTICE, Notice, read_notice, write_notice
+from ..effects import SendDhcp
+from ..events import DhcpReceived
+from ..identity.peer import Peer, address_text
+from ..policy import network_of
+from ..pool import dotted
+from ..state.component import Component, State
+from ..state.internal_events import OtherServerChosen
+from ..state.lease import LeaseState
+from ..state.limits import remember
+from .discovery import PeerDiscovery
+from .failure_detection import BEACON, MAX_PARTNERS
+from .startup_learning import Learning
+
+MAX_STRANGERS: Final = 16  # per table; the one with the oldest sign is evicted
+MAX_SELECTIONS: Final = 4  # REQUESTs per server that await their check
+CHECK_AFTER_S: Final = 5.0  # by then a peer's lease has been replicated, and a starting node knows its peers
+DISCOVERED_WITHIN_S: Final = 60.0  # a selection follows its DISCOVER sooner
+ASK_EVERY_S: Final = 20.0
+MAX_UNANSWERED: Final = 3  # notices to a server that never answers, since it does not run ddhcp
+ANSWER_S: Final = 1.0  # the wait for an answer, and the shortest interval between two
+NOTICE_LASTS_S: Final = 65.0  # outlasts two lost notices
+SELECTION_LASTS_S: Final = 600.0  # for a server that answers no notice; only new clients reveal it
+ADVERTISE_EVERY_S: Final = 60.0  # HELLOs of a node that serves alone, or rejects a stranger's messages
+REJECTION_LASTS_S: Final = 3 * ADVERTISE_EVERY_S + 20
+_FIRST_MULTICAST: Final = 0xE0000000
+_LOOPBACK_NETWORK: Final = 127
+
+
+@dataclass(frozen=True, slots=True)
+class StrangerView:
+    """A server that leases from this node's ranges without being its peer.
+
+    ``server``: its IP address. ``address``: one that it has leased, or 0. ``cause``: "no-key-here", "no-key-there",
+    "other-key", "block-size", "firewall-here", "firewall-there", "firewall" (on either side), "no-route", or "unknown"
+    for a server on the link that may not run ddhcp. ``is_ddhcp``: it has identified itself.
+    """
+
+    server: str
+    cause: str
+    address: int
+    is_ddhcp: bool
+
+
+@dataclass(slots=True)
+class _Server:
+    """Another server, as seen from client interface ``link``, where this node has the address ``source``."""
+
+    link: str
+    source: int
+    due_at: float
+    selections: list[tuple[OtherServerChosen, float]] = field(default_factory=list)
+    suspect: bytes = b""  # a client whose selection alone was no proof
+    sender: bytes = b""  # by which its peers know it, if it has told
+    address: int = 0  # one that both lease
+    notice: Notice | None = None  # its latest
+    shown_from: float = math.inf
+    until: float = -math.inf  # when its signs are out of date
+    asked_at: float = -math.inf
+    unanswered: int = 0
+    is_logged: bool = False
+    answered_at: float = -math.inf
+
+
+@dataclass(slots=True)
+class _Rejections:
+    """An unbroken series of peer messages that fail authentication. ``span``: the sender's home prefix."""
+
+    cause: str
+    span: tuple[int, int]
+    since: float
+    at: float
+
+
+class Strangers(Component):
+    """Collects the signs of strangers, and exchanges notices with them."""
+
+    def __init__(self, state: State, discovery: PeerDiscovery, learning: Learning) -> None:
+        super().__init__(state)
+        self._discovery = discovery
+        self._learning = learning
+        self._servers: OrderedDict[int, _Server] = OrderedDict()  # by IPv4 address
+        self._rejected: OrderedDict[bytes, _Rejections] = OrderedDict()  # by source address on the server link
+        self._due_at = math.inf
+        self._advertised_at = -math.inf
+        self._has_met_stranger = False  # on the server link, since then
+        self._replies = 0  # sent to clients until then
+
+    # --- signs ------------------------------------------------------------------------------------
+
+    def on_selection(self, event: OtherServerChosen, now: float) -> None:
+        """Note a REQUEST that selects another server, to check later whether a peer accounts for the lease."""
+        if self._is_partner(event.server) or not self._leases.plan.is_dynamic(event.address):
+            return
+        server = self._server(event.server, event.link, event.source, now)
+        if server is not None and len(server.selections) < MAX_SELECTIONS:
+            server.selections.append((event, now))
+
+    def on_beacon(self, event: DhcpReceived, now: float) -> None:
+        """Handle a notice, or a beacon: its sender is a stranger if this node does not know it."""
+        if event.destination == BROADCAST_ADDRESS:
+            return
+        if event.data.startswith(NOTICE):
+            notice = read_notice(event.data)
+            if notice is not None:
+                self._on_notice(notice, event, now)
+        elif self._peer(event.data[len(BEACON) :]) is None and not self._is_partner(event.source):
+            server = self._server(event.source, event.link, event.destination, now)
+            if server is not None and server.notice is None:  # it is shown once it answers a notice
+                server.sender, server.until = event.data[len(BEACON) :], max(server.until, now + NOTICE_LASTS_S)
+
+    def _on_notice(self, notice: Notice, event: DhcpReceived, now: float) -> None:
+        peer = self._peer(notice.sender)
+        is_shared = self._leases.plan.is_dynamic(notice.address) if notice.address else peer is not None
+        is_awaited = event.source in self._servers
+        if notice.sender == self._context.address or not (is_awaited if notice.is_answer else is_shared):
+            return
+        server = self._server(event.source, event.link, event.destination, now)
+        if server is None:
+            return
+        server.notice, server.sender, server.address = notice, notice.sender, notice.address
+        server.until, server.unanswered = now + NOTICE_LASTS_S, 0
+        server.shown_from = min(server.shown_from, now + ANSWER_S)
+        if not notice.is_answer and now >= server.answered_at + ANSWER_S:
+            server.answered_at = now
+            self._send(event.source, server, is_answer=True)
+
+    def can_read(self, data: bytes, source: bytes, now: float) -> bool:
+        """Note whether a peer datagram has the right key. Returns False if it needs one and this node has none."""
+        keys = self._context.config.keys
+        if keys is None:
+            cause = "no-key-here" if is_sealed(data) else ""
+        elif not is_sealed(data):
+            cause = "" if keys.is_mixed else "no-key-there"
+        else:
+            key_id = key_id_of(data)
+            cause = "" if any(key.key_id == key_id for key in keys.accepted) else "other-key"
+        if cause:
+            self._on_rejected(cause, data, source, now)
+        elif self._rejected:
+            self._rejected.pop(source, None)
+        if cause == "no-key-here":  # as a peer it would ignore every HELLO, and pass for a classic node
+            self._context.count("swarm.drop.unknown-key")
+        return cause != "no-key-here"
+
+    def _on_rejected(self, cause: str, data: bytes, source: bytes, now: float) -> None:
+        try:
+            header, _ = decode(data)
+        except DecodeError:
+            return
+        before = self._rejected.get(source)
+        since = before.since if before is not None and now < before.at + SELECTION_LASTS_S else now
+        span = network_of(header.prefix, min(32, header.prefix_len)).span
+        remember(self._rejected, source, _Rejections(cause, span, since, now), MAX_STRANGERS)
+        # With long leases this node is silent for long, so the stranger would see no sign. A large swarm is not.
+        if not self._has_met_stranger and now >= since + CHECK_AFTER_S and len(self._peers) <= MAX_PARTNERS:
+            self._has_met_stranger = self._overlaps_ranges(*span)
+
+    def _server(self, address: int, link: str, source: int, now: float) -> _Server | None:
+        """Return or create the entry of the server at ``address``; None if no other host can have that address."""
+        is_unicast = 0 < address >> 24 != _LOOPBACK_NETWORK and address < _FIRST_MULTICAST
+        if not is_unicast or address == source:
+            return None
+        server = self._servers.get(address)
+        if server is None or (now >= server.until and not server.selections):
+            server = _Server(link, source, math.inf)
+        remember(self._servers, address, server, MAX_STRANGERS)
+        server.due_at = min(server.due_at, now + CHECK_AFTER_S)
+        self._due_at = min(self._due_at, server.due_at)
+        return server
+
+    def _is_partner(self, address: int) -> bool:
+        return any(peer.partner_address == address for peer in self._peers.partners.values())
+
+    def _peer(self, sender: bytes) -> Peer | None:
+        peer = self._peers.get(sender)
+        return peer if peer is not None and (peer.is_ddhcp or peer.partner_address) else None
+
+    # --- timers -----------------------------------------------------------------------------------
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` must next check signs or send messages, infinity if never."""
+        return min(self._due_at, self._advertise_at())
+
+    def _advertise_at(self) -> float:
+        context = self._context
+        # Behind a firewall a node hears no request for its HELLO. Its claims alone look like those of a classic node.
+        is_serving_alone = not self._peers and context.tally.sent != self._replies
+        if not (is_serving_alone or self._has_met_stranger) or not context.link_up or context.config.has_registry:
+            return math.inf
+        return max(context.link_up_at, self._advertised_at) + ADVERTISE_EVERY_S
+
+    def _advertise(self, now: float) -> None:
+        """Multicast a HELLO. It shows a stranger this node's key and software, and ends a split that was repaired."""
+        self._advertised_at, self._replies, self._has_met_stranger = now, self._context.tally.sent, False
+        self._discovery.advertise(now)
+
+    def run(self, now: float) -> None:
+        """Check the signs that are due, ask the strangers again, and forget those that are gone."""
+        if now >= self._advertise_at():
+            self._advertise(now)
+        if now < self._due_at:
+            return
+        self._due_at = math.inf
+        for address, server in list(self._servers.items()):
+            if now >= server.due_at:
+                server.due_at = now + (CHECK_AFTER_S if server.selections else ASK_EVERY_S)
+                if not self._learning.is_running and not self._review(address, server, now):
+                    del self._servers[address]
+                    continue
+            self._due_at = min(self._due_at, server.due_at)
+
+    def _review(self, address: int, server: _Server, now: float) -> bool:
+        """Act on a server's signs. Returns whether any remain."""
+        if now >= server.until:
+            server.notice = None
+        self._check_selections(server, now)
+        if now >= server.until or not self._is_stranger(address, server):
+            server.shown_from = math.inf
+            # A server that has answered as a peer is remembered, so that it is not asked about each client.
+            return bool(server.selections) or now < server.until
+        if server.shown_from == math.inf and not server.sender:
+            return True  # there is only a suspect
+        if now >= server.shown_from and not server.is_logged:
+            server.is_logged = True
+            self._context.log(logging.WARNING, "foreign-dhcp-server", address=dotted(address), link=server.link)
+        if now >= server.asked_at + ASK_EVERY_S - ANSWER_S:
+            server.asked_at = now
+            if server.notice is not None and now >= self._advertised_at + ASK_EVERY_S - ANSWER_S:
+                self._advertise(now)
+            if self._peer(server.sender) is None and server.unanswered < MAX_UNANSWERED:
+                server.unanswered += 1
+                self._send(address, server, is_answer=False)
+        return True
+
+    def _check_selections(self, server: _Server, now: float) -> None:
+        while server.selections and now >= server.selections[0][1] + CHECK_AFTER_S:
+            event, at = server.selections.pop(0)
+            if self._is_leased_by_peer(event, at):
+                continue
+            # A client that has moved here may still name the server of its last network.
+            has_discovered = any(
+                x.message == "DISCOVER" and at - DISCOVERED_WITHIN_S <= x.at <= at
+                for x in self._decisions.of(event.chaddr)
+            )
+            if server.notice is None:
+                server.until = now + SELECTION_LASTS_S
+            if has_discovered or server.suspect not in (b"", event.chaddr):
+                server.address, server.shown_from = event.address, min(server.shown_from, now + ANSWER_S)
+            server.suspect = event.chaddr
+
+    def _is_leased_by_peer(self, event: OtherServerChosen, at: float) -> bool:
+        """Return whether a peer may have granted the selected lease, whatever its server identifier."""
+        index = self._context.pool.index_of(event.address)
+        if not self._leases.has_block(index):
+            block = self._table.get(index)
+            return block is not None and self._peers.get(block.owner_address) is not None
+        lease = self._leases.at(event.address)
+        if lease is None or lease.chaddr != event.chaddr:
+            return False
+        return lease.renewed_at >= at - ANSWER_S or lease.state is LeaseState.RELEASED
+
+    def _is_stranger(self, address: int, server: _Server) -> bool:
+        if server.address and not self._leases.plan.is_dynamic(server.address):
+            return False
+        peer = self._peer(server.sender)
+        if peer is None:
+            return not self._is_partner(address)
+        # It is this node's peer, but says that the contact is one-way.
+        return server.notice is not None and not server.notice.hears_you and (peer.has_failed or peer.is_unreachable)
+
+    def _send(self, address: int, server: _Server, *, is_answer: bool) -> None:
+        context, keys = self._context, self._context.config.keys
+        notice = Notice(
+            context.address, server.address, context.pool.block_size,
+            keys.signing.key_id[:KEY_HINT_SIZE] if keys is not None else b"", keys is not None and not keys.is_mixed,
+            self._peer(server.sender) is not None, is_answer,
+        )  # fmt: skip
+        context.effects.append(SendDhcp(server.link, write_notice(notice), server.source, address, SERVER_PORT, None))
+
+    # --- view -------------------------------------------------------------------------------------
+
+    def view(self, now: float) -> list[StrangerView]:
+        """Return the strangers. Takes time for each subnet while peer messages are being rejected."""
+        found = [
+            StrangerView(dotted(address), self._cause(address, server), server.address, server.notice is not None)
+            for address, server in sorted(self._servers.items())
+            if server.shown_from <= now < server.until and self._is_stranger(address, server)
+        ]
+        causes = {each.cause for each in found}  # probably the same servers, under their IPv4 addresses
+        for source, each in self._rejected.items():
+            is_lasting = each.since + CHECK_AFTER_S <= each.at and now < each.at + REJECTION_LASTS_S
+            if is_lasting and each.cause not in causes and self._overlaps_ranges(*each.span):
+                found.append(StrangerView(address_text(source), each.cause, 0, each.cause != "no-key-there"))
+        return found
+
+    def _overlaps_ranges(self, first: int, last: int) -> bool:
+        plan = self._leases.plan
+        return any(
+            low <= last and first <= high
+            for scope in range(plan.scope_count)
+            for low, high in plan.dynamic_spans(scope)
+        )
+
+    def _cause(self, address: int, server: _Server) -> str:
+        notice, keys = server.notice, self._context.config.keys
+        is_on_link = any(address in network_of(link.address, link.prefix_len) for link in self._context.served)
+        if notice is None:
+            return "unknown" if is_on_link else "no-route"
+        if keys is None and notice.needs_key:
+            return "no-key-here"
+        if keys is not None and not notice.key_hint and not keys.is_mixed:
+            return "no-key-there"
+        if (
+            keys is not None
+            and notice.key_hint
+            and not any(x.key_id.startswith(notice.key_hint) for x in keys.accepted)
+        ):
+            return "other-key"
+        if notice.block_size != self._context.pool.block_size:
+            return "block-size"
+        if notice.hears_you:
+            return "firewall-here"
+        return "firewall-there" if self._peer(notice.sender) is not None else "firewall" if is_on_link else "no-route"

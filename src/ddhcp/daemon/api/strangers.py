@@ -1,0 +1,42 @@
+"""The health problem of servers that lease from this node's ranges without being its peers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ...core import Node, dotted
+from ...core.membership.strangers import StrangerView
+from .health import MAX_NAMED, WARNING, Problem
+
+_PORTS = "UDP ports 1234 and 1235"
+_SAME_KEY = "Give both the same swarm.key-file."
+_CAUSES = {
+    "no-key-here": f"It has a swarm key, and this node has none. {_SAME_KEY}",
+    "no-key-there": f"This node has a swarm key, and that server has none. {_SAME_KEY}",
+    "other-key": f"It has another swarm key. {_SAME_KEY}",
+    "block-size": "It has another block size. Give both the same block-bits.",
+    "firewall-here": f"It hears this node, but none of its messages arrive. Open {_PORTS} in this machine's firewall.",
+    "firewall-there": f"This node hears it, but is not heard. Open {_PORTS} in that machine's firewall.",
+    "firewall": f"Neither hears the other. Open {_PORTS} in both firewalls, and check that the server interfaces are "
+    "on one link that carries IPv6 multicast.",
+    "no-route": "It is in another network, which multicast does not reach. Give both the same swarm.key-file, set "
+    f'swarm.peers = ["{{server}}"], and allow {_PORTS} between them.',
+    "unknown": f"Check the swarm key and the firewall ({_PORTS}) on both.",
+}
+
+
+def stranger_problems(node: Node, now: float) -> Iterator[Problem]:
+    """Yield one problem for each of the first few strangers."""
+    for stranger in node.service.strangers(now)[:MAX_NAMED]:
+        yield Problem("other-server", WARNING, _text(stranger))
+
+
+def _text(stranger: StrangerView) -> str:
+    example = f" (such as {dotted(stranger.address)})" if stranger.address else ""
+    advice = _CAUSES[stranger.cause].format(server=stranger.server)
+    if not stranger.is_ddhcp:
+        advice = f"Stop it, or separate the ranges, unless it runs ddhcp. If it does: {advice[0].lower()}{advice[1:]}"
+    return (
+        f"Server {stranger.server} leases addresses of this node's ranges{example} without being its partner, so two "
+        f"clients may get one address. {advice}"
+    )

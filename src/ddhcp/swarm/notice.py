@@ -1,0 +1,50 @@
+"""The notice by which two servers that lease from one range, but are not peers, find out why.
+
+It travels to UDP port 67, the one port that is known to be open, and is not authenticated: it only causes warnings.
+"""
+
+from __future__ import annotations
+
+import struct
+from dataclasses import dataclass
+from typing import Final
+
+# It begins like a partner's beacon, which earlier releases drop silently if they do not know the sender.
+NOTICE: Final = b"ddhcp-alive:notice:"
+KEY_HINT_SIZE: Final = 2  # enough to tell two keys apart, too little to verify a guess
+_BODY: Final = struct.Struct(f"!BI{KEY_HINT_SIZE}sI16s")  # flags, block size, key hint, leased address, sender
+_IS_ANSWER: Final = 1
+_HEARS_YOU: Final = 2
+_HAS_KEY: Final = 4
+_NEEDS_KEY: Final = 8
+
+
+@dataclass(frozen=True, slots=True)
+class Notice:
+    """A server's question "do you lease this address too?", or the answer "yes"."""
+
+    sender: bytes  # by which its peers know it
+    address: int  # 0 asks "am I your partner?"
+    block_size: int
+    key_hint: bytes  # the start of its signing key's ID; empty without a key
+    needs_key: bool  # it drops unauthenticated messages
+    hears_you: bool  # the receiver's peer messages reach it
+    is_answer: bool
+
+
+def write_notice(notice: Notice) -> bytes:
+    """Encode a notice."""
+    flags = _IS_ANSWER * notice.is_answer | _HEARS_YOU * notice.hears_you
+    flags |= _HAS_KEY * bool(notice.key_hint) | _NEEDS_KEY * notice.needs_key
+    return NOTICE + _BODY.pack(flags, notice.block_size, notice.key_hint, notice.address, notice.sender)
+
+
+def read_notice(data: bytes) -> Notice | None:
+    """Decode a notice, or return None for anything else. Further bytes and flags are left to later versions."""
+    if not data.startswith(NOTICE) or len(data) < len(NOTICE) + _BODY.size:
+        return None
+    flags, block_size, key_hint, address, sender = _BODY.unpack_from(data, len(NOTICE))
+    return Notice(
+        sender, address, block_size, key_hint if flags & _HAS_KEY else b"", bool(flags & _NEEDS_KEY),
+        bool(flags & _HEARS_YOU), bool(flags & _IS_ANSWER),
+    )  # fmt: skip
