@@ -11,8 +11,10 @@ from typing import Final
 
 from ...swarm import CAN_SUBNETS, USAGES_PER_MESSAGE, Subnets
 from ..identity.peer import Peer
-from ..state.blocks import BlockState
+from ..state.blocks import Block, BlockState
+from ..state.claim_lifetime import signals_leases
 from ..state.component import Component, State
+from ..state.lease import is_taken
 
 FEW_FREE: Final = 4  # addresses are scarce when fewer than one in so many is free
 REPORT_GAP_S: Final = 1.0  # between a node's reports, for each peer: the swarm sends about one a second at most
@@ -30,6 +32,8 @@ class AddressUsage(Component):
         self._plan = self._leases.plan
         self._reports: dict[bytes, dict[int, int]] = {}  # by peer, then by an address of the scope
         self._report_size = 0
+        self._reported_blocks: dict[bytes, int] = {}  # by peer: how many blocks its report is about
+        self._caps: dict[bytes, dict[int, int]] = {}  # by peer that has lost blocks since, then by scope
         self._remote: dict[int, int] = {}  # by scope: the sum of the reports
         self._opaque: dict[int, int] = {}  # by scope: addresses in blocks of nodes that do not report
         self._blocked: dict[int, int] = {}  # by scope: addresses of servers and routers
@@ -52,18 +56,53 @@ class AddressUsage(Component):
         return (free - self._leases.offered_in_scope(scope)) * FEW_FREE < size
 
     def _recount(self, now: float) -> None:
+        if self._plan is not self._leases.plan:  # scope numbers have changed
+            self._reported_blocks.update(dict.fromkeys(self._caps, self._context.pool.block_count))
         plan = self._plan = self._leases.plan
         self._counted_at = now
         self._remote, self._opaque, self._blocked = {}, {}, {}
         for address in filter(plan.is_dynamic, self._leases.blocked()):
             self._add(self._blocked, address, 1)
+        self._cap_outdated_reports()
         for node, report in list(self._reports.items()):
             if self._peers.get(node) is None:
                 self._report_size -= len(self._reports.pop(node))
-            elif node in self._table.claims_of:  # else other nodes announce, and count, its blocks now
-                for address, used in report.items():
-                    self._add(self._remote, address, used)
+                del self._reported_blocks[node]
+                self._caps.pop(node, None)
+                continue
+            caps = self._caps.get(node) if node in self._table.claims_of else {}
+            for address, used in report.items():
+                scope = plan.scope_at(address)
+                if scope is not None:
+                    self._add(self._remote, address, used if caps is None else min(used, caps.get(scope, 0)))
         self._count_opaque()
+
+    def _cap_outdated_reports(self) -> None:
+        """Limit the reports of peers that have lost blocks to what their remaining blocks can hold.
+
+        A dead node reports no more, while those that take its blocks over count the same leases.
+        """
+        caps: dict[bytes, dict[int, int]] = {}
+        for node, reported in list(self._reported_blocks.items()):
+            blocks = self._table.claims_of.get(node, 0)
+            if blocks < reported or (node in self._caps and blocks != reported):
+                caps[node] = {}
+            self._reported_blocks[node] = blocks
+        if not caps:
+            return
+        self._caps.update(caps)
+        for index, block in self._table.known.items():
+            cap = caps.get(block.owner_address)
+            if cap is not None:
+                for scope in self._plan.scopes_in(index):
+                    cap[scope] = cap.get(scope, 0) + self._most_used(block)
+
+    def _most_used(self, block: Block) -> int:
+        """Return how many addresses of a peer's block may be bound."""
+        if self._leases.has_block(block.index):
+            return sum(is_taken(lease.state) for lease in self._leases.in_block(block.index))
+        is_empty = block.timeout_s > 0 and not signals_leases(block.timeout_s, self._context.config.block_timeout_s)
+        return 0 if is_empty else self._context.pool.block_size
 
     def _count_opaque(self) -> None:
         pool, claims = self._context.pool, self._table.claims_of
@@ -90,6 +129,8 @@ class AddressUsage(Component):
         if self._context.authenticator.is_unauthenticated(peer.address):
             return
         report = self._reports.setdefault(peer.address, {})
+        self._reported_blocks[peer.address] = self._table.claims_of.get(peer.address, 0)
+        self._caps.pop(peer.address, None)
         self._report_size -= len(report)
         if message.total:
             report.clear()
