@@ -13,6 +13,7 @@ from ddhcp.core.effects import HeardMemo
 from ddhcp.daemon.cluster.dispatcher import BURST
 from ddhcp.daemon.cluster.messages import ClientsRequest, write
 from ddhcp.daemon.runtime.deferred import Deferred
+from support.segment import discover, request
 from support.virtual_swarm import VirtualSwarm
 
 from ddhcp.dhcp import Message  # isort: skip
@@ -147,3 +148,15 @@ def test_replies_to_lease_queries_are_rate_limited(cluster: VirtualCluster) -> N
         exchange.receive(HeardMemo(write(ClientsRequest(1, 0)), asker, is_trusted=True), cluster.swarm.now)
         exchange.receive(HeardMemo(b"\xffnonsense", asker, is_trusted=True), cluster.swarm.now)
     assert cluster.hosts[1].node.statistics()["direct.send_memo"] - before == BURST
+
+
+def test_a_lease_is_listed_although_the_last_query_is_recent(cluster: VirtualCluster) -> None:
+    for number in range(1, 4):
+        cluster.swarm.client_sends(1, discover(number))
+        cluster.swarm.run_for(3)
+        offer = cluster.swarm.answers[-1].message
+        cluster.ask(0)
+        cluster.swarm.client_sends(1, request(number, o50=offer.yiaddr, o54=SERVER_ID))
+        cluster.swarm.run_for(0.1)
+        assert cluster.swarm.answers[-1].message.message_type == c.ACK
+        assert [row["state"] for row in cluster.ask(0)["leases"]] == ["leased"] * number  # type: ignore[attr-defined]

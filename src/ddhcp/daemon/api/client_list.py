@@ -55,7 +55,8 @@ class ClientList:
                 chosen[lease.address] = lease
         copies, next_replica = self._replicas(first, limit, now)
         for lease in copies:
-            chosen.setdefault(lease.address, lease)
+            if _is_newer(lease, chosen.get(lease.address)):
+                chosen[lease.address] = lease
         # Each source is paginated, so the merged page ends at the lowest cursor.
         ends = [each for each in (following, next_replica) if each is not None]
         ends += [reported.client.address for reported in others[at + limit : at + limit + 1]]
@@ -70,12 +71,14 @@ class ClientList:
         }
 
     def _replicas(self, first: int, limit: int, now: float) -> tuple[list[StoredLease], int | None]:
-        """Return local replicas of unresponsive nodes' leases, and the next cursor."""
-        lost, inspect = self._cluster.unavailable_nodes(now), self._node.inspect
-        if not lost:
-            return [], None
+        """Return the local replicas of running leases, and the next cursor.
+
+        They stand in for nodes that do not reply, and for leases granted since the last query.
+        """
+        found, inspect = self._lease_query.result, self._node.inspect
+        private = {node for node, why in found.missing.items() if why == "private"} if found is not None else set()
         return inspect.leases(
-            first, limit, lambda x: x.expires_at > now and inspect.copied_from(x.address) in lost, copies=True
+            first, limit, lambda x: x.expires_at > now and inspect.copied_from(x.address) not in private, copies=True
         )
 
     def _row(self, client: StoredLease | ReportedLease, now: float) -> Row:
@@ -103,6 +106,14 @@ class ClientList:
             "missing_left_out": max(0, len(missing) - MAX_NAMED),
             "too_many_clients": found is not None and found.is_truncated,
         }
+
+
+def _is_newer(replica: StoredLease, listed: StoredLease | ReportedLease | None) -> bool:
+    """Return whether a replica has a lease that the report of its owner, which may be seconds old, lacks."""
+    if not isinstance(listed, ReportedLease):
+        return listed is None
+    is_reported = listed.client.state == "leased" and replica.chaddr.startswith(listed.client.mac)
+    return replica.state == "leased" and not is_reported
 
 
 def _timestamp(reported_at: float, ago_s: int) -> float | None:

@@ -132,13 +132,6 @@ class ClusterDispatcher:
             for result in due:
                 result.settle(now)
 
-    def unavailable_nodes(self, now: float) -> set[bytes]:
-        """Return the nodes that cannot list their leases because they are unreachable or too old."""
-        found = self.lease_query.result
-        missing = found.missing if found is not None else {}
-        silent = {peer.address for peer in self._node.inspect.peers(now) if peer.state == "silent"}
-        return silent | {address for address, why in missing.items() if why in ("silent", "older")}
-
     # --- one lease ------------------------------------------------------------------------------
 
     def find_lease(self, address: int, now: float) -> Deferred[tuple[bytes, m.Client] | None]:
