@@ -9,6 +9,13 @@ groups:
         annotations:
           summary: "ddhcp on {{ $labels.instance }} is down"
           description: "Prometheus cannot reach it. Its clients keep their addresses only as long as their leases run, unless other nodes hold replicas."
+      - alert: DdhcpFailing
+        expr: ddhcp_failing == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot serve its clients"
+          description: "ddhcpctl status on that node, or its /readyz, gives the cause and the remedy."
       - alert: DdhcpPoolNearlyFull
         expr: 1 - ddhcp_subnet_free_addresses / ddhcp_subnet_addresses > 0.9
         for: 5m
@@ -119,8 +126,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} and a peer have different subnets or reservations"
-          description: "Reservations or subnets differ between nodes, so a reserved address may be leased to another client. The log names the peers (peer-plan-differs)."
+          summary: "{{ $labels.instance }} and a peer have different subnets, reservations or lease times"
+          description: "What a client gets depends on the server that answers, and a reserved address may go to another client. ddhcpctl status names the difference; make both configurations agree."
       - alert: DdhcpAnswersWithheld
         expr: increase(ddhcp_daemon_events_total{event=~"answers_withheld|answers_dropped"}[10m]) > 0
         for: 0m

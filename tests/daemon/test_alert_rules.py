@@ -12,6 +12,7 @@ from test_api import Host
 
 from ddhcp.core import Pool
 from ddhcp.core.policy import AddressRange, Policy
+from ddhcp.sim.disk import Disk
 from support.virtual_lan import FIRST_SERVER, VirtualLan
 
 pytestmark = pytest.mark.slow
@@ -115,3 +116,21 @@ def test_a_nearly_full_range_in_a_larger_network_raises_an_alert(tmp_path: Path)
         pair.lan.renew(pair.lan.held)  # the last addresses of a range get short leases
         pair.scrape_for(1)
     pair.assert_firing("DdhcpPoolNearlyFull")
+
+
+def test_a_split_pair_raises_alerts_and_then_one_for_its_duplicates(tmp_path: Path) -> None:
+    pair = MonitoredPair(tmp_path, clients=0)
+    lan = pair.lan
+    lan.partition(splits_lan=False)
+    for node in (0, 1):
+        lan.restart(node, Disk())
+    lan.run_for(30)
+    lan.arrive(1)
+    for node in (0, 1):
+        lan.arrive(70, node)
+    pair.scrape_for(4)
+    pair.assert_firing("DdhcpOtherServer")
+    assert lan.duplicates
+    lan.partition(False)
+    pair.scrape_for(20)
+    pair.assert_firing("DdhcpAddressesContested")

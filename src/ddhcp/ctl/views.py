@@ -315,13 +315,32 @@ def statistics(found: dict[str, int]) -> RenderableType:
 
 def options(found: Object) -> RenderableType:
     """Render each network's DHCP options and their sources."""
-    parts: list[RenderableType] = [text(f"Leases last {duration(found['lease_time_s'])}.")]
+    parts: list[RenderableType] = [text(line) for line in _lease_times(found)]
     for each in found.get("networks") or [found]:
         parts.append(Text(""))
         if "network" in each:
             parts.append(text(f"Clients on {each['interface']}, in {each['network']}, get", "bold"))
         parts.append(_option_rows(each["options"]))
     return Group(*parts)
+
+
+def _lease_times(found: Object) -> list[str]:
+    """Say how long leases last, in one line for each lease time that a served subnet has."""
+    networks: dict[int, list[str]] = {}
+    for network, seconds in found.get("lease_times", {}).items():
+        networks.setdefault(seconds, []).append(network)
+    if len(networks) > 1:
+        return [f"Leases last {_lease_time(seconds)} in {_abbreviate(names)}." for seconds, names in networks.items()]
+    default_s = found["lease_time_s"]
+    seconds = next(iter(networks), default_s)
+    note = (
+        "" if seconds == default_s else f", as set for each subnet; the global {_lease_time(default_s)} is not in use"
+    )
+    return [f"Leases last {_lease_time(seconds)}{note}."]
+
+
+def _lease_time(seconds: int) -> str:
+    return "for ever" if seconds == _INFINITE_S else duration(seconds)
 
 
 def _option_rows(rows: list[Object]) -> RenderableType:

@@ -50,6 +50,7 @@ class SubnetInspection(Component):
         self._policies = components.policies
         self._usage = components.usage
         self._relays = components.relays
+        self._exchange = components.subnet_exchange
 
     @property
     def pool(self) -> Pool:
@@ -91,13 +92,23 @@ class SubnetInspection(Component):
                 [span for scope in plan.scopes_of(usage.scope) for span in plan.configured_spans(scope)]
             ),
             reservations=reservations,
-            lease_time_s=(subnet.profile.lease_time_s if subnet is not None else None) or context.lease_time_s,
+            lease_time_s=self._lease_time_s(usage.scope),
             routers=addresses_in(options.get(c.OPT_ROUTER, b"")),
             dns_servers=addresses_in(options.get(c.OPT_DNS, b"")),
             interfaces=interfaces,
             relays=subnet.relays if subnet is not None else (),
             servers=[context.address, *servers] if usage.is_served else servers,
         )
+
+    def _lease_time_s(self, scope: int) -> int:
+        subnet, context = self._leases.plan.subnet(scope), self._context
+        own_s = subnet.profile.lease_time_s if subnet is not None else None
+        return own_s or context.config.policy.everyone.lease_time_s or context.lease_time_s
+
+    def lease_times(self) -> dict[Network, int]:
+        """Return the lease time of each served subnet, before classes and reservations apply."""
+        plan = self._leases.plan
+        return {plan.network_of(scope): self._lease_time_s(scope) for scope in sorted(self._policies.subnets.served())}
 
     def network_at(self, address: int) -> Network | None:
         """Return the subnet or client link network that contains an address."""
@@ -118,8 +129,5 @@ class SubnetInspection(Component):
     def differences(self) -> dict[bytes, tuple[str, ...]]:
         """Return how each peer's subnets conflict with this node's, by its address."""
         unnamed = ("it has other subnets or reservations",)  # older versions send only a digest
-        return {
-            x.address: x.differences or unnamed
-            for x in self._peers
-            if x.plan_differs and x.has_share and not x.has_left
-        }
+        found = [(x, self._exchange.differences(x)) for x in self._peers if x.has_share and not x.has_left]
+        return {x.address: named or unnamed for x, named in found if named or x.plan_differs}

@@ -18,7 +18,7 @@ from ..compat.older_versions import implied_subnets
 from ..identity.peer import Peer
 from ..state.address_plan import AddressPlan
 from ..state.component import Component, State
-from .subnet_list import SubnetList, differences, summarise
+from .subnet_list import SubnetList, default_lease_differences, differences, summarise
 
 RETRY_S: Final = 1.0  # before a request is repeated; doubles each time
 MAX_RETRY_S: Final = 60.0
@@ -153,6 +153,13 @@ class SubnetExchange(Component):
             self._context.send_extension(peer.address, Subnets(self._own.digest, peer.subnets_digest, True, offset))
         request.due_at, request.wait_s = now + request.wait_s, min(MAX_RETRY_S, 2 * request.wait_s)
         self._due_at = min(self._due_at, request.due_at)
+
+    def differences(self, peer: Peer) -> tuple[str, ...]:
+        """Describe how a peer's subnets differ. Default lease times matter only for a partner, which shares clients."""
+        theirs = self._lists.get(peer.subnets_digest)
+        if theirs is None or not peer.partner_address:
+            return peer.differences
+        return (*peer.differences, *default_lease_differences(self._own, theirs))
 
     def deadline(self) -> float:
         """Return when :meth:`run` must next repeat requests for the peers' subnet lists, infinity if never."""

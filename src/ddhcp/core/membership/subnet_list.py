@@ -25,7 +25,7 @@ class SubnetList:
         self.digest = blake2b(b"".join(map(pack_subnet, entries)), digest_size=PLAN_SIZE).digest()
         # Unlike the digest, this stays the same when links come and go.
         self.settings = zlib.crc32(
-            repr([(x.prefix, x.ranges, x.reservations, x.lease_time_s) for x in entries]).encode()
+            repr([(x.prefix, x.ranges, x.reservations, x.lease_time_s * x.is_configured) for x in entries]).encode()
         )
         spans, mask = [(entry, _network(entry).span) for entry in entries], block_size - 1
         self.pool = AddressSet([(first & ~mask, last | mask) for _, (first, last) in spans])
@@ -48,8 +48,8 @@ def summarise(plan: AddressPlan, policy: Policy, served: frozenset[int], lease_t
         if spans := AddressSet([span for each in ranges for span in each]).spans:
             entry.first, entry.last = spans[0][0], spans[-1][1]
             entry.size = sum(last - first + 1 for first, last in spans)
-        if subnet is not None and entry.is_configured:
-            entry.lease_time_s = subnet.profile.lease_time_s or lease_time_s
+        if entry.is_configured or entry.is_served:
+            entry.lease_time_s = (subnet.profile.lease_time_s if subnet is not None else None) or lease_time_s
     beside: list[SubnetEntry] = []
     for host in policy.reservations:
         at = plan.network_at(host.address) if host.address is not None else None
@@ -80,12 +80,27 @@ def _differences(ours: list[SubnetEntry], theirs: list[SubnetEntry]) -> Iterator
             yield f"{network} has other ranges ({_ranges(own)} here, {_ranges(other)} there)"
         if own.reservations != other.reservations:
             yield f"{network} has other reservations"
-        if own.lease_time_s and other.lease_time_s and own.lease_time_s != other.lease_time_s:
-            yield f"{network} has another lease-time ({own.lease_time_s} s here, {other.lease_time_s} s there)"
+        if own.is_configured and other.is_configured:
+            yield from _lease_time(own, other)
     for inner, outer in _nested(here, there):
         yield f"{inner} here is part of {outer} there"
     for inner, outer in _nested(there, here):
         yield f"{inner} there is part of {outer} here"
+
+
+def default_lease_differences(ours: SubnetList, theirs: SubnetList) -> tuple[str, ...]:
+    """Describe the different lease times of the networks that lack a [[subnet]] on either node."""
+    there = {_network(entry): entry for entry in theirs.entries} if ours.digest != theirs.digest else {}
+    pairs = [(own, there[_network(own)]) for own in ours.entries if _network(own) in there]
+    found = [
+        x for own, other in pairs if not (own.is_configured and other.is_configured) for x in _lease_time(own, other)
+    ]
+    return tuple(found[:MAX_DIFFERENCES])
+
+
+def _lease_time(own: SubnetEntry, other: SubnetEntry) -> Iterator[str]:
+    if own.lease_time_s and other.lease_time_s and own.lease_time_s != other.lease_time_s:
+        yield f"{_network(own)} has another lease-time ({own.lease_time_s} s here, {other.lease_time_s} s there)"
 
 
 def _nested(one: dict[Network, SubnetEntry], other: dict[Network, SubnetEntry]) -> Iterator[tuple[Network, Network]]:

@@ -405,6 +405,7 @@ class Api:
         options = self._node.options()
         return {
             "lease_time_s": self._node.lease_time_s,
+            "lease_times": {str(network): seconds for network, seconds in self._node.subnets.lease_times().items()},
             "options": [{"code": code, "value": value.hex()} for code, value in sorted(options.items())],
             "networks": [
                 {

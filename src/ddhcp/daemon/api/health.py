@@ -132,7 +132,8 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
         yield Problem(
             "client-link-down",
             WARNING if is_any_up else FAILING,
-            f"The client interface {name} is missing, down, or has no IPv4 address.",
+            f"The client interface {name} is missing, down, or has no IPv4 address, so its clients get no "
+            f"replies. Check `ip address show {name}`.",
         )
 
 
@@ -169,18 +170,22 @@ def _registry(registry: RegistryView | None) -> Iterable[Problem]:
             "registry-degraded", WARNING, f"etcd: {registry.warning}. This node's existing claims stay valid."
         )
     if registry.unreachable:
-        names = ", ".join(str(address_text(address)) for address in registry.unreachable[:4])
+        names = listed([str(address_text(address)) for address in registry.unreachable])
         yield Problem(
             "peers-unreachable", WARNING,
-            f"No message has arrived from {len(registry.unreachable)} of the {registry.nodes} other node(s) in etcd "
-            f"({names}). Their address or this node's may be unreachable: check registry.address, the routes, the key "
-            "and UDP ports 1234 and 1235 on both sides.",
+            f"No message has arrived from {len(registry.unreachable)} of {counted(registry.nodes, 'other node')} in "
+            f"etcd ({names}). Their address or this node's may be unreachable: check registry.address, the routes, "
+            "the key and UDP ports 1234 and 1235 on both sides.",
         )  # fmt: skip
 
 
 def _waiting(totals: Totals) -> Iterable[Problem]:
     if totals.clients_waiting and not totals.is_learning and totals.blocks[BlockState.FREE] == 0:
-        yield Problem("clients-waiting", WARNING, f"{totals.clients_waiting} clients are waiting for an address.")
+        yield Problem(
+            "clients-waiting", WARNING,
+            f"{counted(totals.clients_waiting, 'client waits', 'clients wait')} for an address, and no block is left "
+            "to claim. `ddhcpctl subnets` shows which ranges are full.",
+        )  # fmt: skip
 
 
 def _peers(
@@ -223,8 +228,8 @@ def _disputes(recent: RecentEvents) -> Iterable[Problem]:
     if lost:
         yield Problem(
             "disputes", WARNING,
-            f"In the last {int(DISPUTED_WITHIN_S / 60)} minutes this node lost {lost} block(s) to a conflicting "
-            "claim. This is expected once after a partition heals.",
+            f"In the last {int(DISPUTED_WITHIN_S / 60)} minutes this node lost {counted(lost, 'block')} to a "
+            "conflicting claim. This is expected once after a partition heals; if it recurs, check the server link.",
         )  # fmt: skip
 
 
@@ -243,7 +248,8 @@ def _names(daemon: DaemonState) -> Iterable[Problem]:
     if daemon.ddns_error is not None:
         yield Problem(
             "ddns-failing", WARNING,
-            f"DNS updates fail: {daemon.ddns_error}. Backlog: {daemon.ddns_backlog} name(s), retried automatically.",
+            f"DNS updates fail: {daemon.ddns_error}. Backlog: {counted(daemon.ddns_backlog, 'name')}, retried "
+            "automatically.",
         )  # fmt: skip
     if daemon.names_error is not None:
         yield Problem(

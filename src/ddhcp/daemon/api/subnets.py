@@ -7,11 +7,10 @@ from collections.abc import Iterator
 from ...core import Node
 from ...core.inspection.subnets import SubnetUsage
 from ...core.pool import dotted
-from .health import FAILING, WARNING, Problem
+from .health import FAILING, MAX_NAMED, WARNING, Problem
 from .rows import address_text
 
 NEARLY_FULL = 0.9  # share of a subnet's dynamic addresses
-MAX_NAMED = 4  # subnets, relays or peers in one status
 
 _RELAY_ADVICE = {
     "relay-not-allowed": 'it is not configured. To admit it, add relays = ["{relay}"] to {subnet}',
@@ -59,7 +58,8 @@ def _exhaustion(usage: list[SubnetUsage]) -> Iterator[Problem]:
             "leases.",
         )  # fmt: skip
     if short := [each for each in served if 0 < each.free <= (1 - NEARLY_FULL) * each.size]:
-        yield Problem("pool-nearly-full", WARNING, f"Few addresses are free in {_listed(short)}.")
+        text = f"Few addresses are free in {_listed(short)}. Enlarge the range or shorten the leases."
+        yield Problem("pool-nearly-full", WARNING, text)
 
 
 def _listed(usage: list[SubnetUsage]) -> str:

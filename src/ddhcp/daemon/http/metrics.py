@@ -12,7 +12,7 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from ...primitives.histogram import Histogram
-from ..api.health import PROBLEM_NAMES
+from ..api.health import FAILING, PROBLEM_NAMES
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 
@@ -157,6 +157,8 @@ def _node(status: Mapping[str, Any]) -> Iterable[Metric]:
         yield _gauge(
             "ddhcp_promise_margin_seconds", "Time until this node's first address block claim expires", margin_s
         )
+    is_failing = any(problem.get("level") == FAILING for problem in status["problems"])
+    yield _gauge("ddhcp_failing", "Whether a health problem is rated as failing", is_failing)
     found = {problem["name"] for problem in status["problems"]}
     yield _gauges(
         "ddhcp_problem", "Whether a health problem is present", "name", {name: name in found for name in PROBLEM_NAMES}

@@ -272,6 +272,7 @@ _EFFECTIVE_OPTION = record(
 OPTIONS = response(
     "Options",
     lease_time_s=integer(minimum=1),
+    lease_times=mapping("Seconds by served subnet, which may override lease_time_s", additionalProperties=integer()),
     options=array(record(code=OPTION_CODE, value=string("Hexadecimal"))),
     networks=array(
         record(interface=string(), network=string(), options=array(_EFFECTIVE_OPTION)),
