@@ -1,81 +1,22 @@
-"""Run dhcpd, dnsmasq or Kea in a network namespace, and compare its offers with those of the imported configuration."""
+"""Compare the offers of dhcpd, dnsmasq or Kea with those of the imported configuration."""
 
 from __future__ import annotations
 
-import contextlib
-import os
 import select
-import socket
-import subprocess
-from collections.abc import Iterator
 from ipaddress import IPv4Interface
-from pathlib import Path
 
 from imported import Imported, Probe, readable
 
 from ddhcp.dhcp import Message, parse_udp_frame, udp_frame
-from ddhcp.testbed import kernel
-from ddhcp.testbed.waiting import wait_until
+from support.server_lab import CLIENT_MAC, PATIENCE_S, SERVER_MAC, ServerLab
 
-PATIENCE_S = 20  # for a reply that is expected
-QUIET_S = 0.2  # for one that is not; on a busy machine this can hide a difference, but never invent one
-_SERVER_MAC, _CLIENT_MAC = bytes.fromhex("02aa00000001"), bytes.fromhex("02aa00000002")
-_ETH_P_IP = 0x0800
-_COMMANDS = {
-    "dhcpd": ("dhcpd -4 -d --no-pid -lf {0}/leases -cf {1}", "Server starting service"),
-    "dnsmasq": ("dnsmasq -d --no-ping --no-resolv --dhcp-leasefile={0}/leases --conf-file={1}", "DHCP, "),
-    "kea": ("kea-dhcp4 -c {1}", "DHCP4_STARTED"),
-}
+QUIET_S = 0.2  # for a reply that is not expected; on a busy machine this can hide a difference, but never invent one
 
 
-class Lab:
-    """A namespace with the given interfaces ("eth0 10.0.0.1/24"). Relay agents are behind the first."""
-
-    def __init__(self, *addresses: str) -> None:
-        self._links = {name: IPv4Interface(address) for name, address in map(str.split, addresses)}
-        outside, inside = ["netns add old"], ["link set lo up"]
-        for at, (name, address) in enumerate(self._links.items()):
-            outside += [f"link add probe{at} up address {_CLIENT_MAC.hex(':')} type veth peer name {name} netns old"]
-            inside += [f"link set {name} address {_SERVER_MAC.hex(':')} up", f"address add {address} brd + dev {name}"]
-        first = next(iter(self._links))
-        inside += [f"neigh add 192.0.2.9 lladdr {_CLIENT_MAC.hex(':')} dev {first}"]
-        inside += [f"route add default via 192.0.2.9 dev {first} onlink"]
-        subprocess.run(["ip", "-batch", "-"], input="\n".join(outside), text=True, check=True)
-        subprocess.run(["ip", "-n", "old", "-batch", "-"], input="\n".join(inside), text=True, check=True)
-        running = ["ip", "-n", "old", "link"]
-        wait_until(lambda: subprocess.check_output(running).count(b"state UP") == len(addresses), PATIENCE_S, "links")
-
-    def close(self) -> None:
-        commands = [*(f"link delete probe{at}" for at in range(len(self._links))), "netns delete old"]
-        subprocess.run(["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
-
-    @contextlib.contextmanager
-    def running(self, server: str, configuration: Path) -> Iterator[None]:
-        directory, (command, ready) = configuration.parent, _COMMANDS[server]
-        (directory / "leases").write_text("")
-        environment = os.environ | dict.fromkeys(("KEA_PIDFILE_DIR", "KEA_LOCKFILE_DIR"), str(directory))
-        arguments = ["ip", "netns", "exec", "old", *command.format(directory, configuration).split()]
-        log = directory / "log"
-        with log.open("w") as file:
-            process = subprocess.Popen(
-                arguments, stdout=file, stderr=file, env=environment, preexec_fn=kernel.die_with_parent
-            )
-        try:
-            wait_until(lambda: process.poll() is not None or ready in log.read_text(), 3 * PATIENCE_S, server)
-            assert process.poll() is None, log.read_text()
-            yield
-        finally:
-            process.kill()
-            process.wait()
-
+class Lab(ServerLab):
     def offers(self, probes: list[Probe], expected: list[bool]) -> list[Message | None]:
         replies: dict[int, Message] = {}
-        with contextlib.ExitStack() as stack:
-            sockets = {
-                name: stack.enter_context(socket.socket(socket.AF_PACKET, socket.SOCK_RAW)) for name in self._links
-            }
-            for at, each in enumerate(sockets.values()):
-                each.bind((f"probe{at}", _ETH_P_IP))
+        with self.sockets() as sockets:
 
             def receive(timeout_s: float) -> bool:
                 ready = select.select(list(sockets.values()), [], [], timeout_s)[0]
@@ -99,9 +40,9 @@ class Lab:
     def _frame(self, probe: Probe, xid: int) -> bytes:
         request = probe.message(xid)
         if request.giaddr:
-            server = int(self._links[probe.interface].ip)
-            return udp_frame(_CLIENT_MAC, _SERVER_MAC, request.giaddr, server, 67, 67, request.encode())
-        return udp_frame(_CLIENT_MAC, b"\xff" * 6, 0, 0xFFFFFFFF, 68, 67, request.encode())
+            server = int(self.links[probe.interface].ip)
+            return udp_frame(CLIENT_MAC, SERVER_MAC, request.giaddr, server, 67, 67, request.encode())
+        return udp_frame(CLIENT_MAC, b"\xff" * 6, 0, 0xFFFFFFFF, 68, 67, request.encode())
 
 
 def differences(probe: Probe, theirs: Message | None, ours: Message | None, result: Imported) -> dict[str, object]:

@@ -1,0 +1,64 @@
+"""Compare what servers made of one conversation. Nothing here depends on the version of DHCP."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+
+@dataclass
+class Outcome:
+    """What one step brought a client, in terms that do not depend on the order in which a server uses addresses.
+
+    ``situation``: what the client had before. Servers diverge legitimately, so only steps with the same situation
+    everywhere are compared. ``facts``: a fact that one server lacks, such as the options of a NAK, is not compared.
+    ``trace``: the messages, for a person to read.
+    """
+
+    step: object
+    situation: str = ""
+    facts: dict[str, object] = field(default_factory=dict)
+    trace: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True)
+class Difference:
+    """A fact on which the reference servers agree, and ddhcp does not."""
+
+    number: int
+    outcome: Outcome
+    fact: str
+    theirs: object
+
+    @property
+    def ours(self) -> object:
+        return self.outcome.facts[self.fact]
+
+    def __str__(self) -> str:
+        head = f"step {self.number}, {self.fact}: {self.ours!r}, but the others {self.theirs!r}"
+        return "\n    ".join((head, f"{self.outcome.step}, with {self.outcome.situation}", *self.outcome.trace))
+
+
+@dataclass(frozen=True)
+class Deliberate:
+    """A kind of difference that is intended. ``documented`` is quoted from its line in docs/support.md."""
+
+    documented: str
+    applies: Callable[[Difference], bool]
+
+
+def agreed(references: Iterable[Sequence[Outcome]], ours: Sequence[Outcome]) -> Iterator[tuple[int, str, object]]:
+    """Yield the step number, name and value of each fact that ddhcp can be held to."""
+    for number, (own, first, *others) in enumerate(zip(ours, *references, strict=True)):
+        if all(each.situation == own.situation for each in (first, *others)):
+            for fact, value in first.facts.items():
+                if fact in own.facts and all(fact in each.facts and each.facts[fact] == value for each in others):
+                    yield number, fact, value
+
+
+def differences(
+    references: Iterable[Sequence[Outcome]], ours: Sequence[Outcome], deliberate: Sequence[Deliberate] = ()
+) -> list[Difference]:
+    """Return where ddhcp differs from unanimous references without a documented reason."""
+    found = (Difference(number, ours[number], fact, value) for number, fact, value in agreed(references, ours))
+    return [each for each in found if each.ours != each.theirs and not any(kind.applies(each) for kind in deliberate)]

@@ -1,0 +1,59 @@
+"""Where dnsmasq, Kea and ISC dhcpd agree about a conversation, ddhcp does the same, alone and as a pair.
+
+DDHCP_CONVERSATION_SEEDS sets the seeds: a count, or FIRST-LAST.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from conversations.comparison import Outcome, agreed, differences
+from conversations.v4.deliberate import DELIBERATE
+from conversations.v4.player import play
+from conversations.v4.script import STEPS, draw
+from conversations.v4.servers import LAB_ADDRESSES, REFERENCES, Ddhcp, real_server
+from support.server_lab import ServerLab
+
+
+def seeds(text: str) -> range:
+    first, is_range, last = text.partition("-")
+    return range(int(first), int(last) + 1) if is_range else range(int(first))
+
+
+@pytest.fixture(scope="module")
+def lab(isolated: None) -> Iterator[ServerLab]:
+    made = ServerLab(*LAB_ADDRESSES)
+    yield made
+    made.close()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", seeds(os.environ.get("DDHCP_CONVERSATION_SEEDS", "8")))
+def test_ddhcp_does_what_the_other_servers_agree_on(lab: ServerLab, tmp_path: Path, seed: int) -> None:
+    script, references = draw(seed), []
+    for name in REFERENCES:
+        with real_server(lab, name, tmp_path / name) as server:
+            references.append(play(script, server))
+    for count in (1, 2):
+        ours = play(script, Ddhcp(count, seed))
+        assert len({number for number, _, _ in agreed(references, ours)}) > STEPS / 4, "too little was compared"
+        found = differences(references, ours, DELIBERATE)
+        assert not found, "\n".join((f"with {count} server(s):", *map(str, found)))
+
+
+@pytest.mark.parametrize(
+    ("theirs", "situation", "is_found"),
+    [(("ACK",) * 3, "bound", True), (("ACK", "ACK", "none"), "bound", False), (("ACK",) * 3, "new", False)],
+)
+def test_only_unanimous_servers_in_the_same_situation_count(theirs, situation, is_found) -> None:
+    references = [[Outcome("renew", "bound", {"answer": each})] for each in theirs]
+    assert bool(differences(references, [Outcome("renew", situation, {"answer": "NAK"})])) is is_found
+
+
+def test_each_deliberate_difference_is_in_the_manual() -> None:
+    manual = (Path(__file__).parents[2] / "docs" / "support.md").read_text()
+    assert [each.documented for each in DELIBERATE if each.documented not in manual] == []
