@@ -16,9 +16,9 @@ from conversations.v4.site import INTERFACES, Site, address, sentinel
 from ddhcp.core import Node, NodeConfig
 from ddhcp.core import effects as f
 from ddhcp.core import events as e
+from ddhcp.core.clients.conflicts.arp_probe import UNIDENTIFIED
 from ddhcp.core.membership.failure_detection import BEACON
 from ddhcp.daemon.core_config import node_config, pool_network
-from ddhcp.daemon.links.icmp_probe import UNKNOWN_MAC
 from ddhcp.daemon.links.interfaces import Interface
 from ddhcp.dhcp import Message, parse_udp_frame, udp_frame
 from ddhcp.dhcp import constants as c
@@ -143,7 +143,9 @@ class _Swarm(VirtualSwarm):
         effects = super().feed(number, event)
         for probe in effects:
             if isinstance(probe, f.ProbeAddress) and (user := self._user_of(probe.address)):
-                self.feed(number, e.AddressProbed(probe.link, probe.address, True, user if probe.link else UNKNOWN_MAC))
+                self.feed(
+                    number, e.AddressProbed(probe.link, probe.address, True, user if probe.link else UNIDENTIFIED)
+                )
         return effects
 
     def _on_beacon(self, effect: f.SendDhcp) -> None:

@@ -7,6 +7,7 @@ import socket
 import struct
 from collections import OrderedDict
 
+from ...core.clients.conflicts.arp_probe import UNIDENTIFIED
 from ...core.effects import ProbeAddress
 from ...core.events import AddressProbed
 
@@ -15,7 +16,6 @@ _SOL_RAW, _ICMP_FILTER = 255, 1  # raw(7)
 _TOKEN_SIZE = 12  # identifier, sequence number and data
 _MAX_PACKET = 128
 _BATCH = 64
-UNKNOWN_MAC = b"\xff" * 6  # stands for the device that answered; no client can have it
 
 
 class IcmpProber:
@@ -53,7 +53,7 @@ class IcmpProber:
             address, icmp = int.from_bytes(packet[12:16], "big"), packet[(packet[0] & 0xF) * 4 :]
             if address in self._pending and icmp[4:] == self._pending[address][1]:
                 del self._pending[address]
-                found.append(AddressProbed("", address, True, UNKNOWN_MAC))
+                found.append(AddressProbed("", address, True, UNIDENTIFIED))
         return found
 
     def close(self) -> None:

@@ -28,7 +28,7 @@ class Wire(Segment):
         self.probes, self.offered_at = [], {}
         networks = [Network(POOL.prefix + (number << 11), 21) for number in range(vlans)]
         subnets = tuple(Subnet(network) for network in (*networks, REMOTE))
-        policy = Policy(subnets=subnets, relays=(REMOTE,), conflicts=Conflicts(**conflicts))
+        policy = Policy(subnets=subnets, relays=(REMOTE, Network(SERVER + 1)), conflicts=Conflicts(**conflicts))
         super().__init__(policy, pool=POOL, link=e.ClientLink("client0", SERVER, 21, SERVER_MAC))
         for number in range(1, vlans):
             self.feed(e.ClientLinkUp(e.ClientLink(f"client{number}", SERVER + (number << 11), 21, SERVER_MAC)))
@@ -194,3 +194,21 @@ def test_a_late_echo_reply_counts_until_it_may_be_the_clients_own(is_bound):
         wire.ask(selecting, source=RELAY)
     wire.feed(e.AddressProbed("", wire.replies[-1].address, True, ANYBODY))
     assert wire.ask(selecting, source=RELAY).kind == (c.ACK if is_bound else c.NAK)
+
+
+def test_a_relay_on_the_servers_own_link_does_not_switch_off_conflict_detection():
+    wire = Wire()
+    wanted = wire.lease(1)
+    wire.send(say(c.RELEASE, 1, ciaddr=wanted))
+    wire.answers_for = {wanted: PRINTER}.get
+    assert wire.ask(discover(2, o50=wanted, giaddr=SERVER + 1), source=SERVER + 1).address != wanted
+
+
+def test_behind_a_relay_the_victim_of_a_forged_release_renews():
+    wire = Wire()
+    wire.arrive([1], 2.5, RELAY)
+    bound = wire.ask(request(1, o50=wire.replies[-1].address, o54=SERVER, giaddr=RELAY), source=RELAY).address
+    wire.send(say(c.RELEASE, 1, ciaddr=bound, giaddr=RELAY), source=RELAY)
+    wire.answers_for = {bound: ANYBODY}.get
+    assert wire.ask(discover(2, o50=bound, giaddr=RELAY), source=RELAY).address != bound
+    assert wire.ask(request(1, ciaddr=bound, giaddr=RELAY), source=RELAY).kind == c.ACK

@@ -23,6 +23,7 @@ FRESH_S: Final = 10.0  # how long a result is valid
 BROADCAST_DELAY_S: Final = 0.5
 MAX_WAIT_S: Final = 8.0  # in the queue of a limited rate; the address is set aside for its client only a little longer
 NOBODY: Final = b""
+UNIDENTIFIED: Final = b"\xff" * 6  # stands for the sender of an echo reply; no client can have it
 ROUTED: Final = ""  # in place of a link name: probe by ICMP echo
 
 Callback = Callable[[float], None]  # called with the instant at which the probe ends
@@ -67,12 +68,17 @@ class ArpProbes(Component):
         """Return whether a scope is behind a relay, and its addresses can be probed by ICMP echo now."""
         return self._is_enabled and not self.links.get(scope) and len(self._in_progress) < MAX_PROBES
 
+    def can_probe_client(self, exchange: Exchange) -> bool:
+        """Return whether ARP probes reach a client's link. They do also if a relay agent is on the server's own."""
+        giaddr, policy = exchange.request.giaddr, exchange.policy
+        return (not giaddr or giaddr in policy.network) and self.can_probe_scope(policy.scope)
+
     def can_probe_offer(self, exchange: Exchange, address: int) -> bool:
         """Return whether ``address`` can be probed for conflicts before it is offered to a client."""
-        giaddr, policy = exchange.request.giaddr, exchange.policy
-        if not giaddr:
-            return self.can_probe_scope(policy.scope)
-        if not self.can_ping_scope(policy.scope):
+        if self.can_probe_client(exchange):
+            return True
+        policy = exchange.policy
+        if not exchange.request.giaddr or not self.can_ping_scope(policy.scope):
             return False
         # An echo reply does not identify its sender, which could be the client itself.
         lease = self._leases.at(address)

@@ -8,9 +8,9 @@ from ...bindings.termination import Termination
 from ...events import AddressProbed
 from ...policy import Probe
 from ...state.component import Component, State
-from ...state.lease import LEASED, OFFERED, Lease, belongs
+from ...state.lease import LEASED, OFFERED, Lease, LeaseState, belongs
 from ..exchange import Exchange
-from .arp_probe import NOBODY, ROUTED, ArpProbes, Callback
+from .arp_probe import NOBODY, ROUTED, UNIDENTIFIED, ArpProbes, Callback
 from .duplicate_client_id import DuplicateClientIds
 from .probe_sender import ANSWER_WINDOW_S
 from .probed_addresses import ProbedAddresses
@@ -78,10 +78,17 @@ class ConflictDetector(Component):
         if responder_mac and not (
             responder_mac == exchange.mac and self._leases.taken_by(exchange.chaddr, exchange.policy.scope) <= 1
         ):
-            self._termination.quarantine_conflict(address, responder_mac, now)
+            self._quarantine(address, responder_mac, now)
             return False
         self._termination.note_unused(address)
         return True
+
+    def _quarantine(self, address: int, responder_mac: bytes, now: float) -> None:
+        """Withhold an address that was about to go to a client from all but the device that answered for it."""
+        former = self._leases.last_client(address)
+        if responder_mac == UNIDENTIFIED and former is not None and former.state is LeaseState.RELEASED:
+            responder_mac = former.chaddr[: len(UNIDENTIFIED)]  # most likely its RELEASE was forged, and it will renew
+        self._termination.quarantine_conflict(address, responder_mac, now)
 
     def check_reserved(self, exchange: Exchange, address: int, now: float, then: Callback) -> bool | None:
         """Return whether a client's reserved address is unused. None: it is being probed, and ``then`` follows."""
@@ -96,7 +103,7 @@ class ConflictDetector(Component):
 
     def can_probe(self, exchange: Exchange) -> bool:
         """Return whether ARP probes reach the link of a client."""
-        return not exchange.request.giaddr and self._probes.can_probe_scope(exchange.policy.scope)
+        return self._probes.can_probe_client(exchange)
 
     def responder(self, address: int, now: float) -> bytes | None:
         """Return the MAC that answered a recent probe of ``address``, ``NOBODY``, or None without a recent probe."""
@@ -121,7 +128,7 @@ class ConflictDetector(Component):
         if self._leases.is_free(address):
             self._probed.found_in_use(address, scope, event.mac, now)
         elif lease is not None and self._contradicts(event, lease, now):
-            self._termination.quarantine_conflict(address, event.mac, now)
+            self._quarantine(address, event.mac, now)
 
     @staticmethod
     def _contradicts(answer: AddressProbed, lease: Lease, now: float) -> bool:
@@ -149,7 +156,7 @@ class ConflictDetector(Component):
     def take_probed(self, exchange: Exchange, now: float) -> int | None:
         """Return a free address that was probed in advance, if there is one for the client."""
         scope = exchange.policy.scope
-        is_probed = self._probes.can_ping_scope(scope) if exchange.request.giaddr else self.can_probe(exchange)
+        is_probed = self.can_probe(exchange) or (exchange.request.giaddr and self._probes.can_ping_scope(scope))
         return self._probed.take(exchange.key, scope, now) if is_probed else None
 
     def probe_ahead(self, scope: int, now: float) -> None:
