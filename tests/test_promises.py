@@ -31,7 +31,7 @@ from ddhcp.plan.main import build_parser as plan
 from ddhcp.settings import parse
 from ddhcp.settings.schema import ENTRIES, SETTINGS
 from ddhcp.store.database import SqliteStore
-from ddhcp.store.history import read_history
+from ddhcp.store.history import HistoryQuery, read_periods
 
 TESTS = Path(__file__).parent
 PROMISES = TESTS / "promises"
@@ -161,7 +161,8 @@ def test_a_database_of_the_second_release_loads_completely(dump: str, tmp_path: 
             ("020000000012", None, b"phone", 2, False),
             ("020000000013", None, b"", 3, True),
         ]
-        assert [(each.mac.hex(), each.began_at, each.ended_at) for each in read_history(path, 0x0A000F81, None)] == [
+        periods = read_periods(path, HistoryQuery(0x0A000F81))
+        assert [(each.mac.hex(), each.began_at, each.ended_at) for each in periods] == [
             ("020000000001", 1798160000, None),
             ("020000000009", 1798100000, 1798100300),
         ]

@@ -137,7 +137,7 @@ def test_history_at_a_time_of_day(run: Run, daemon: Daemon) -> None:  # noqa: F8
     at = asked[0]["at"]
     assert time.time() - 86400 <= at <= time.time()
     assert time.strftime("%H:%M:%S", time.localtime(at)) == "14:12:00"
-    assert run("history", "10.0.0.9", "--at", "yesterday")[0] == 2
+    assert run("history", "10.0.0.9", "--at", "soon")[0] == 2
 
 
 def test_history_accepts_a_one_digit_hour_with_seconds(run: Run, daemon: Daemon) -> None:  # noqa: F811

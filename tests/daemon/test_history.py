@@ -3,67 +3,81 @@
 from __future__ import annotations
 
 import math
-import random
 import sqlite3
+from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import replace
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
 import pytest
-from test_api import CONFIG, client
-from test_api import lease as grant
-from test_client_list import VirtualCluster
-from test_shared_reservations import command, pass_time
+from test_api import CONFIG, SERVER_ID, client, lease
+from test_requests import intercept
+from test_shared_config import KEYED, Cluster
+from test_shared_reservations import pass_time
 from test_store import committed, load_store
 
-from ddhcp.core import Node, NodeConfig, Pool
+from ddhcp.core import NodeConfig
+from ddhcp.core import effects as f
 from ddhcp.core.effects import HeardMemo, SaveHost, SavePast, StoreEffect
 from ddhcp.core.records import StoredHost, StoredPast
-from ddhcp.daemon.api import history as module
+from ddhcp.daemon.api import history, history_recorder
 from ddhcp.daemon.api.arguments import RequestError
-from ddhcp.daemon.api.history import PRUNE_INTERVAL_S, WRITE_INTERVAL_S, History
-from ddhcp.daemon.cluster.dispatcher import ClusterDispatcher
-from ddhcp.daemon.cluster.messages import HISTORY_PER_MESSAGE, HistoryReply, HistoryRequest, read, write
-from ddhcp.daemon.host_names import HostNames
-from ddhcp.daemon.runtime.background_task import BackgroundTasks
+from ddhcp.daemon.api.history import History
+from ddhcp.daemon.api.history_recorder import PRUNE_INTERVAL_S, WRITE_INTERVAL_S, HistoryRecorder
+from ddhcp.daemon.cluster import messages as m
 from ddhcp.daemon.runtime.deferred import settled
+from ddhcp.dhcp import Message
+from ddhcp.dhcp import constants as c
+from ddhcp.settings import schema
 from ddhcp.store.changes import pack, unpack
 from ddhcp.store.database import APPLICATION_ID, MIGRATIONS, SqliteStore
-from ddhcp.store.history import HistoryRow, read_history
-from ddhcp.swarm import Key, KeyRing
-from support.shared_config import unstarted_manager
+from ddhcp.store.history import HistoryQuery, HistoryRow, read_periods
+from ddhcp.swarm import MAX_MEMO_BYTES
 
 PHONE, PRINTER = bytes((2, 0, 0, 0, 0, 1)), bytes((2, 0, 0, 0, 0, 2))
 ADDRESS = 0x0A000307
+DAY_S = 86400
 
 
 def seen(
-    at: float, mac: bytes = PHONE, *, until: float | None = None, is_end: bool = False, kept_since: float = 1.0
+    at: float, mac: bytes = PHONE, *, until: float | None = None, is_end: bool = False, port: bytes = b""
 ) -> SavePast:
-    return SavePast(StoredPast(ADDRESS, mac, at, at if is_end else until), kept_since)
+    return SavePast(StoredPast(ADDRESS, mac, at, at if is_end else until, circuit_id=port), 0.0)
+
+
+def read(path: Path, subject: int | bytes, at: int | None = None) -> list[HistoryRow]:
+    query = HistoryQuery(subject) if at is None else HistoryQuery(subject, at, at)
+    return list(filter(query.matches, read_periods(path, query)))
 
 
 def test_history_is_queried_by_address_mac_and_time(tmp_path: Path) -> None:
     path = tmp_path / "store"
     committed(path, seen(100), seen(150), seen(200, is_end=True), seen(300, PRINTER))
     committed(path, seen(350, PRINTER))
-    assert read_history(path, ADDRESS, 160) == [HistoryRow(ADDRESS, PHONE, 100, 200, 200)]
-    assert read_history(path, ADDRESS, 250) == []
-    assert read_history(path, PRINTER, None) == [HistoryRow(ADDRESS, PRINTER, 300, 350, None)]
-    assert [past.mac for past in read_history(path, ADDRESS, None)] == [PRINTER, PHONE]
+    assert read(path, ADDRESS, 160) == [HistoryRow(ADDRESS, PHONE, 100, 200, 200)]
+    assert read(path, ADDRESS, 250) == []
+    assert read(path, PRINTER) == [HistoryRow(ADDRESS, PRINTER, 300, 350, None)]
+    assert [past.mac for past in read(path, ADDRESS)] == [PRINTER, PHONE]
 
 
 def test_a_reassignment_ends_the_previous_lease_at_its_last_renewal(tmp_path: Path) -> None:
     committed(tmp_path / "store", seen(100), seen(150), seen(300, PRINTER))
-    assert read_history(tmp_path / "store", ADDRESS, None)[1] == HistoryRow(ADDRESS, PHONE, 100, 150, 150)
+    assert read(tmp_path / "store", ADDRESS)[1] == HistoryRow(ADDRESS, PHONE, 100, 150, 150)
 
 
-def test_rows_older_than_the_retention_time_are_pruned(tmp_path: Path) -> None:
+def test_a_move_to_another_port_begins_a_new_period(tmp_path: Path) -> None:
+    committed(tmp_path / "store", seen(100), seen(110, port=b"p1"), seen(150), seen(300, port=b"p2"), seen(310))
+    assert [(row.began_at, row.ended_at, row.circuit_id) for row in read(tmp_path / "store", PHONE)] == [
+        (300, None, b"p2"), (100, 300, b"p1"),
+    ]  # fmt: skip
+
+
+def test_rows_that_ended_before_the_retention_time_are_pruned(tmp_path: Path) -> None:
     path = tmp_path / "store"
-    committed(path, seen(100), seen(200, is_end=True), seen(300, PRINTER, kept_since=250))
-    assert [past.mac for past in read_history(path, ADDRESS, None)] == [PRINTER]
+    committed(path, seen(100), seen(200, is_end=True), seen(220, PRINTER, until=900), SavePast(None, 250))
+    assert [past.mac for past in read(path, ADDRESS)] == [PRINTER]
+    committed(path, seen(1000))
     assert load_store(path).has_history
     committed(path, SavePast(None, math.inf))
     assert not load_store(path).has_history
@@ -71,7 +85,8 @@ def test_rows_older_than_the_retention_time_are_pruned(tmp_path: Path) -> None:
 
 def test_history_changes_round_trip_to_the_writer() -> None:
     effects: list[StoreEffect] = [
-        seen(100), SavePast(None, math.inf), SaveHost(StoredHost(PHONE, None, b"x", 1, bytes(8), is_removed=True))
+        SavePast(StoredPast(ADDRESS, PHONE, 1, 2, b"a", b"b", b"c", b"d"), 0), SavePast(None, math.inf),
+        SaveHost(StoredHost(PHONE, None, b"x", 1, bytes(8), is_removed=True)),
     ]  # fmt: skip
     assert unpack(pack(effects)) == effects
 
@@ -79,60 +94,8 @@ def test_history_changes_round_trip_to_the_writer() -> None:
 def test_a_peers_lease_ends_at_its_estimated_expiry_unless_renewed(tmp_path: Path) -> None:
     path = tmp_path / "store"
     committed(path, seen(100, until=400), seen(300, until=600), seen(900, until=1200))
-    assert [(past.began_at, past.ended_at) for past in read_history(path, PHONE, None)] == [(900, 1200), (100, 600)]
-    assert read_history(path, ADDRESS, 700) == []
-
-
-def node() -> Node:
-    return Node(NodeConfig(Pool(0x0A000000, 20, 32)), random.Random(1))
-
-
-def dispatcher() -> ClusterDispatcher:
-    return ClusterDispatcher(node(), lambda event: None, lambda: HostNames(()), unstarted_manager())
-
-
-class Clock:
-    def __init__(self) -> None:
-        self.now = 1e9
-
-    def time(self) -> float:
-        return self.now
-
-
-@pytest.fixture
-def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
-    clock = Clock()
-    monkeypatch.setattr(module, "time", clock)
-    return clock
-
-
-def test_history_writes_for_a_renewing_client_are_rate_limited(clock: Clock) -> None:
-    saved: list[SavePast] = []
-    history = History(node(), saved.append, None, BackgroundTasks(lambda *_: None, lambda _: None), dispatcher())
-    history.record(("lease", "10.0.3.7", "02:00:00:00:00:01"))
-    assert saved == []
-    history.set_retention(3600, 0.0, has_history=False)
-    for _ in range(10):
-        history.record(("lease", "10.0.3.7", "02:00:00:00:00:01"))
-        clock.now += WRITE_INTERVAL_S / 5
-    assert len(saved) == 2
-    history.record(("release", "10.0.3.7", "02:00:00:00:00:01"))
-    assert saved[-1].past is not None
-    assert saved[-1].past.until == clock.now
-    saved.clear()
-    history.run(PRUNE_INTERVAL_S)
-    assert saved == [SavePast(None, clock.now - 3600)]
-    history.set_retention(0, 0.0)
-    assert saved[-1] == SavePast(None, math.inf)
-    assert history.deadline() == math.inf
-
-
-def test_a_query_with_history_disabled_names_the_setting() -> None:
-    history = History(node(), lambda _: None, None, BackgroundTasks(lambda *_: None, lambda _: None), dispatcher())
-    with pytest.raises(RequestError, match=r"store\.history"):
-        history.answer({"subject": "10.0.3.7"})
-    with pytest.raises(RequestError, match="neither"):
-        history.answer({"subject": "yesterday"})
+    assert [(past.began_at, past.ended_at) for past in read(path, PHONE)] == [(900, 1200), (100, 600)]
+    assert read(path, ADDRESS, 700) == []
 
 
 def test_a_store_of_format_4_is_migrated(tmp_path: Path) -> None:
@@ -148,62 +111,220 @@ def test_a_store_of_format_4_is_migrated(tmp_path: Path) -> None:
     found = load_store(path)
     assert (found.hosts, found.skipped, found.has_history) == ([host], 0, True)
     with closing(sqlite3.connect(path)) as db:
-        assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (7,)
+        assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (8,)
 
 
-def query_peer_history(config: NodeConfig) -> tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]:
-    """Query the lease history of two peers, of which the second is unreachable."""
-    cluster = VirtualCluster(config)
+@pytest.mark.parametrize("subject", [ADDRESS, PHONE, "Büro"])
+def test_history_messages_round_trip(subject: int | bytes | str) -> None:
+    longest = HistoryRow(ADDRESS, PHONE, 1, 2, None, b"n" * 255, b"c" * 255, b"r" * 255, b"x" * 68)
+    page = m.periods_page(7, [longest] * 2)
+    assert (page.rows, page.has_more) == ((longest,), True)
+    messages: list[m.Message] = [
+        m.PeriodsRequest(7, HistoryQuery(subject, 5, 9), 3), page, m.HistoryRequest(7, ADDRESS, 1_700_000_000),
+        m.HistoryReply(7, (HistoryRow(ADDRESS, PRINTER, 1, 2, 3),) * m.HISTORY_PER_MESSAGE),
+    ]  # fmt: skip
+    for message in messages:
+        assert m.read(m.write(message)) == message
+        assert len(m.write(message)) <= MAX_MEMO_BYTES
+
+
+class Recording(Cluster):
+    """Three nodes that record their history in real stores. The Unix time is that of the virtual swarm."""
+
+    def __init__(self, directory: Path, patch: pytest.MonkeyPatch, config: NodeConfig = KEYED) -> None:
+        super().__init__(config)
+        for module in (history, history_recorder):
+            patch.setattr(module, "time", self)
+        self.stores = [SqliteStore(directory / f"store{number}") for number in range(3)]
+        self.recorders = [self._attach(number) for number in range(3)]
+        self.writes = 0
+        perform = self.swarm._perform
+
+        def record(number: int, effect: f.Effect) -> None:
+            perform(number, effect)
+            if isinstance(effect, f.RunHook):
+                self.recorders[number].on_hook(effect.arguments)
+            elif isinstance(effect, f.SaveLease):
+                rows: list[StoreEffect] = [effect]
+                self.recorders[number].on_rows(rows)
+                self.stores[number].commit(rows)
+
+        patch.setattr(self.swarm, "_perform", record)
+
+    def time(self) -> float:
+        return self.swarm.now
+
+    def _attach(self, number: int) -> HistoryRecorder:
+        host, store = self.hosts[number], self.stores[number]
+
+        def save(effect: SavePast) -> None:
+            self.writes += 1
+            store.commit([effect])
+
+        recorder = HistoryRecorder(host.node, save, host.api.host_names, self.time)
+        queries = History(host.node, recorder, store.path, lambda work: settled(work()), host.api.cluster, self.time)
+        host.history = queries.answer  # type: ignore[attr-defined]
+        return recorder
+
+    def keep(self, retention_s: int) -> None:
+        for recorder in self.recorders:
+            recorder.set_retention(retention_s, self.swarm.now)
+            while recorder.deadline() <= self.swarm.now:
+                recorder.run(self.swarm.now)
+
+    def history(self, node: int, subject: str, **arguments: object) -> Any:
+        return self.run(node, "history", subject=subject, **arguments)["history"]
+
+    def renew(self, node: int, number: int, address: str) -> None:
+        options = {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,))}
+        wanted = int(IPv4Address(address))
+        request = Message(xid=int(self.time()), chaddr=client(number), ciaddr=wanted, options=options)
+        self.swarm.client_sends(node, request, source=wanted, destination=SERVER_ID)
+
+
+@pytest.fixture
+def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> Iterator[Recording]:
+    made = Recording(tmp_path, monkeypatch, getattr(request, "param", KEYED))
+    made.keep(DAY_S)
+    yield made
+    for store in made.stores:
+        store.close()
+
+
+@pytest.mark.parametrize("dead", [None, 1, 2])
+def test_a_period_is_listed_once_whichever_node_is_dead(cluster: Recording, dead: int | None) -> None:
+    began = int(cluster.time())
+    address = lease(cluster.swarm, 1, 1, b"Laptop")
+    pass_time(cluster, 60)
+    ended = cluster.time()
+    cluster.run(1, "release", address=address)
+    pass_time(cluster, 60)
+    other = lease(cluster.swarm, 1, 2, b"phone")
+    pass_time(cluster, 5)
+    cluster.isolate(dead)
+    (row,) = cluster.history(0, "laptop")
+    assert (row["address"], row["hostname"], row["node"]) == (address, "Laptop", cluster.hosts[1].node.config.name)
+    assert (row["began_at"], row["ended_at"]) == pytest.approx((began, ended), abs=3)
+    assert cluster.history(0, row["mac"], at=began + 30) == [row]
+    assert cluster.history(0, row["mac"], at=0, until=began + 5) == [row]
+    assert cluster.history(0, row["mac"], at=began + 90) == []
+    pass_time(cluster, 100)
+    assert cluster.history(0, other)[0]["ended_at"] is None
+
+
+def test_a_node_that_missed_the_end_does_not_prolong_the_period(cluster: Recording) -> None:
+    address = lease(cluster.swarm, 1, 1)
+    pass_time(cluster, 10)
+    for number in (0, 2):
+        cluster.recorders[number].retention_s = 0
+    cluster.run(1, "release", address=address)
     pass_time(cluster, 30)
-    for number, host in enumerate(cluster.hosts):
-        seen_there = HistoryRow(ADDRESS, PHONE, 100 + number, 200, None if number == 1 else 300)
-        host.api.cluster.read_history = lambda subject, at, row=seen_there: settled([row] if subject == ADDRESS else [])  # type: ignore[misc]
-    cluster.swarm.cut = lambda sender, receiver: 2 in (sender, receiver)
-    found: list[Any] = []
-    cluster.hosts[0].api.cluster.query_history(ADDRESS, 0, cluster.swarm.now).then(found.append)
-    pass_time(cluster, 3)
-    (answer,) = found
-    return answer  # type: ignore[no-any-return]
+    for number in (0, 2):
+        cluster.recorders[number].retention_s = DAY_S
+    (row,) = cluster.history(0, address)
+    assert row["ended_at"] == pytest.approx(cluster.time() - 30, abs=3)
+    assert cluster.history(0, address, at=int(cluster.time()) - 10) == []
 
 
-def test_authenticated_peers_share_their_history() -> None:
-    key = Key.derive(b"0123456789abcdef0123456789abcdef")
-    answers, silent = query_peer_history(replace(CONFIG, keys=KeyRing(key, (key,))))
-    assert list(answers.values()) == [(HistoryRow(ADDRESS, PHONE, 101, 200, None),)]
-    assert len(silent) == 1
-
-
-def test_history_is_not_shared_without_a_swarm_key() -> None:
-    assert query_peer_history(CONFIG) == ({}, set())
-    cluster = VirtualCluster()
-    node = cluster.hosts[1]
-    node.api.cluster.read_history = lambda subject, at: pytest.fail("a stranger asked")
-    request = HeardMemo(write(HistoryRequest(1, ADDRESS, 0)), cluster.swarm.addresses[0], is_trusted=True)
-    node.api.cluster.receive(request, cluster.swarm.now)
-
-
-@pytest.mark.parametrize("subject", [ADDRESS, PHONE])
-def test_history_messages_round_trip(subject: int | bytes) -> None:
-    asked = HistoryRequest(7, subject, 1_700_000_000)
-    assert read(write(asked)) == asked
-    reported = HistoryReply(
-        7, (HistoryRow(ADDRESS, PHONE, 1, 2, None), HistoryRow(ADDRESS, PRINTER, 1, 2, 3)) * (HISTORY_PER_MESSAGE // 2)
-    )
-    assert read(write(reported)) == reported
-
-
-def test_a_row_ends_with_its_lease_although_its_node_missed_the_release(monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster = VirtualCluster()
-    monkeypatch.setattr(module, "boot_time", lambda: cluster.swarm.now)
-    address, host = grant(cluster.swarm, 1, 1), cluster.hosts[0]
-    history = History(
-        host.node, lambda _: None, None, BackgroundTasks(lambda *_: None, lambda _: None), host.api.cluster
-    )
-    history.set_retention(3600, 0.0)
-    row = HistoryRow(int(IPv4Address(address)), client(1)[:6], 100, 200, None)
-    monkeypatch.setattr(history, "read", lambda subject, at: settled([row]))
-    monkeypatch.setattr(host, "history", history.answer, raising=False)
-    assert command(cluster, host, "history", subject=address)["history"][0]["ended_at"] is None
-    command(cluster, cluster.hosts[1], "release", address=address)
+def test_a_row_ends_with_its_lease_although_no_node_recorded_that(cluster: Recording) -> None:
+    address = lease(cluster.swarm, 1, 1)
+    pass_time(cluster, 5)
+    for recorder in cluster.recorders:
+        recorder.retention_s = 0
+    cluster.run(1, "release", address=address)
     pass_time(cluster, 2)
-    assert command(cluster, host, "history", subject=address)["history"][0]["ended_at"] == 200
+    for recorder in cluster.recorders:
+        recorder.retention_s = DAY_S
+    (row,) = cluster.history(0, address)
+    assert row["ended_at"] == row["heard_at"]
+
+
+def test_turning_it_on_records_the_current_leases_and_off_deletes_them(cluster: Recording) -> None:
+    cluster.keep(0)
+    address = lease(cluster.swarm, 1, 1, b"laptop")
+    pass_time(cluster, 5)
+    assert cluster.history(0, address) == []
+    cluster.keep(DAY_S)
+    cluster.isolate(1)
+    assert [row["hostname"] for row in cluster.history(0, address)] == ["laptop"]
+    cluster.keep(0)
+    assert cluster.recorders[1].deadline() == math.inf
+    assert read(Path(str(cluster.stores[1].path)), int(IPv4Address(address))) == []
+
+
+def test_a_lease_that_outlasts_the_retention_time_is_not_pruned(cluster: Recording) -> None:
+    cluster.keep(10)
+    address = lease(cluster.swarm, 1, 1)
+    pass_time(cluster, 60)
+    cluster.keep(10)
+    assert len(read(Path(str(cluster.stores[1].path)), int(IPv4Address(address)))) == 1
+    assert cluster.recorders[1].deadline() <= cluster.time() + PRUNE_INTERVAL_S
+
+
+def test_history_writes_for_a_renewing_client_are_rate_limited(cluster: Recording) -> None:
+    address, cluster.writes = lease(cluster.swarm, 1, 1), 0
+    for _ in range(11):
+        cluster.swarm.run_for(WRITE_INTERVAL_S / 5)
+        cluster.renew(1, 1, address)
+    assert cluster.writes == 2
+    assert len(cluster.history(0, address)) == 1
+
+
+def test_a_long_history_with_ports_arrives_whole_although_datagrams_are_lost(cluster: Recording) -> None:
+    rows = [seen(at, is_end=bool(at % 2), port=b"Gi1/0/%d" % (at // 2)) for at in range(2, 802)]
+    cluster.stores[1].commit([*rows, seen(900, port=b"\0\4")])
+    heard: list[HeardMemo] = []
+    intercept(cluster, 0, lambda memo: heard.append(memo) is None and len(heard) % 3 == 1)  # type: ignore[func-returns-value]
+    answer = cluster.run(0, "history", subject="10.0.3.7")
+    assert answer["silent"] == []
+    assert [row["circuit_id"] for row in answer["history"]] == ["00:04", *(f"Gi1/0/{n}" for n in range(400, 0, -1))]
+
+
+def test_a_node_of_the_last_release_is_asked_in_its_own_format(cluster: Recording) -> None:
+    cluster.stores[1].commit([seen(100, port=b"p1"), seen(200, is_end=True)])
+    intercept(cluster, 1, lambda memo: isinstance(m.read(memo.data), m.PeriodsRequest))
+    (row,) = cluster.history(0, "10.0.3.7", at=150)
+    assert (row["began_at"], row["ended_at"], row["circuit_id"]) == (100, 200, None)
+
+
+def test_an_unreachable_node_is_named(cluster: Recording) -> None:
+    cluster.isolate(2)
+    assert cluster.run(0, "history", subject="10.0.3.7")["silent"] == ["yard"]
+
+
+@pytest.mark.parametrize("cluster", [CONFIG], indirect=True)
+def test_history_is_not_shared_without_a_swarm_key(cluster: Recording) -> None:
+    cluster.stores[1].commit([seen(100)])
+    assert cluster.history(0, "10.0.3.7") == []
+    node = cluster.hosts[1].api.cluster
+    node.history.read = lambda query: pytest.fail("a stranger asked")
+    for request in (m.HistoryRequest(1, ADDRESS, 0), m.PeriodsRequest(1, HistoryQuery(ADDRESS), 0)):
+        node.receive(HeardMemo(m.write(request), cluster.swarm.addresses[0], is_trusted=True), cluster.swarm.now)
+    cluster.keep(0)
+    with pytest.raises(RequestError, match="config set history=30d"):
+        cluster.history(0, "10.0.3.7")
+    with pytest.raises(RequestError, match="neither"):
+        cluster.history(0, "10.0.3.777")
+
+
+def test_no_file_or_restore_deletes_the_history_by_omission() -> None:
+    cluster = Cluster()
+    version = cluster.run(0, "config-set", values={"lease-time": 99})["version"]
+    cluster.run(0, "config-set", values={"history": "30d"})
+    cluster.run(1, "config-apply", toml="dhcp.lease-time = 98", prune=True)
+    cluster.run(1, "config-restore", version=version)
+    assert [host.shared_config.effective.settings[schema.HISTORY] for host in cluster.hosts] == [30 * DAY_S] * 3
+
+
+def test_a_replica_knows_the_relay_port(cluster: Recording) -> None:
+    cluster.run(0, "config-set", values={"relays": "10.0.0.2", "probe": "never"})
+    options = {c.OPT_MESSAGE_TYPE: bytes((c.DISCOVER,)), 82: b"\1\7Gi1/0/7\2\3sw1"}
+    discover = Message(xid=1, chaddr=client(1), giaddr=0x0A000002, options=options)
+    (offer,) = cluster.swarm.client_sends(1, discover, source=discover.giaddr, destination=SERVER_ID)
+    options |= {c.OPT_MESSAGE_TYPE: bytes((c.REQUEST,)), 50: offer.yiaddr.to_bytes(4), 54: SERVER_ID.to_bytes(4)}
+    request = Message(xid=1, chaddr=client(1), giaddr=discover.giaddr, options=options)
+    cluster.swarm.client_sends(1, request, source=discover.giaddr, destination=SERVER_ID)
+    pass_time(cluster, 2)
+    cluster.isolate(1)
+    (row,) = cluster.history(0, str(IPv4Address(offer.yiaddr)))
+    assert (row["circuit_id"], row["remote_id"]) == ("Gi1/0/7", "sw1")

@@ -36,7 +36,7 @@ class Swarm:
     def __init__(self, mesh: Mesh, directory: Path) -> None:
         self.mesh, self.directory = mesh, directory
         self.file = directory / "node.toml"
-        self.file.write_text(f'swarm.key-file = "{directory}/key"\nstore.history = "1d"\n')
+        self.file.write_text(f'swarm.key-file = "{directory}/key"\n')
         self.ctl(0, "key", "generate", str(directory / "key"))
 
     def start(self, *numbers: int, environment: dict[str, str] | None = None) -> None:
@@ -92,6 +92,7 @@ def test_routine_tasks_work_while_a_node_is_down(swarm: Swarm) -> None:
     ctl(1, "config", "set", "dns-servers=9.9.9.9,1.1.1.1")
     ctl(1, "reserve", "--import", "-", stdin=f"\ufeffDevices\nName;MAC;IP\ncamera;{CAMERA};10.0.1.2\n")
     ctl(0, "deny", "camera")
+    ctl(0, "config", "set", "history=1d")
 
     swarm.start(2)
     backup = ctl(0, "config", "show")
@@ -99,6 +100,7 @@ def test_routine_tasks_work_while_a_node_is_down(swarm: Swarm) -> None:
     assert "9.9.9.9" in ctl(2, "options")
     assert CAMERA.upper() in ctl(2, "deny")
     assert "172.16.5.0/24 lab" in ctl(2, "subnets")
+    assert "root on b (import-hosts)" in ctl(2, "config", "log")
     assert "strict mode" in ctl(2, "status")
     client = mesh.join(2, UDHCPC)
     address = mesh.wait_for_lease(client, TIMEOUT_S)
@@ -107,7 +109,7 @@ def test_routine_tasks_work_while_a_node_is_down(swarm: Swarm) -> None:
     ctl(1, "config", "rollback")
     ctl(0, "reserve", address, "--name", "laptop")
     assert ",laptop," in ctl(1, "leases", "--csv")
-    assert ctl(1, "history", "laptop").split()[-1] == "now"
+    assert " now" in ctl(1, "history", "laptop", "--at", "today")
     assert address in ctl(0, "release", "laptop")
     swarm.wait(1, "history", lambda reply: all(row["ended_at"] for row in reply["history"]), subject=address)
     ctl(1, "reload")

@@ -114,13 +114,20 @@ def only_address(explained: Row) -> str | None:
 
 
 def name_filter(name: str) -> Callable[[Row], bool]:
-    """Build a filter for clients with an active lease and this host name."""
+    """Build a filter for clients with this host name."""
     wanted = name.strip().lower()
-    return lambda row: row["state"] == "leased" and (row["hostname"] or "").lower() == wanted
+    return lambda row: (row["hostname"] or "").lower() == wanted
 
 
 def address_of(name: str, called: Sequence[Row]) -> str | None:
-    """Return the address of the client named ``name``, or None. Raises ValueError if the name is ambiguous."""
+    """Return the address of the client named ``name``, or None. Raises ValueError if the name is ambiguous.
+
+    For a client whose lease has ended, that is its MAC address.
+    """
+    active = [row for row in called if row["state"] == "leased"]
+    if not active and len({row["mac"] for row in called}) == 1:
+        return str(called[0]["mac"])
+    called = active or called
     if len(called) > 1:
         addresses = ", ".join(row["address"] for row in called[:MAX_AMBIGUOUS_LISTED])
         more = f" and {len(called) - MAX_AMBIGUOUS_LISTED} more" if len(called) > MAX_AMBIGUOUS_LISTED else ""

@@ -205,7 +205,7 @@ class ForgetHost:
 
 @dataclass(slots=True, frozen=True)
 class SavePast:
-    """Append ``past`` to the lease history, if given, and prune entries older than ``kept_since``."""
+    """Append ``past`` to the lease history; if it is None, prune the entries that ended before ``kept_since``."""
 
     past: StoredPast | None
     kept_since: float

@@ -189,9 +189,14 @@ class StoredPast:
     """A lease history entry: ``address`` was acknowledged to ``mac`` at wall-clock time ``at``.
 
     ``until``: when the lease ends unless renewed; None if another entry will record the end, with ``until == at``.
+    ``circuit_id``, ``remote_id``: the relay's port. ``node``: the name of the serving node, b"" for this one.
     """
 
     address: int
     mac: bytes
     at: float
     until: float | None
+    hostname: bytes = b""
+    circuit_id: bytes = b""
+    remote_id: bytes = b""
+    node: bytes = b""

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import argparse
 import re
-from datetime import datetime, timedelta
-from datetime import time as time_of_day
 from typing import NoReturn
 
 from ..control_protocol.client_search import COLUMNS
 from . import client_commands, commands
 from .cluster_arguments import CLIENT_HELP, add_client_commands, add_config_commands
 from .commands import DEFAULT_ROWS, EXIT_FAILURE, Handler
+from .time_spans import parse_span
 
 MAX_MISTYPED = 100  # characters considered for a suggestion
 # Column headings that differ from the API's sort keys. --sort accepts both.
@@ -119,12 +118,15 @@ def add_subcommands(parser: argparse.ArgumentParser, common: Parser) -> None:
     history = add(
         "history", client_commands.history, "show past leases of an address or client",
         "  ddhcpctl history 10.0.3.7 --at 14:12\n"
-        "  ddhcpctl history 02:00:00:00:00:01\n"
-        "Recording needs store.history; querying other nodes needs the swarm key.",
+        "  ddhcpctl history laptop --at yesterday\n"
+        "Turn it on for all nodes with: ddhcpctl config set history=30d",
     )  # fmt: skip
     history.add_argument("subject", metavar="CLIENT", help=CLIENT_HELP)
     history.add_argument(
-        "--at", type=_parse_time, metavar="TIME", help='show the holder at this time: 14:12, or "2026-05-01 14:12"'
+        "--at",
+        type=parse_span,
+        metavar="TIME",
+        help='a time or day: 14:12, yesterday, "monday 9:30", "2h ago", 2026-05-01',
     )
     add_config_commands(add, common)
     options = add(
@@ -162,22 +164,6 @@ def _parse_count(text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 9):
         raise argparse.ArgumentTypeError(f"{text[:20]!r} is not a whole number")
     return int(text)
-
-
-def _parse_time(text: str) -> int:
-    """Parse a date and time as Unix time. A time of day means its most recent occurrence."""
-    now = datetime.now().astimezone()
-    try:
-        if re.fullmatch(r"\d{1,2}:\d\d(:\d\d)?", text, re.ASCII):
-            at = datetime.combine(
-                now.date(), time_of_day.fromisoformat(text if text[2] == ":" else f"0{text}"), now.tzinfo
-            )
-            at -= timedelta(days=at > now)
-        else:
-            at = datetime.fromisoformat(text).astimezone()
-        return int(at.timestamp())
-    except (ValueError, OverflowError):
-        raise argparse.ArgumentTypeError(f"{text[:30]!r} is not a time such as 14:12 or 2026-05-01 14:12") from None
 
 
 def _parse_interval(text: str) -> float:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import sys
 
 from ..console.durations import duration
@@ -49,7 +50,7 @@ def _reserve_host(daemon: Daemon, options: argparse.Namespace, client: ClientLoo
         address, mac = next(iter(reserved or client.addresses_of(macs)), (None, mac))
     if address is None and not options.name:
         raise CtlError(f"{mac} has no address now; give one: ddhcpctl reserve {mac} 10.0.0.9")
-    reply = daemon.ask("reserve-host", mac=mac, address=address, name=options.name)
+    reply = daemon.ask("reserve-host", mac=mac, address=address, name=options.name, device_name=client.name)
     lines = [
         f"Reserved {' and '.join(filter(None, (address, options.name and f'the name {options.name}')))} for {mac}."
     ]
@@ -98,10 +99,14 @@ def deny(daemon: Daemon, options: argparse.Namespace) -> Object:
         if options.remove:
             raise CtlError("which device? for example: ddhcpctl deny --remove 02:00:00:00:00:01")
         rows = daemon.reservations()["denied"]
-        lines = [row["mac"] + ("" if row["shared"] else "  (this node's file)") for row in rows]
+        lines = [
+            "  ".join(filter(None, (row["mac"], row.get("name"), "" if row["shared"] else "(this node's file)")))
+            for row in rows
+        ]
         return _report(options, {"denied": rows}, *(lines or ["No device is denied."]))
-    macs = ClientLookup(daemon, options.subject).macs()
-    replies = [daemon.ask("allow" if options.remove else "deny", mac=mac) for mac in macs]
+    client = ClientLookup(daemon, options.subject)
+    macs = client.macs()
+    replies = [daemon.ask("allow" if options.remove else "deny", mac=mac, device_name=client.name) for mac in macs]
     outcome = "is served again" if options.remove else "is denied: it gets no new lease and cannot renew"
     return _report(options, replies[-1], *(f"{mac} {outcome}." for mac in macs))
 
@@ -125,10 +130,22 @@ def history(daemon: Daemon, options: argparse.Namespace) -> Object:
     from . import views
 
     client = ClientLookup(daemon, options.subject)
-    subjects = [client.address] if client.address else client.macs()
-    replies = [daemon.ask("history", subject=subject, at=options.at) for subject in subjects]
-    rows = sorted((row for reply in replies for row in reply["history"]), key=lambda row: -row["began_at"])
+    at, until = options.at or (None, None)
+
+    def ask(subject: str) -> Object:
+        return daemon.ask("history", subject=subject, at=at, until=until)
+
+    replies = [ask(subject) for subject in ([client.address] if client.address else client.known_macs())]
+    if not client.address and not client.mac:
+        with contextlib.suppress(*(CtlError,) if replies else ()):  # version 0.3 takes no name
+            replies.append(ask(options.subject))
+    unique = {
+        (row["address"], row["mac"], row["began_at"], row["ended_at"]): row for x in replies for row in x["history"]
+    }
+    rows = sorted(unique.values(), key=lambda row: -row["began_at"])
     show(options, lambda: views.history(rows))
+    if replies[0].get("kept_s") == 0:
+        print("ddhcpctl: this node keeps no history; turn it on with: ddhcpctl config set history=30d", file=sys.stderr)
     silent = replies[0].get("silent", ())
     warn_missing({"missing": [{"name": name, "address": None, "why": "silent"} for name in silent]})
     return replies[0] | {"history": rows}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from functools import cached_property
 
 from .connection import CtlError
@@ -14,7 +15,8 @@ _MAX_LISTED = 5
 class ClientLookup:
     """Finds a client in the reservations and in the leases of all nodes.
 
-    ``address`` or ``mac`` is set if the search text is an IP or MAC address.
+    ``address`` or ``mac`` is set if the search text is an IP or MAC address. ``name`` is set once :meth:`macs` has
+    found the device by a lease with a host name.
     """
 
     def __init__(self, daemon: Daemon, subject: str) -> None:
@@ -25,6 +27,7 @@ class ClientLookup:
         self._nodes: Object = {}
         address = read_ipv4(subject)
         mac = read_mac(subject) if address is None else None  # 192.168.100.200 also has twelve hexadecimal digits
+        self.name: str | None = None
         self.address = None if address is None else str(address)
         self.mac = None if mac is None else mac.hex(":").upper()
 
@@ -54,13 +57,7 @@ class ClientLookup:
 
         A reserved host name outranks one that a client sent; an address's current holder outranks its reservation.
         """
-        if self.mac:
-            return [self.mac]
-        devices = {tuple(row["macs"]): row["address"] for row in self.reservations if row["macs"]}
-        if not devices or (self.address and not prefer_reservation):
-            rows = [row for row in self._all_leases if self._matches(row["address"], [], row["hostname"])]
-            active = {(row["mac"],): row["address"] for row in rows if row["state"] == "leased"}
-            devices = active or devices or {(row["mac"],): row["address"] for row in rows}
+        devices = self._devices(prefer_reservation=prefer_reservation)
         if not devices:
             warn_missing(self._nodes)
             raise CtlError(f"no lease or reservation matches {self._subject!r}; give a MAC address (02:00:5e:10:00:01)")
@@ -68,3 +65,24 @@ class ClientLookup:
             listed = ", ".join(f"{macs[0]} ({address})" for macs, address in list(devices.items())[:_MAX_LISTED])
             raise CtlError(f"{len(devices)} clients match {self._subject!r}: {listed}; give the MAC address of one")
         return list(next(iter(devices)))
+
+    def known_macs(self) -> list[str]:
+        """Return the MAC addresses of the matching device; none if there are none or several."""
+        devices = self._devices(prefer_reservation=False)
+        return list(next(iter(devices))) if len(devices) == 1 else []
+
+    def _devices(self, *, prefer_reservation: bool) -> dict[tuple[str, ...], str | None]:
+        if self.mac:
+            return {(self.mac,): None}
+        devices: dict[tuple[str, ...], str | None]
+        devices = {tuple(row["macs"]): row["address"] for row in self.reservations if row["macs"]}
+        if not devices or (self.address and not prefer_reservation):
+            rows = [row for row in self._all_leases if self._matches(row["address"], [], row["hostname"])]
+            active: dict[tuple[str, ...], str | None]
+            active = {(row["mac"],): row["address"] for row in rows if row["state"] == "leased"}
+            devices = active or devices or {(row["mac"],): row["address"] for row in rows}
+            self.name = next((row["hostname"] for row in rows if (row["mac"],) in devices), None)
+        if not devices and not self.address:
+            with contextlib.suppress(CtlError):  # the daemon also knows the names of devices without an address
+                return {(self._daemon.ask("explain", subject=self._subject.strip())["mac"],): None}
+        return devices

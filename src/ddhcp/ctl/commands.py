@@ -253,7 +253,8 @@ def _request_explanation(daemon: Daemon, subject: str) -> Object:
         except ValueError as error:
             raise CtlError(str(error)) from None
         if address is None:
-            raise CtlError(f"{refusal}, and no client has that name") from None
+            is_ambiguous = "are called" in str(refusal)
+            raise CtlError(str(refusal) if is_ambiguous else f"{refusal}, and no client has that name") from None
     return daemon.ask("explain", subject=address)
 
 

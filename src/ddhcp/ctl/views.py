@@ -378,7 +378,9 @@ def reservations(found: Object) -> RenderableType:
         for host in found["shared"]:
             what = "denied" if host.get("deny") else host["address"] or "any"
             why = "" if host["in_force"] else f"not at this node: {host['why_not']}"
-            result.add_row(text(host["mac"]), text(what), text(host["name"]), text(why, "yellow"))
+            result.add_row(
+                text(host["mac"]), text(what), text(host["name"] or host.get("device_name")), text(why, "yellow")
+            )
         parts += [Text("Shared reservations:", "bold"), result, Text("")]
     held = Text("Held back: " + (", ".join(map(safe, found["held"])) or "nothing") + ".")
     return Group(*(parts or [Text("No host is reserved.", "dim")]), held)
@@ -388,12 +390,14 @@ def history(rows: Sequence[Object]) -> RenderableType:
     """Render the lease history."""
     if not rows:
         return Text("No history matches.", "dim")
-    result = table("address", "MAC address", "node", "from", "to")
+    result = table("address", "client", "served by", "from", "to")
     for row in rows:
         ended = row["ended_at"]
+        port = [f"{label} {row[key]}" for label, key in (("port", "circuit_id"), ("of", "remote_id")) if row.get(key)]
+        client = "\n".join(safe(each) for each in (row["mac"], row.get("hostname")) if each)
         result.add_row(
-            text(row["address"]), text(row["mac"]), text(row.get("node")), date_and_time(row["began_at"]),
-            date_and_time(ended) if ended is not None else "now",
+            text(row["address"]), Text(client), Text("\n".join(map(safe, (row.get("node"), *port)))),
+            date_and_time(row["began_at"]), date_and_time(ended) if ended is not None else "now",
         )  # fmt: skip
     return result
 

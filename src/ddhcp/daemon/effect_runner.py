@@ -39,7 +39,7 @@ class EffectRunner(Outbox):
     """Passes events to one node and executes its effects (I/O actions). Rows accumulate until :meth:`flush`.
 
     ``send`` transmits a datagram; ``report`` logs an exception from the node. ``listeners`` see every hook call, even
-    without a hook command. ``on_memo`` receives management messages.
+    without a hook command. ``on_memo`` receives management messages. ``on_rows`` may add to a batch of store rows.
     ``handling``: DHCP processing time without the commit. ``store_error``: why the latest commit failed, or
     None.
     """
@@ -69,6 +69,7 @@ class EffectRunner(Outbox):
         self._withheld = 0  # replies since the failure was last logged
         self.listeners: list[Callable[[tuple[str, ...]], None]] = []
         self.on_memo: Callable[[f.HeardMemo, float], None] = lambda effect, now: None
+        self.on_rows: Callable[[list[f.StoreEffect]], None] = lambda rows: None
         self.has_stopped = False
         self.store_error: str | None = None
         self.handling = Histogram(HANDLING_BOUNDS_S)
@@ -125,6 +126,7 @@ class EffectRunner(Outbox):
             self._set_store_error(_STALLED, now)
         batch = self.take_batch()
         if batch is not None:
+            self.on_rows(batch[0])
             self._committer.put(*batch)
 
     def on_committed(self, now: float) -> None:

@@ -25,6 +25,7 @@ from ..store.database import Store
 from ..store.writer import Writer
 from ..system.clock import boot_time, wall_minus_boot
 from .api.history import History
+from .api.history_recorder import HistoryRecorder
 from .api.request_queue import RequestQueue
 from .cluster.legacy_reservations import migrate_hosts
 from .control_socket.handler import ControlHandler
@@ -96,7 +97,6 @@ class Loop:
         writer: Writer | None = None,
         registry: RegistryClient | None = None,
         shares_clients: bool = True,
-        history_s: int = 0,
         detect_defaults: Callable[[Interface], e.Surroundings] | None = None,
     ) -> None:
         self._node = node
@@ -139,9 +139,12 @@ class Loop:
         )
         self._cluster = self._control_handler.api.cluster
         tasks = BackgroundTasks(self._watch, self._unwatch)
-        self._history = History(node, self._effect_runner.store, store.path, tasks, self._cluster)
-        self._history_s = history_s
-        self._effect_runner.listeners.append(self._history.record)
+        self._recorder = HistoryRecorder(
+            node, self._effect_runner.store, self._control_handler.api.host_names, boot_time
+        )
+        self._history = History(node, self._recorder, store.path, tasks.run, self._cluster, boot_time)
+        self._effect_runner.listeners.append(self._recorder.on_hook)
+        self._effect_runner.on_rows = self._recorder.on_rows
         self._cluster.shares_leases = shares_clients
         self._config = config
         config.start(Runtime(node, tasks.run, self._activate_shared, log.write))
@@ -291,7 +294,7 @@ class Loop:
         self._links.announce_adopted(now)
         self._effect_runner.feed_guarded(stored.start_event(), now)
         migrate_hosts(stored.hosts, self._config, self._effect_runner.store)
-        self._history.set_retention(self._history_s, now, has_history=stored.has_history)
+        self._recorder.start(self._config.effective.settings[schema.HISTORY], now, has_history=stored.has_history)
         self._links.rescan(now)
         self._effect_runner.flush()
         self._links.flush()
@@ -340,7 +343,7 @@ class Loop:
         deadline = self._node.deadline()
         if deadline is not None:
             deadline = max(deadline, self._backoff_until)
-        cluster_at = min(self._cluster.deadline(), self._history.deadline())
+        cluster_at = min(self._cluster.deadline(), self._recorder.deadline())
         deadlines = [deadline, self._links.deadline(), self._stop_by, self._service.deadline()]
         if cluster_at < math.inf:
             deadlines.append(cluster_at)
@@ -356,7 +359,7 @@ class Loop:
         self._timer.clear()
         self._guard.run(self._wake, now)
         self._guard.run(self._cluster.run, now)
-        self._guard.run(self._history.run, now)
+        self._guard.run(self._recorder.run, now)
         rescan_at = self._links.deadline()
         if rescan_at is not None and rescan_at <= now:
             self._guard.run(self._links.rescan, now)
@@ -404,12 +407,11 @@ class Loop:
         if config.options != self._node.config.options:
             self.report_option_sources(settings)
         self._effect_runner.feed(e.Reconfigure(config), now)
+        self._recorder.set_retention(settings[schema.HISTORY], now)
         self.warn_about_networks(settings)
 
     def _apply_change(self, change: Change, now: float) -> None:
         """Apply a reloaded configuration."""
-        if schema.HISTORY.key in change.applied:
-            self._history.set_retention(change.settings[schema.HISTORY], now)
         self._config.finish_reload()
         self._reconfigure(self._config.effective.settings, change.config, now)
         self._cluster.shares_leases = change.settings[schema.SHARE_CLIENTS]

@@ -279,7 +279,6 @@ def _make_loop(
         registry=registry,
         shares_clients=settings[schema.SHARE_CLIENTS],
         config=shared,
-        history_s=settings[schema.HISTORY],
         detect_defaults=detect_network_defaults if settings.file else None,  # flags alone keep classic behaviour
     )
 

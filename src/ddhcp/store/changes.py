@@ -98,7 +98,10 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
         return "replica_set", row.index, row.epoch, row.founder, members
     if isinstance(effect, SavePast):
         past = effect.past
-        return "past", None if past is None else (past.address, past.mac, past.at, past.until), effect.kept_since
+        seen = past and (
+            past.address, past.mac, past.at, past.until, past.hostname, past.circuit_id, past.remote_id, past.node
+        )  # fmt: skip
+        return "past", seen, effect.kept_since
     table, key = key_of(effect)
     return "delete", table, key
 

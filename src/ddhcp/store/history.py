@@ -1,4 +1,4 @@
-"""Lease history: one row per uninterrupted period in which a device held an address."""
+"""Lease history: one row per uninterrupted period in which a device held an address at one relay port."""
 
 from __future__ import annotations
 
@@ -12,49 +12,109 @@ from typing import Final
 from ..core.effects import SavePast
 
 MAX_ROWS: Final = 1000  # per query, newest first
+EARLIER_ROWS: Final = 8  # see read_periods
+LATEST: Final = 1 << 53  # a Unix time after all others
+_COLUMNS: Final = "address, mac, began_at, heard_at, ended_at, hostname, circuit_id, remote_id, node"
+# Parameters: address, MAC, time, end or null, host name, circuit ID, remote ID, node. An estimated end only grows.
 _EXTEND: Final = """
-update past set heard_at = ?1, ended_at = ?2 where address = ?3 and mac = ?4 and (ended_at is null or ended_at >= ?1)
+update past set
+    heard_at = max(heard_at, ?3),
+    ended_at = case when ?4 = ?3 then max(heard_at, ?3) when ended_at is null then ?4 else max(ended_at, ?4) end,
+    hostname = case when ?5 = x'' then hostname else ?5 end,
+    circuit_id = max(circuit_id, ?6),
+    remote_id = max(remote_id, ?7),
+    node = case when ?8 = x'' and ?4 is not ?3 then ?8 else node end
+where address = ?1 and mac = ?2 and (ended_at is null or ended_at >= ?3 and ended_at > heard_at)
+    and (?6 = x'' and ?7 = x'' or circuit_id = x'' and remote_id = x'' or circuit_id = ?6 and remote_id = ?7)
 """
-_CLOSE: Final = "update past set ended_at = heard_at where address = ? and ended_at is null"
-_INSERT: Final = "insert into past values (?, ?, ?, ?, ?)"
-_SELECT: Final = """
-select address, mac, began_at, heard_at, ended_at from past
-where {subject} = ?1 and (?2 is null or began_at <= ?2 and (ended_at is null or ended_at >= ?2))
-order by began_at desc limit ?3
+_CLOSE: Final = """
+update past set
+    ended_at = case when mac = ?2 then ?3 else heard_at end,
+    heard_at = case when mac = ?2 then ?3 else heard_at end
+where address = ?1 and (ended_at is null or ended_at > ?3)
 """
+_INSERT: Final = f"insert into past ({_COLUMNS}) values (?1, ?2, ?3, ?3, ?4, ?5, ?6, ?7, ?8)"
+_PRUNE: Final = "delete from past where heard_at < ?1 and (ended_at < ?1 or ?1 > ?2)"
+_PRUNE_OPEN: Final = """
+delete from past where heard_at < ? and ended_at is null and not exists (
+    select 1 from lease where lease.address = past.address and state = 'leased' and substr(chaddr, 1, 6) = past.mac
+)
+"""
+_SELECT: Final = f"select {_COLUMNS} from past where {{}} and began_at < ?2 + 1 order by began_at desc"
+_SUBJECTS: Final = {int: "address = ?1", bytes: "mac = ?1", str: "lower(cast(hostname as text)) = lower(?1)"}
 
 
 @dataclass(slots=True, frozen=True)
 class HistoryRow:
-    """A period in which a device held an address, in Unix time. ``ended_at`` is None while it lasts."""
+    """A period in which a device held an address, in Unix time.
+
+    ``ended_at`` is None while it lasts, or an estimate that is later than ``heard_at``. ``node``: the name of the node
+    that served the device, empty for the one that recorded the row.
+    """
 
     address: int
     mac: bytes
     began_at: float
     heard_at: float
     ended_at: float | None
+    hostname: bytes = b""
+    circuit_id: bytes = b""
+    remote_id: bytes = b""
+    node: bytes = b""
+
+
+@dataclass(slots=True, frozen=True)
+class HistoryQuery:
+    """Asks for the periods of an IPv4 address, MAC address or host name that overlap a span of whole Unix seconds."""
+
+    subject: int | bytes | str
+    since: int = 0
+    until: int = LATEST
+
+    def matches(self, row: HistoryRow) -> bool:
+        """Whether a period overlaps the span."""
+        return row.began_at < self.until + 1 and (row.ended_at is None or row.ended_at >= self.since)
 
 
 def write_history(db: sqlite3.Connection, changes: Iterable[SavePast]) -> None:
     """Record lease history entries and prune old ones, within the caller's transaction."""
-    kept_since = 0.0
     for change in changes:
-        past, kept_since = change.past, change.kept_since
+        past = change.past
         if past is None:
+            db.execute(_PRUNE, (change.kept_since, LATEST))
+            db.execute(_PRUNE_OPEN, (change.kept_since,))
             continue
-        is_known = db.execute(_EXTEND, (past.at, past.until, past.address, past.mac)).rowcount > 0
-        if not is_known and past.until != past.at:
-            db.execute(_CLOSE, (past.address,))  # close the previous holder's period
-            db.execute(_INSERT, (past.address, past.mac, past.at, past.at, past.until))
-    if kept_since:
-        db.execute("delete from past where heard_at < ?", (kept_since,))
+        values = (
+            past.address,
+            past.mac,
+            past.at,
+            past.until,
+            past.hostname,
+            past.circuit_id,
+            past.remote_id,
+            past.node,
+        )
+        if not db.execute(_EXTEND, values).rowcount and past.until != past.at:
+            db.execute(_CLOSE, (past.address, past.mac, past.at))  # the period of the previous holder, or port
+            db.execute(_INSERT, values)
 
 
-def read_history(path: Path, subject: int | bytes, at: float | None) -> list[HistoryRow]:
-    """Return the lease history of an IPv4 or MAC address, newest first, optionally at one time only. Raises OSError."""
-    column = "address" if isinstance(subject, int) else "mac"
+def read_periods(path: Path, query: HistoryQuery) -> list[HistoryRow]:
+    """Return the periods that match a query, newest first. Raises OSError.
+
+    A few that ended earlier are included: they correct a node that missed the end and still counts the period in.
+    """
+    found: list[HistoryRow] = []
+    earlier = 0
     try:
         with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True)) as db:
-            return [HistoryRow(*row) for row in db.execute(_SELECT.format(subject=column), (subject, at, MAX_ROWS))]
+            for fields in db.execute(_SELECT.format(_SUBJECTS[type(query.subject)]), (query.subject, query.until)):
+                row = HistoryRow(*fields)
+                earlier += not query.matches(row)
+                if earlier <= EARLIER_ROWS or query.matches(row):
+                    found.append(row)
+                if len(found) >= MAX_ROWS:
+                    break
     except sqlite3.Error as error:
         raise OSError(f"the store cannot be read: {error}") from None
+    return found

@@ -72,4 +72,10 @@ MIGRATIONS = (
         sequence integer not null, has_partner integer not null
     );
     """,
+    """
+    alter table past add column hostname blob not null default x'';
+    alter table past add column circuit_id blob not null default x'';
+    alter table past add column remote_id blob not null default x'';
+    alter table past add column node blob not null default x'';
+    """,
 )

@@ -1,4 +1,5 @@
 ip address add 10.0.0.1/20 dev lan0
 ip link set lan0 up
-printf '[store]\nhistory = "30d"\n' >/etc/ddhcp/mesh.toml
+ddhcpctl key generate
+printf 'swarm.key-file = "/etc/ddhcp/swarm.key"\n' >/etc/ddhcp/mesh.toml
 ddhcp -d -L -t 2 -F /etc/ddhcp/mesh.toml -c lan0 -i eth1

@@ -99,6 +99,7 @@ class ReplySender(Component):
         context = self._context
         context.counters["dhcp.send_nak"] += 1
         self._decisions.note(exchange.chaddr, now, "REQUEST", "refused", reason, address)
+        self._decisions.note_name(exchange.chaddr, exchange.request.name)
         context.log(
             logging.INFO, "lease-refused", mac=mac_text(exchange.chaddr), address=dotted_or_none(address),
             reason=reason, link=exchange.link, **relayed(exchange.request),
@@ -116,6 +117,7 @@ class ReplySender(Component):
         context.count(f"dhcp.drop.{reason}")
         message = c.MESSAGE_TYPE_NAMES.get(request.message_type, "BOOTP")
         self._decisions.note(request.chaddr, now, message, "ignored", reason, address)
+        self._decisions.note_name(request.chaddr, request.name)
         context.log(
             logging.INFO, "client-ignored", mac=mac_text(request.chaddr), message=message, reason=reason, link=link,
             address=dotted_or_none(address), **relayed(request),

@@ -192,6 +192,11 @@ class Inspection(Component):
         lease = self._leases.of(b"", chaddr)
         return lease.stored() if lease is not None and self._is_own(lease.address) else None
 
+    def hostname_of(self, chaddr: bytes) -> bytes:
+        """Return the host name in a client's latest binding or its replica, or b""."""
+        lease = self._leases.of(b"", chaddr)
+        return lease.hostname if lease is not None else b""
+
     def _is_own(self, address: int) -> bool:
         return self._leases.is_own(self._context.pool.index_of(address))
 

@@ -10,6 +10,7 @@ from .outcomes import Outcomes
 
 MAX_CLIENTS: Final = 4096  # the least recently seen client is evicted first
 KEPT_PER_CLIENT: Final = 8  # decisions; some 200 bytes each, so that all together stay below 7 MB
+MAX_NAME_BYTES: Final = 64
 
 # (at, message, outcome, reason, address, times), as in Decision
 _Entry = tuple[float, str, str, str, int, int]
@@ -37,12 +38,13 @@ class Decision:
 class Decisions:
     """The latest request outcomes by hardware address (chaddr, 16 bytes)."""
 
-    __slots__ = ("_latest", "outcomes")
+    __slots__ = ("_latest", "_names", "outcomes")
 
     def __init__(self) -> None:
         self.outcomes = Outcomes()
         # In LRU order. Repeatedly removing the first entry of a plain dict takes linear time.
         self._latest: OrderedDict[bytes, list[_Entry]] = OrderedDict()
+        self._names: dict[bytes, bytes] = {}  # of clients in _latest that were left without an address
 
     def __len__(self) -> int:
         return len(self._latest)
@@ -58,7 +60,7 @@ class Decisions:
         if kept is None:
             latest[chaddr] = [(at, message, outcome, reason, address, 1)]
             if len(latest) > MAX_CLIENTS:
-                latest.popitem(last=False)
+                self._names.pop(latest.popitem(last=False)[0], None)
             return
         latest.move_to_end(chaddr)
         _, its_message, its_outcome, its_reason, its_address, times = kept[-1]
@@ -68,6 +70,20 @@ class Decisions:
         kept.append((at, message, outcome, reason, address, 1))
         if len(kept) > KEPT_PER_CLIENT:
             del kept[0]
+
+    def note_name(self, chaddr: bytes, name: bytes) -> None:
+        """Remember the host name of a client whose outcome was just noted, as no lease will hold it."""
+        if name and chaddr in self._latest:
+            self._names[chaddr] = name[:MAX_NAME_BYTES]
+
+    def name_of(self, chaddr: bytes) -> bytes:
+        """Return the host name that a client without an address has sent, or b""."""
+        return self._names.get(chaddr, b"")
+
+    def called(self, name: bytes) -> list[bytes]:
+        """Return the clients without an address that sent a host name, in any case. Scans the whole table."""
+        wanted = name.lower()
+        return [chaddr for chaddr, sent in self._names.items() if sent.lower() == wanted]
 
     def latest(self, chaddr: bytes) -> Decision | None:
         """Return the outcome of a client's most recent request, if any."""

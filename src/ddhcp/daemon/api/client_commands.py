@@ -13,7 +13,7 @@ from ...swarm import MAX_NAME_BYTES
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.messages import Client
 from ..runtime.deferred import Deferred, both, settled
-from ..shared_config import edits
+from ..shared_config import edits, labels
 from ..shared_config.entries import DENY
 from ..shared_config.records import MAX_ENTRIES, Changes, RecordMap
 from .arguments import (
@@ -50,6 +50,7 @@ class ClientCommands:
         """Add or edit a host reservation, and report if another client still leases the reserved address."""
         old_mac = mac_argument(arguments, "old_mac") if arguments.get("old_mac") else None
         host = replace(self._host(arguments), replaces=bool_argument(arguments, "replace"), old_mac=old_mac)
+        device_name = "" if host.name else self._device_name(host.mac, arguments)
         lease: Deferred[tuple[bytes, Client] | None] = settled(None)
         if host.address is not None:
             address = int(host.address)
@@ -62,7 +63,7 @@ class ClientCommands:
             is_empty = host.address is None and not host.name
             if is_empty and (host.replaces or (old_mac or host.mac) not in edits.reservations_by_mac(shared.values)):
                 raise RequestError('give an "address" or a "name" to reserve')
-            return edits.reserve(shared.values, [host])[0]
+            return {**edits.reserve(shared.values, [host])[0], **labels.remember(shared, host.mac, device_name)}
 
         def report(results: tuple[Answer, tuple[bytes, Client] | None]) -> Answer:
             answer, found = results
@@ -70,6 +71,11 @@ class ClientCommands:
             return answer | {"shared": self._hosts.rows(), "blocked_by": blocker}
 
         return both(self._config.change(make, arguments), lease).map(report)
+
+    def _device_name(self, mac: bytes, arguments: Arguments) -> str:
+        """The name by which the operator knows a device: from a lease on another node, or as this node has heard it."""
+        given = arguments.get("device_name")
+        return given if given and isinstance(given, str) else self._hosts.name_of(mac) or ""
 
     def _host(self, arguments: Arguments) -> edits.HostEdit:
         mac, name, inspect = (
@@ -126,8 +132,9 @@ class ClientCommands:
 
     def deny(self, arguments: Arguments) -> Deferred[Answer]:
         """Add a device to the shared deny list."""
-        key = DENY + mac_argument(arguments, "mac").hex(":")
-        return self._config.change(lambda shared: {key: "true"}, arguments)
+        mac = mac_argument(arguments, "mac")
+        key, name = DENY + mac.hex(":"), self._device_name(mac, arguments)
+        return self._config.change(lambda shared: {key: "true", **labels.remember(shared, mac, name)}, arguments)
 
     def allow(self, arguments: Arguments) -> Deferred[Answer]:
         """Remove a device from the shared deny list."""

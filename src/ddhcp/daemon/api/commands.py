@@ -382,7 +382,7 @@ class Api:
     def _explain(self, arguments: Arguments) -> Answer:
         subject = string_argument(arguments, "subject", MAX_SEARCH)
         now = self._clock()
-        chaddr = parse_mac(subject) or self._reserved_device(subject)
+        chaddr = parse_mac(subject) or self._reserved_device(subject) or self._hosts.device_called(subject)
         if chaddr is not None:
             explained = explain_client(self._node, self._pool, chaddr, now, self._leases_of_node.row)
             return explained | {"because": explained["because"] + self._hosts.explain(chaddr, now)}

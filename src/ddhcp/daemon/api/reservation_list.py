@@ -6,12 +6,15 @@ from itertools import islice
 from typing import Final
 
 from ...console.durations import duration
+from ...control_protocol.client_search import MAX_AMBIGUOUS_LISTED
 from ...core import Node, dotted
+from ...dhcp.constants import CHADDR_SIZE
 from ..logs.recent import RecentEvents
+from ..shared_config import labels
 from ..shared_config.entries import DENY, RESERVATION, reserved_address, try_parse
 from ..shared_config.manager import ConfigManager
-from .arguments import Answer
-from .rows import ETHERNET_SIZE, mac_text
+from .arguments import Answer, RequestError
+from .rows import ETHERNET_SIZE, hostname_text, mac_text
 
 MAX_SHOWN: Final = 1000
 
@@ -34,6 +37,7 @@ class ReservationList:
                 "mac": mac_text(fields["mac"][0]),
                 "address": str(fields["address"]) if "address" in fields else None,
                 "name": fields.get("hostname"),
+                "device_name": labels.name_of(self._manager.shared, fields["mac"][0]),
                 "deny": fields.get("deny", False),
                 "in_force": key not in inactive,
                 "why_not": inactive.get(key),
@@ -44,7 +48,25 @@ class ReservationList:
     def denied(self, skip: int) -> list[Answer]:
         """Return a page of the list of denied MAC addresses."""
         macs, values = sorted(self._node.config.policy.denied)[skip : skip + MAX_SHOWN], self._manager.shared.values
-        return [{"mac": mac_text(mac), "shared": DENY + mac.hex(":") in values} for mac in macs]
+        return [
+            {"mac": mac_text(mac), "shared": DENY + mac.hex(":") in values, "name": self.name_of(mac)} for mac in macs
+        ]
+
+    def name_of(self, mac: bytes) -> str | None:
+        """Return the name under which a device was denied or reserved, or else the one that this node has heard."""
+        chaddr = mac.ljust(CHADDR_SIZE, b"\0")
+        heard = self._node.inspect.hostname_of(chaddr) or self._node.decisions.name_of(chaddr)
+        return labels.name_of(self._manager.shared, mac) or hostname_text(heard)
+
+    def device_called(self, name: str) -> bytes | None:
+        """Return the chaddr of the denied, reserved or unserved device with this name, which must be unique."""
+        wanted = name.strip()
+        found = [mac.ljust(CHADDR_SIZE, b"\0") for mac in labels.called(self._manager.shared, wanted)]
+        found = found or self._node.decisions.called(wanted.encode(errors="replace"))
+        if len(found) > 1:
+            macs = ", ".join(map(mac_text, found[:MAX_AMBIGUOUS_LISTED]))
+            raise RequestError(f"{len(found)} devices are called {wanted!r}: {macs}; give the MAC address of one")
+        return found[0] if found else None
 
     def explain(self, chaddr: bytes, now: float) -> list[str]:
         """Describe a client's host reservation, and why the client does not have the reserved address."""

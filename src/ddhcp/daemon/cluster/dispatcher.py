@@ -9,13 +9,14 @@ from typing import Final
 from ...core import Node
 from ...core import events as e
 from ...core.effects import HeardMemo
-from ...store.history import HistoryRow
+from ...store.history import HistoryQuery
 from ..host_names import HostNames
 from ..runtime.deferred import Deferred, settled
 from ..shared_config.manager import ConfigManager
 from . import messages as m
 from .config_sync import SMALL_SWARM, ConfigSync
 from .confirmation import Confirmations
+from .history_exchange import Histories, HistoryExchange
 from .lease_query import LeaseQuery, Target
 from .lease_responder import LeaseResponder
 from .requests import Replays, Requests, TokenBucket
@@ -28,15 +29,14 @@ GONE_AFTER_S: Final = 3600.0  # of silence, after which a node is no longer quer
 # Rate-limit tokens per request: more for those that read the store or take many datagrams to answer.
 _COSTS: Final = {
     m.ClientsRequest: 1, m.LeaseRequest: 1, m.ConfigSummary: 1, m.ConfigRequest: 4, m.ReservationsDigest: 10,
-    m.HistoryRequest: 10,
+    m.HistoryRequest: 10, m.PeriodsRequest: 2,
 }  # fmt: skip
 
 
 class ClusterDispatcher:
     """Sends and receives management messages. ``feed`` passes an event to the node.
 
-    ``shares_leases``: whether trusted peers may list this node's leases. ``read_history(subject, at)`` reads the
-    local store.
+    ``shares_leases``: whether trusted peers may list this node's leases.
     """
 
     def __init__(
@@ -47,14 +47,13 @@ class ClusterDispatcher:
         self._config = config
         self.shares_leases = True
         self.lease_query = LeaseQuery(self._targets, self._send)
-        self.read_history: Callable[[int | bytes, float | None], Deferred[list[HistoryRow]]] = lambda *_: settled([])
+        self.history = HistoryExchange(self._send)
         self._sync = ConfigSync(config, self._send, self._reachable, random.Random())
         self.confirmations = Confirmations(config, self._sync)
         self._responder = LeaseResponder(node, names)
-        self._history_polls: Requests[tuple[HistoryRow, ...]] = Requests()
         self._lease_polls: Requests[m.LeaseReply] = Requests()
         self._releases: Replays[m.LeaseReply] = Replays()
-        self._timed = (self.lease_query, self._sync, self.confirmations, self._history_polls, self._lease_polls)
+        self._timed = (self.lease_query, self._sync, self.confirmations, self.history.requests, self._lease_polls)
         self._bucket = TokenBucket(REPLIES_PER_S, BURST)
         self._now = 0.0  # of the last message received, for the requests that follow from it
         self._waiting: list[tuple[float, Deferred[float]]] = []  # for the end of a lease query, with their deadlines
@@ -102,10 +101,11 @@ class ClusterDispatcher:
                 self._send(source, self._releases.once(source, release, lambda: self._reply_lease(release, now), now))
             case m.LeaseReply():
                 self._lease_polls.handle_reply(source, message.number, message, now)
-            case m.HistoryRequest():
-                self._reply_history(source, message)
-            case m.HistoryReply():
-                self._history_polls.handle_reply(source, message.number, message.rows, now)
+            case m.HistoryRequest() | m.PeriodsRequest():
+                if self.shares_history:
+                    self.history.handle_request(source, message)
+            case m.HistoryReply() | m.PeriodsReply():
+                self.history.handle_reply(source, message, now)
             case _:
                 self._sync.handle(source, message, now)
                 if isinstance(message, m.ConfigSummary):
@@ -157,10 +157,16 @@ class ClusterDispatcher:
         return poll.map(choose)
 
     def has_ended(self, address: int, mac: bytes, now: float) -> Deferred[bool]:
-        """Return whether ``mac`` no longer leases ``address``; False if the node responsible does not reply."""
+        """Return whether ``mac`` no longer leases ``address``; False if the node responsible does not reply.
+
+        While that node is down, this node's replica stands in.
+        """
         if (client := self._responder.active(address, now)) is not None:
             return settled(client.mac != mac)
-        return self._is_gone(self._remote_owner(address, now), address, mac, now)
+        owner, replica = self._remote_owner(address, now), self._responder.replica(address, now)
+        if replica is not None and set(owner).isdisjoint(self._reachable(now)):
+            return settled(replica.mac != mac)
+        return self._is_gone(owner, address, mac, now)
 
     def _is_gone(self, peers: list[bytes], address: int, mac: bytes, now: float) -> Deferred[bool]:
         poll = self._lease_polls.poll(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
@@ -214,20 +220,9 @@ class ClusterDispatcher:
         """Whether lease history is exchanged. It is personal data, so this needs peer authentication."""
         return self._node.config.keys is not None and self.shares_leases
 
-    def query_history(
-        self, subject: int | bytes, at: int, now: float
-    ) -> Deferred[tuple[dict[bytes, tuple[HistoryRow, ...]], set[bytes]]]:
-        """Query all peers for the lease history of an IPv4 or MAC address."""
-        peers = self._reachable(now) if self.shares_history else []
-        return self._history_polls.poll(peers, lambda peer, n: self._send(peer, m.HistoryRequest(n, subject, at)), now)
-
-    def _reply_history(self, source: bytes, request: m.HistoryRequest) -> None:
-        def reply(rows: list[HistoryRow] | Exception) -> None:
-            page = () if isinstance(rows, Exception) else tuple(rows[: m.HISTORY_PER_MESSAGE])
-            self._send(source, m.HistoryReply(request.number, page))
-
-        if self.shares_history:
-            self.read_history(request.subject, request.at or None).then(reply)
+    def query_history(self, query: HistoryQuery, now: float) -> Deferred[Histories]:
+        """Query all reachable peers for their lease history."""
+        return self.history.query(self._reachable(now) if self.shares_history else [], query, now)
 
     # --- peers ----------------------------------------------------------------------------------
 

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import enum
 import struct
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import astuple, dataclass
 from typing import Any, Final
 
 from ...core.records import StoredHost
-from ...store.history import HistoryRow
+from ...store.history import LATEST, HistoryQuery, HistoryRow
 from ...swarm import MAX_MEMO_BYTES, MAX_NAME_BYTES
 from ..shared_config.records import BUCKETS
 
@@ -36,6 +36,11 @@ _HOST_DIGESTS: Final = struct.Struct(f"!B{HOST_BUCKETS}I")  # flags, digests
 _HOST: Final = struct.Struct("!6sBQ8sIB")  # MAC, flags, version, author, address, length of the name that follows
 _HISTORY_REQUEST: Final = struct.Struct("!IQ")  # number, Unix time or 0; followed by an IPv4 or MAC address
 _HISTORY_ROW: Final = struct.Struct("!I6sQQQ")  # address, MAC; Unix times of start, last renewal, end or 0
+# Number, rows to skip, Unix times from and to, kind of subject; followed by an IPv4 address, MAC address or host name.
+_PERIODS_REQUEST: Final = struct.Struct("!IHQQB")
+_PERIODS_REPLY: Final = struct.Struct("!I?")  # number, has more; followed by history rows, each with its four texts
+_SUBJECT_KINDS: Final = (int, bytes, str)
+_MAX_TEXT_BYTES: Final = 255  # of a text in a history row, which follows its length
 _SUMMARY: Final = struct.Struct(f"!?B{BUCKETS}Q")  # wants reply, state, digests; followed by the note
 _CONFIG_REQUEST: Final = struct.Struct(f"!I{BUCKETS}Q")  # offset, digests
 _CHUNK: Final = struct.Struct("!III")  # checksum, size, offset; followed by the data
@@ -104,7 +109,7 @@ class LeaseReply:
 
 @dataclass(slots=True, frozen=True)
 class HistoryRequest:
-    """Requests the lease history of an IPv4 address (int) or MAC address (bytes) at Unix time ``at``; 0 for all."""
+    """Version 0.3's request for the history of an IPv4 (int) or MAC address (bytes) at Unix time ``at``; 0 for all."""
 
     number: int
     subject: int | bytes
@@ -117,6 +122,24 @@ class HistoryReply:
 
     number: int
     rows: tuple[HistoryRow, ...]
+
+
+@dataclass(slots=True, frozen=True)
+class PeriodsRequest:
+    """Requests a page of a peer's lease history, after the ``skip`` newest rows."""
+
+    number: int
+    query: HistoryQuery
+    skip: int
+
+
+@dataclass(slots=True, frozen=True)
+class PeriodsReply:
+    """A page of a peer's lease history with names and relay ports, newest first."""
+
+    number: int
+    rows: tuple[HistoryRow, ...]
+    has_more: bool = False
 
 
 class ConfigState(enum.IntEnum):
@@ -172,7 +195,8 @@ class ReservationsUpdate:
 
 
 ConfigMessage = ConfigSummary | ConfigRequest | ConfigChunk | ReservationsDigest | ReservationsUpdate
-Message = ClientsRequest | ClientsReply | LeaseRequest | LeaseReply | HistoryRequest | HistoryReply | ConfigMessage
+HistoryMessage = HistoryRequest | HistoryReply | PeriodsRequest | PeriodsReply
+Message = ClientsRequest | ClientsReply | LeaseRequest | LeaseReply | HistoryMessage | ConfigMessage
 Send = Callable[[bytes, Message], None]  # to a peer's address
 
 
@@ -246,13 +270,62 @@ def _read_history_request(data: bytes) -> HistoryRequest:
 
 
 def _write_history_row(row: HistoryRow) -> bytes:
-    return _HISTORY_ROW.pack(row.address, row.mac, int(row.began_at), int(row.heard_at), int(row.ended_at or 0))
+    times = (row.began_at, row.heard_at, row.ended_at or 0)
+    return _HISTORY_ROW.pack(row.address, row.mac, *(int(max(0, min(at, LATEST))) for at in times))
 
 
 def _read_history_reply(data: bytes) -> HistoryReply:
     fields = _HISTORY_ROW.iter_unpack(data[_NUMBER.size :])
     rows = (HistoryRow(address, mac, began, heard, ended or None) for address, mac, began, heard, ended in fields)
     return HistoryReply(_NUMBER.unpack_from(data)[0], tuple(rows))
+
+
+def _write_periods_request(request: PeriodsRequest) -> bytes:
+    subject, since, until = astuple(request.query)
+    head = _PERIODS_REQUEST.pack(request.number, request.skip, since, until, _SUBJECT_KINDS.index(type(subject)))
+    if isinstance(subject, int):
+        return head + _NUMBER.pack(subject)
+    return head + (subject.encode() if isinstance(subject, str) else bytes(subject))
+
+
+def _read_periods_request(data: bytes) -> PeriodsRequest:
+    number, skip, since, until, kind = _PERIODS_REQUEST.unpack_from(data)
+    rest = data[_PERIODS_REQUEST.size :]
+    if kind >= len(_SUBJECT_KINDS):
+        raise ValueError("unknown kind of subject")
+    wanted = _SUBJECT_KINDS[kind]
+    subject = _NUMBER.unpack(rest)[0] if wanted is int else rest.decode() if wanted is str else rest
+    return PeriodsRequest(number, HistoryQuery(subject, min(since, LATEST), min(until, LATEST)), skip)
+
+
+def _write_period(row: HistoryRow) -> bytes:
+    texts = (text[:_MAX_TEXT_BYTES] for text in (row.hostname, row.circuit_id, row.remote_id, row.node))
+    return _write_history_row(row) + b"".join(bytes((len(text),)) + text for text in texts)
+
+
+def periods_page(number: int, rows: Sequence[HistoryRow]) -> PeriodsReply:
+    """Build the reply with as many of the lease history ``rows`` as fit in one message."""
+    space = MAX_MEMO_BYTES - 1 - _PERIODS_REPLY.size
+    for count, row in enumerate(rows):
+        space -= len(_write_period(row))
+        if space < 0:
+            return PeriodsReply(number, tuple(rows[:count]), has_more=True)
+    return PeriodsReply(number, tuple(rows))
+
+
+def _read_periods_reply(data: bytes) -> PeriodsReply:
+    number, has_more = _PERIODS_REPLY.unpack_from(data)
+    rows, position = [], _PERIODS_REPLY.size
+    while position < len(data):
+        address, mac, began, heard, ended = _HISTORY_ROW.unpack_from(data, position)
+        position += _HISTORY_ROW.size
+        texts: list[bytes] = []
+        for _ in range(4):
+            (size,) = struct.unpack_from("B", data, position)
+            texts += struct.unpack_from(f"{size}s", data, position + 1)
+            position += 1 + size
+        rows.append(HistoryRow(address, mac, began, heard, ended or None, *texts))
+    return PeriodsReply(number, tuple(rows), has_more)
 
 
 def _read_summary(data: bytes) -> ConfigSummary:
@@ -316,6 +389,12 @@ _CODECS: Final[dict[type, tuple[int, Callable[[bytes], Message], Callable[[Any],
         11,
         _read_lease_reply,
         lambda m: _LEASE_REPLY.pack(m.number, m.is_private) + _write_clients(m.clients),
+    ),
+    PeriodsRequest: (12, _read_periods_request, _write_periods_request),
+    PeriodsReply: (
+        13,
+        _read_periods_reply,
+        lambda m: _PERIODS_REPLY.pack(m.number, m.has_more) + b"".join(map(_write_period, m.rows)),
     ),
 }
 _DECODERS: Final = {kind: decoder for kind, decoder, _ in _CODECS.values()}

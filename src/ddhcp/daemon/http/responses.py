@@ -201,7 +201,10 @@ PAST_LEASE = record(
     began_at=integer("Unix time"),
     heard_at=integer("Unix time of the last persisted renewal"),
     ended_at=nullable(integer("Unix time; null if no end was recorded")),
-    node=nullable(string("Node that holds the record")),
+    node=nullable(string("Node that served the client")),
+    hostname=nullable(string("The client's host name")),
+    circuit_id=nullable(string("The relay's circuit ID, as text or in hexadecimal")),
+    remote_id=nullable(string("The relay's remote ID, as text or in hexadecimal")),
 )
 LEASE_HISTORY = response(
     kept_s=unsigned("Retention time on this node"),
@@ -332,6 +335,7 @@ _SHARED_HOSTS = array(
         address=nullable(ipv4()),
         name=nullable(string()),
         deny=boolean(),
+        device_name=nullable(string("The name that the device had when it was reserved")),
         in_force=boolean(),
         why_not=nullable(string("Why this node ignores the reservation")),
     ),
@@ -355,6 +359,12 @@ RESERVATIONS = response(
     left_out=unsigned(),
     shared=_SHARED_HOSTS,
     held=_HELD,
-    denied=array(record(mac=MAC, shared=boolean("False if it comes from this node's file"))),
+    denied=array(
+        record(
+            mac=MAC,
+            shared=boolean("False if it comes from this node's file"),
+            name=nullable(string("The device's name")),
+        )
+    ),
     next=nullable(integer('Value of "skip" for the next page')),
 )

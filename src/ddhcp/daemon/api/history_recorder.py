@@ -1,0 +1,127 @@
+"""Records the lease history, from the ACKs that this node sends and from every lease that it stores.
+
+Replicas record a lease as its owner does, so the history is as redundant as the leases, without further traffic.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable
+from ipaddress import IPv4Address
+from typing import Final
+
+from ...core import Node
+from ...core.effects import SaveLease, SavePast, StoreEffect
+from ...core.records import StoredLease, StoredPast
+from ...dhcp import suboptions
+from ..host_names import HostNames
+from .rows import ETHERNET_SIZE
+
+WRITE_INTERVAL_S: Final = 600.0  # minimum interval between history writes for a renewing client
+PRUNE_INTERVAL_S: Final = 3600.0
+MAX_CACHED_WRITES: Final = 65536  # cached last writes; a miss costs one extra write
+LEASES_PER_STEP: Final = 500  # recorded in one iteration of the event loop when the history is turned on
+_CIRCUIT_ID, _REMOTE_ID = 1, 2  # RFC 3046 2.0
+
+
+class HistoryRecorder:
+    """Writes the lease history through ``save``. ``clock`` is the node's; ``names()`` looks up host names.
+
+    ``retention_s`` is the retention time; 0 disables recording.
+    """
+
+    def __init__(
+        self, node: Node, save: Callable[[SavePast], None], names: Callable[[], HostNames], clock: Callable[[], float]
+    ) -> None:
+        self._node = node
+        self._save = save
+        self._names = names
+        self._clock = clock
+        self.retention_s = 0
+        self._written: dict[str, tuple[str, float]] = {}  # address -> MAC address and time of the last write
+        self._prune_at = math.inf
+        self._unrecorded: list[tuple[bool, int]] = []  # of replicas or own leases, from this address on
+
+    def start(self, retention_s: int, now: float, *, has_history: bool) -> None:
+        """Set the retention time after the store is loaded. ``has_history``: it has rows."""
+        if has_history:
+            self.retention_s, self._prune_at = retention_s, now
+        else:
+            self.set_retention(retention_s, now)
+
+    def set_retention(self, retention_s: int, now: float) -> None:
+        """Change the lease history's retention time."""
+        if retention_s == self.retention_s:
+            return
+        if not retention_s or not self.retention_s:
+            # Clients with long leases may not be heard for days.
+            self._unrecorded = [(True, 0), (False, 0)] if retention_s else []
+            self._written.clear()
+        self.retention_s, self._prune_at = retention_s, now
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due to prune the lease history or record current leases; infinity if never."""
+        return 0.0 if self._unrecorded else self._prune_at
+
+    def run(self, now: float) -> None:
+        """Prune rows older than the retention time, and record the leases that predate the history."""
+        if now >= self._prune_at:
+            self._prune_at = now + min(PRUNE_INTERVAL_S, self.retention_s) if self.retention_s else math.inf
+            self._save(SavePast(None, time.time() - self.retention_s if self.retention_s else math.inf))
+        if self._unrecorded:
+            copies, first = self._unrecorded.pop()
+            leases, following = self._node.inspect.leases(first, LEASES_PER_STEP, copies=copies)
+            for lease in leases:
+                if lease.state == "leased":
+                    self._save(self._of_lease(lease))
+            if following is not None:
+                self._unrecorded.append((copies, following))
+
+    def on_rows(self, rows: list[StoreEffect]) -> None:
+        """Add the history of the leases in a batch of store rows to that batch."""
+        if self.retention_s:
+            rows += [self._of_lease(row.lease) for row in rows if isinstance(row, SaveLease)]
+
+    def on_hook(self, arguments: tuple[str, ...]) -> None:
+        """Record an ACK of this node, or the end of a lease, given as hook arguments."""
+        if not self.retention_s or arguments[0] not in ("lease", "release"):
+            return
+        kind, text, device = arguments
+        at, address, mac = time.time(), int(IPv4Address(text)), bytes.fromhex(device.replace(":", ""))
+        if kind == "release":
+            self._written.pop(text, None)
+            self._save(_effect(StoredPast(address, mac, at, at)))
+            return
+        written_for, written_at = self._written.get(text, ("", 0.0))
+        if written_for == device and 0 <= at - written_at < WRITE_INTERVAL_S:
+            return
+        self._written[text] = (device, at)
+        if len(self._written) > MAX_CACHED_WRITES:
+            del self._written[next(iter(self._written))]
+        is_own = self._node.inspect.lease(address) is not None
+        self._save(_effect(StoredPast(address, mac, at, None if is_own else self._estimate_end(address, at))))
+
+    def _estimate_end(self, address: int, at: float) -> float:
+        times = (each.profile.lease_time_s for each in self._node.config.policy.subnets if address in each.network)
+        return at + (next(times, None) or self._node.lease_time_s) + WRITE_INTERVAL_S
+
+    def _of_lease(self, lease: StoredLease) -> SavePast:
+        at, mac, inspect = time.time(), lease.chaddr[:ETHERNET_SIZE], self._node.inspect
+        if lease.state != "leased":
+            at -= max(0.0, self._clock() - lease.expires_at)  # it may have ended while this node was down
+            return _effect(StoredPast(lease.address, mac, at, at))
+        # A node may lose its replica before the lease ends, so it notes how long the row can last.
+        is_own = inspect.lease(lease.address) is not None
+        until = None if is_own else at + max(1.0, max(lease.expires_at, lease.held_until) - self._clock())
+        server = inspect.place(lease.address) or lease.allocator
+        port = suboptions(lease.relay_info)
+        past = StoredPast(
+            lease.address, mac, at, until, self._names().of(lease), port.get(_CIRCUIT_ID, b""),
+            port.get(_REMOTE_ID, b""), inspect.name_of(server).encode() if server else b"",
+        )  # fmt: skip
+        return _effect(past)
+
+
+def _effect(past: StoredPast) -> SavePast:
+    return SavePast(past, 0.0)

@@ -1,0 +1,64 @@
+"""Fetches the lease history of peers, page by page, and answers their requests for this node's."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow
+from ..runtime.deferred import Deferred, settled
+from . import messages as m
+from .requests import END, Address, Requests
+
+Histories = tuple[dict[Address, list[HistoryRow]], set[Address]]  # the rows by peer, and the peers that lack some
+
+
+class HistoryExchange:
+    """Both sides of lease history queries between nodes. ``read`` reads the local store."""
+
+    def __init__(self, send: m.Send) -> None:
+        self._send = send
+        self.read: Callable[[HistoryQuery], Deferred[list[HistoryRow]]] = lambda query: settled([])
+        self.requests: Requests[m.PeriodsReply] = Requests()
+
+    def query(self, peers: Sequence[Address], query: HistoryQuery, now: float) -> Deferred[Histories]:
+        """Ask peers for their history. Raises ValueError if too many queries are in progress."""
+        found: dict[Address, list[HistoryRow]] = {}
+        asked: set[Address] = set()
+
+        def request(peer: Address, number: int, skip: int) -> None:
+            self._send(peer, m.PeriodsRequest(number, query, skip))
+            # A peer that ignored the first attempt may be of version 0.3, which knows only the older request.
+            if peer in asked and not skip and not isinstance(query.subject, str):
+                self._send(peer, m.HistoryRequest(number, query.subject, query.since * (query.since == query.until)))
+            asked.add(peer)
+
+        def accept(peer: Address, reply: m.PeriodsReply, skip: int, now: float) -> int:
+            rows = found.setdefault(peer, [])
+            rows += reply.rows
+            return len(rows) if reply.has_more and reply.rows and len(rows) < MAX_ROWS else END
+
+        return self.requests.fetch_all(peers, request, accept, now).map(lambda silent: (found, silent))
+
+    def handle_reply(self, source: Address, reply: m.PeriodsReply | m.HistoryReply, now: float) -> None:
+        """Take a page of a peer's history."""
+        page = m.PeriodsReply(reply.number, reply.rows) if isinstance(reply, m.HistoryReply) else reply
+        self.requests.handle_reply(source, page.number, page, now)
+
+    def handle_request(self, source: Address, request: m.PeriodsRequest | m.HistoryRequest) -> None:
+        """Send a peer a page of this node's history; nothing if the store is unreadable, so that the gap shows."""
+        if isinstance(request, m.HistoryRequest):
+            at = min(request.at, LATEST)
+            query = HistoryQuery(request.subject, at, at or LATEST)
+        else:
+            query = request.query
+
+        def reply(rows: list[HistoryRow] | Exception) -> None:
+            if isinstance(rows, Exception):
+                return
+            if isinstance(request, m.HistoryRequest):
+                matching = [row for row in rows if query.matches(row)]
+                self._send(source, m.HistoryReply(request.number, tuple(matching[: m.HISTORY_PER_MESSAGE])))
+            else:
+                self._send(source, m.periods_page(request.number, rows[request.skip :]))
+
+        self.read(query).then(reply)
