@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
+import json
 from dataclasses import replace
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 from test_api import Host
@@ -13,6 +17,7 @@ from ddhcp.core.inspection.service import RECENT_S
 from ddhcp.core.policy import Network, Policy, Profile, Subnet
 from ddhcp.ctl import views
 from ddhcp.ctl.formatting import console
+from ddhcp.daemon.http.app import _readiness
 from ddhcp.dhcp import constants as c
 from support.virtual_lan import LEASE_S, RANGE_SIZE, VirtualLan, mac
 
@@ -51,6 +56,37 @@ def test_a_node_that_serves_nobody_beside_free_addresses_is_failing_and_names_th
     assert mac(900).hex(":") in found["text"]
     assert mac(900).hex(":") not in found["summary"]
     assert "ddhcp_failing 1.0" in Host(lan, 0).metrics()
+
+
+def test_a_partner_that_still_leases_is_not_to_be_declared_down():
+    lan = VirtualLan()
+    lan.arrive(2)
+    lan.partition(splits_lan=False)
+    exhaust(lan)
+    text = problems(lan)["clients-unanswered"]["text"]
+    assert "Repair the server link" in text
+    assert "peer-down" not in text
+
+
+def test_the_readiness_probe_gives_causes_but_names_no_client():
+    lan = VirtualLan()
+    lan.arrive(2)
+    lan.kill(1)
+    exhaust(lan)
+    queries = SimpleNamespace(status=AsyncMock(return_value=Host(lan, 0).ask("status")))
+    response = asyncio.run(_readiness(queries, None))
+    found = json.loads(response.body)
+    assert (response.status_code, [each["name"] for each in found["problems"]]) == (503, ["clients-unanswered"])
+    assert found["warnings"]
+    assert mac(900).hex(":") not in response.body.decode().lower()
+
+
+def test_the_status_does_not_deny_the_replica_that_is_left(capsys):
+    lan = VirtualLan(3)
+    lan.arrive(10)
+    lan.kill(2)
+    console().print(views.status(Host(lan, 0).ask("status")))
+    assert "10 leases stored, 10 on fewer servers than intended" in capsys.readouterr().out
 
 
 def test_a_full_range_is_named_as_the_cause():

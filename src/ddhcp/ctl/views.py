@@ -88,6 +88,8 @@ def _redundancy(found: Object) -> list[tuple[str, RenderableType]]:
     stored = "1 lease" if found["leases"] == 1 else f"{count(found['leases'])} leases"
     lacking = "1 lacks" if found["unreplicated"] == 1 else f"{count(found['unreplicated'])} lack"
     totals = f"{stored} stored, {lacking} a replica"
+    if found["unreplicated"] and any(peer["state"] == "up" for peer in found["peers"]):  # they may have one replica
+        totals = f"{stored} stored, {count(found['unreplicated'])} on fewer servers than intended"
     rows: list[tuple[str, RenderableType]] = [("replicas", text(totals if found["peers"] else "none on other nodes"))]
     for peer in found["peers"]:
         if peer["partner"] or peer["state"] != "up":

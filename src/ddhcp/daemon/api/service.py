@@ -67,11 +67,12 @@ def _unanswered(found: Unserved, usage: list[SubnetUsage], redundancy: Redundanc
 def _unusable(free: int, redundancy: RedundancyView) -> str:
     """Say why a node cannot use the free addresses, and what helps."""
     cause = f"this node cannot lease any of the {counted(free, 'free address', 'free addresses')}"
-    if silent := [
-        peer.name or str(address_text(peer.address)) for peer in redundancy.peers if peer.state == "unreachable"
-    ]:
+    if silent := [peer for peer in redundancy.peers if peer.state == "unreachable"]:
+        names = [peer.name or str(address_text(peer.address)) for peer in silent]
+        if any(peer.is_on_client_link for peer in silent):  # it still leases, so it must not be declared down
+            return f"{cause} without {listed(names)}. Repair the server link"
         return (
-            f"{cause} without {listed(silent)}. Restore contact, or run `ddhcpctl peer-down {silent[0]}` if it is off "
+            f"{cause} without {listed(names)}. Restore contact, or run `ddhcpctl peer-down {names[0]}` if it is off "
             "and will stay off"
         )
     if wait_s := max(redundancy.recovering_s, redundancy.takeover_s):
