@@ -22,7 +22,7 @@ _NAMES = {
     c.DISCOVER: "DISCOVER", c.OFFER: "OFFER", c.REQUEST: "REQUEST", c.DECLINE: "DECLINE", c.ACK: "ACK", c.NAK: "NAK",
     c.RELEASE: "RELEASE", c.INFORM: "INFORM",
 }  # fmt: skip
-_OPTIONS = (*REQUESTED, 12, 51, 61, 80, 81, 82)
+_OPTIONS = (*REQUESTED, 12, 51, 61, 80, 81)
 
 
 def play(script: Script, server: Server) -> list[Outcome]:
