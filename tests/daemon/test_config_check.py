@@ -84,6 +84,12 @@ def test_http_that_denies_all_requests_is_a_warning(check):
     assert check(f"{ALONE}http.listen = 8067\n") == (0, "")
 
 
+def test_a_global_mask_that_a_subnet_replaces_is_a_warning(check):
+    text = f'{ALONE}options.subnet-mask = "255.255.0.0"\n[[subnet]]\nnetwork = "10.0.5.0/24"\n'
+    assert "subnet-mask does not fit subnet 10.0.5.0/24" in check(text)[1]
+    assert "does not fit" not in check(text.replace("255.255.0.0", "255.255.255.0"))[1]
+
+
 def test_the_obsolete_name_servers_option_is_a_warning(check):
     status, output = check(f'{ALONE}[options]\nname-servers = "10.0.0.1"\n')
     assert status == 0

@@ -131,11 +131,11 @@ def test_a_stored_lease_of_another_network() -> None:
 
 
 def test_rom_loader_and_system_under_one_mac() -> None:
-    """Two identifiers are two leases, one that repeats the MAC shares one of them (G2); with ignore-client-id one."""
+    """Each identifier has a lease, also one that repeats the MAC; with ignore-client-id one."""
     # tests/rules.md: Q11
     identifiers = [b"\0" + bytes(16), b"\1" + mac(1), b"\xff" + bytes(4) + b"\0\1duid"]
     apart, together = Segment(), Segment(Policy(ignore_client_id=True))
-    assert len({apart.lease(1, o61=i) for i in identifiers}) == 2
+    assert len({apart.lease(1, o61=i) for i in identifiers}) == 3
     assert len({together.lease(1, o61=i) for i in identifiers}) == 1
 
 

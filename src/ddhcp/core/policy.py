@@ -414,6 +414,7 @@ class Policy:
     ``serves_prefix``: also lease the addresses of the pool's prefix that are in no subnet.
     ``serves_links``: serve a client link outside all subnets and that prefix from its own network.
     ``ranges``: the dynamic addresses of networks that have no ranges of their own.
+    ``trusts_option_82``: use option 82 also if no configured relay sent it, as from a switch (RFC 3046 2.1).
     """
 
     everyone: Profile = field(default_factory=Profile)
@@ -434,6 +435,7 @@ class Policy:
     serves_links: bool = False
     ranges: tuple[AddressRange, ...] = ()
     relay_interfaces: tuple[str, ...] = ()
+    trusts_option_82: bool = False
 
     def __post_init__(self) -> None:
         if self.everyone.options or self.everyone.lease_time_s is not None:

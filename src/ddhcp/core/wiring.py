@@ -24,6 +24,7 @@ from .clients.allocation.offers import Offers
 from .clients.allocation.reservation_moves import ReservationMoves
 from .clients.allocation.reserved_offers import ReservedOffers
 from .clients.allocation.wait_queue import WaitQueue
+from .clients.allocation.wished_blocks import WishedBlocks
 from .clients.conflicts.arp_probe import ArpProbes
 from .clients.conflicts.detector import ConflictDetector
 from .clients.conflicts.duplicate_client_id import DuplicateClientIds
@@ -226,16 +227,17 @@ class Components(State):
         offers = self.offers = Offers(self, exchanges, allocator, self.wait_queue, conflicts, committer)
         reserved = ReservedOffers(self, authority, claimer, lookup, offers)
         moves = ReservationMoves(self, claimer, lookup, allocator, conflicts, replies)
+        wishes = self.wishes = WishedBlocks(self, ownership, claimer, exchanges)
 
         # clients: message handlers
-        discovers = DiscoverHandler(self, lookup, exchanges, allocator, conflicts, offers, reserved)
+        discovers = DiscoverHandler(self, lookup, exchanges, allocator, conflicts, offers, reserved, wishes)
         ack_nak = AckNakDecider(self, admission, conflicts, committer, replies)
-        remote = RemoteRequests(self, ownership, forwarding, admission, committer, replies)
+        remote = RemoteRequests(self, ownership, forwarding, admission, committer, replies, wishes)
         requests = self.requests = RequestHandler(self, authority, eligibility, exchanges, moves, ack_nak, remote)
         release_decline = ReleaseDeclineHandler(
             self, authority, termination, release_forwarding, policies, allocator, replies
         )
-        queries = LeaseQueryHandler(self, authority)
+        queries = LeaseQueryHandler(self, authority, policies, replies)
         self.served_links = ServedLinks(self, self.address_space, policies, conflicts, allocator)
         self.server = Server(
             self, policies, admission, eligibility, exchanges, discovers, requests, release_decline, queries, replies
@@ -277,6 +279,7 @@ class Components(State):
                 elif isinstance(event, PeerChanged):
                     self._on_peer_changed(event.peer, now)
             if are_addresses_free:
+                self.wishes.resume(now)
                 self.offers.serve_waiting(now)
 
     def _on_scopes_renumbered(self, now: float) -> None:

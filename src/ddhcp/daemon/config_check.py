@@ -12,6 +12,7 @@ from pathlib import Path
 from ..console.errors import SettingsError, StartError
 from ..core import Node
 from ..core.clients.subnets.client_policy import EXPECTED
+from ..core.clients.subnets.network_options import replaced_options
 from ..core.events import ClientLinkUp
 from ..core.views import NetworkView
 from ..dhcp import option_name
@@ -148,6 +149,11 @@ def _mismatch_warnings(settings: Settings, clients: Sequence[Interface]) -> Iter
     yield from network_warnings(settings, config, clients)
     for mismatch in network_mismatches(config, clients, len(settings[schema.CLIENT_INTERFACES])):
         yield Problem(mismatch.text, schema.NETWORK_SETTING.place)
+    for subnet in config.policy.subnets:
+        for code in replaced_options(subnet.network, config.options):
+            if code not in subnet.profile.options:
+                reason = f"{option_name(code)} does not fit subnet {subnet.name}, whose clients get that of its network"
+                yield Problem(f"{reason}; set the option in the subnets that need it", dhcp.GLOBAL_OPTIONS.place)
 
 
 def _missing_options(settings: Settings) -> Iterable[Problem]:

@@ -17,7 +17,7 @@ from ._message import DecodeError, Message, is_unicast, pack_option
 from ._option_definitions import OPTIONS, Kind, OptionInfo, option_aliases, option_code, option_name
 from ._option_encoding import encode_option
 from ._reply import MIN_REPLY, OptionSet, ReplyTemplate, build_reply
-from ._request import MAX_CLIENT_ID, REASONS, hardware_identity, identity, parse_request
+from ._request import MAX_CLIENT_ID, REASONS, binding_identity, hardware_identity, identity, parse_request
 from ._routes import default_gateway, route_gateways, routes_through
 from ._suboptions import suboptions, vendor_identifying
 
@@ -36,6 +36,7 @@ __all__ = [
     "OptionSet",
     "ReplyTemplate",
     "UdpFrame",
+    "binding_identity",
     "build_bootp_reply",
     "build_reply",
     "checksum",

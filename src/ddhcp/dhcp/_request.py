@@ -102,3 +102,13 @@ def identity(message: Message, *, ignore_client_id: bool = False) -> bytes:
     ):
         return hardware_identity(message.htype, hardware_address)
     return b"\x00" + client_id
+
+
+def binding_identity(message: Message, *, ignore_client_id: bool = False) -> bytes:
+    """Return :func:`identity`, but with a first byte of 4 if the client identifier repeats the hardware address.
+
+    Such a client is the same as one without an identifier, yet differs from one with another identifier.
+    """
+    key = identity(message, ignore_client_id=ignore_client_id)
+    is_repeated = key[0] and not ignore_client_id and message.options.get(c.OPT_CLIENT_ID)
+    return b"\x04" + key[1:] if is_repeated else key

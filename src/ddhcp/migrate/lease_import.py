@@ -10,7 +10,7 @@ from pathlib import Path
 from ..core import NodeConfig
 from ..core.effects import SaveBlock, SaveLease, StoreEffect
 from ..core.records import StoredBlock, StoredLease
-from ..dhcp import Message, identity
+from ..dhcp import Message, binding_identity
 from ..dhcp import constants as c
 from ..store.database import SqliteStore
 from ..system.clock import boot_time, wall_minus_boot
@@ -73,7 +73,7 @@ def _row(lease: Lease, config: NodeConfig, now: float, to_boot: float) -> Stored
     chaddr = lease.hardware.ljust(_CHADDR_BYTES, b"\0")
     options = {c.OPT_CLIENT_ID: lease.client_id} if lease.client_id else {}
     request = Message(htype=lease.hardware_type, hlen=len(lease.hardware), chaddr=chaddr, options=options)
-    client = identity(request, ignore_client_id=config.policy.ignore_client_id)
+    client = binding_identity(request, ignore_client_id=config.policy.ignore_client_id)
     return StoredLease(int(lease.address), client, chaddr, state, ends_at, lease.hostname)
 
 

@@ -143,6 +143,11 @@ SUBNET_SELECTION = Setting(
     "dhcp.subnet-selection", BOOLEAN, _policy.subnet_selection,
     "Honour the subnet selection option (118, RFC 3011) from any client", reloadable=True,
 )  # fmt: skip
+TRUST_OPTION_82 = Setting(
+    "dhcp.trust-option-82", BOOLEAN, _policy.trusts_option_82,
+    "Use option 82 also in messages without a configured relay, for switches that add it and discard a client's own",
+    reloadable=True,
+)  # fmt: skip
 LEASEQUERY_SOURCES: Setting[tuple[IPv4Network, ...]] = Setting(
     "dhcp.leasequery-sources", ListOf(SOURCE, MAX_LIST), (), "Hosts allowed to send DHCPLEASEQUERY (RFC 4388)",
     example=["10.0.0.9"], reloadable=True,
@@ -198,7 +203,7 @@ LIMITS: dict[str, Setting[float]] = {
 
 SETTINGS: tuple[Setting[object], ...] = (
     RANGES, *_GLOBAL_PROFILE, IGNORE_CLIENT_ID, ECHO_CLIENT_ID, AUTHORITATIVE, RAPID_COMMIT, DENY, RELAYS,
-    SUBNET_SELECTION, RELAY_INTERFACES, LEASEQUERY_SOURCES,
+    SUBNET_SELECTION, RELAY_INTERFACES, TRUST_OPTION_82, LEASEQUERY_SOURCES,
     GLOBAL_OPTIONS, PROBE, PROBE_TIMEOUT, PROBES_PER_SECOND, PROBATION, DECLINES_PER_CLIENT, MAX_DECLINED_SHARE,
     *LIMITS.values(),
 )  # fmt: skip

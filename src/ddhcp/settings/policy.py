@@ -79,6 +79,7 @@ def _read(settings: Settings) -> tuple[core.Policy | None, list[Problem]]:
             echo_client_id=settings[dhcp.ECHO_CLIENT_ID],
             authoritative=settings[dhcp.AUTHORITATIVE],
             rapid_commit=settings[dhcp.RAPID_COMMIT],
+            trusts_option_82=settings[dhcp.TRUST_OPTION_82],
             subnet_selection=settings[dhcp.SUBNET_SELECTION],
             leasequery_sources=_networks(settings[dhcp.LEASEQUERY_SOURCES]),
             conflicts=core.Conflicts(

@@ -46,7 +46,8 @@ def servers(count: int, settings: NodeConfig) -> VirtualSwarm:
 def answer(swarm: VirtualSwarm, node: int, message: Message, tries: int = 4) -> Message | None:
     for _ in range(tries):
         before = len(swarm.answers)
-        swarm.client_sends(node, message)
+        destination = swarm.client_link(node).address if message.ciaddr else c.BROADCAST_ADDRESS
+        swarm.client_sends(node, message, source=message.ciaddr, destination=destination)
         swarm.run_for(3)
         for each in swarm.answers[before:]:
             if each.message.chaddr == message.chaddr:

@@ -1,29 +1,25 @@
 """After an edit of the configuration, a client has a valid address after one refusal at most."""
 
+import random
 from dataclasses import replace
 
 import pytest
 
-from ddhcp.core import events as e
-from ddhcp.core.policy import AddressRange, Policy, Reservation
+from ddhcp.core.policy import AddressRange, ClientClass, Network, Policy, Reservation, Subnet
+from ddhcp.dhcp import constants as c
 from support.segment import address
-from support.virtual_lan import VirtualLan, mac
+from support.virtual_lan import FIRST_SERVER, mac
+from support.watched_lan import WatchedLan
 
 LOW = AddressRange(address("10.0.0.130"), address("10.0.0.169"))
 HIGH = AddressRange(address("10.0.0.200"), address("10.0.0.239"))
 
 
-def edit(lan, policy):
-    for number, node in enumerate(lan.nodes):
-        lan.feed(number, e.Reconfigure(replace(node.config, policy=policy)))
-    lan.run_for(10)
-
-
 @pytest.mark.parametrize("servers", [1, 2])
 def test_clients_move_to_a_changed_range(servers):
-    lan = VirtualLan(servers, policy=Policy(ranges=(LOW,)))
+    lan = WatchedLan(servers, policy=Policy(ranges=(LOW,)))
     clients = lan.arrive(10)
-    edit(lan, Policy(ranges=(HIGH,)))
+    lan.edit(Policy(ranges=(HIGH,)))
     assert lan.renew(clients) == {0}
     assert all(lan.boot(client) for client in clients)
     assert all(lan.held[client] in HIGH for client in clients)
@@ -31,10 +27,92 @@ def test_clients_move_to_a_changed_range(servers):
 
 @pytest.mark.parametrize("servers", [1, 2])
 def test_a_host_whose_reservation_is_removed_gets_an_address_of_the_range(servers):
-    lan = VirtualLan(servers, policy=Policy(ranges=(LOW,), reservations=(Reservation((mac(1),), address=HIGH.first),)))
+    lan = WatchedLan(servers, policy=Policy(ranges=(LOW,), reservations=(Reservation((mac(1),), address=HIGH.first),)))
     assert lan.boot(1)
     assert lan.held[1] == HIGH.first
-    edit(lan, Policy(ranges=(LOW,)))
+    lan.edit(Policy(ranges=(LOW,)))
     assert lan.renew([1]) == {0}
     assert lan.boot(1)
     assert lan.held[1] in LOW
+
+
+@pytest.mark.parametrize("field", ["o50", "ciaddr"])
+def test_a_server_that_returns_with_the_old_range_leaves_the_new_leases_to_its_partner(field):
+    lan = WatchedLan(2, policy=Policy(ranges=(LOW,)))
+    lan.kill(1)
+    lan.edit(Policy(ranges=(AddressRange(LOW.first, HIGH.last),)), at=0)
+    outside = {client: lan.held[client] for client in lan.arrive(60) if lan.held[client] not in LOW}
+    assert outside
+    lan.restart(1)
+    for wait_s in (0, 30):
+        lan.run_for(wait_s)
+        for client, held in outside.items():
+            assert lan.kinds(c.REQUEST, client, **{field: held}) == {c.ACK}
+    lan.kill(0)
+    assert lan.kinds(c.REQUEST, client, **{field: held}) == {c.NAK}, "nobody else is left to answer"
+
+
+def test_a_new_member_of_a_class_moves_to_its_range_when_it_restarts():
+    lan = WatchedLan(1, policy=Policy(ranges=(LOW,)))
+    held = lan.join(1)
+    lan.edit(Policy(ranges=(LOW,), classes=(ClientClass("phones", mac_prefixes=(mac(1),), ranges=(HIGH,)),)))
+    lan.run_for(30)
+    assert lan.kinds(c.REQUEST, 1, ciaddr=held) == {c.ACK}
+    assert lan.kinds(c.REQUEST, 1, o50=held) == {c.NAK}
+    assert lan.join(1, wish=held) in HIGH
+
+
+CLIENTS = range(1, 9)
+
+
+def random_policy(rng, held):
+    """Return a policy, and for each client the addresses that it allows."""
+    first = address("10.0.0.130") + rng.randrange(60)
+    common = AddressRange(first, first + rng.randrange(24, 40))
+    special = AddressRange(address("10.0.0.232"), address("10.0.0.250"))
+    members = rng.sample(CLIENTS, rng.choice([0, 3]))
+    candidates = sorted({*held.values(), common.first, address("10.0.0.252")})
+    reserved = dict(zip(rng.sample(CLIENTS, rng.randrange(3)), rng.sample(candidates, 2), strict=False))
+    policy = Policy(
+        ranges=(common,),
+        classes=(ClientClass("some", mac_prefixes=tuple(map(mac, members)), ranges=(special,)),) if members else (),
+        reservations=tuple(Reservation((mac(client),), address=each) for client, each in reserved.items()),
+    )
+    if rng.random() < 0.5:
+        policy = replace(policy, ranges=(), subnets=(Subnet(Network(address("10.0.0.0"), 24), ranges=(common,)),))
+
+    def allowed(client):
+        ranges = [common, special] if client in members else [common]
+        dynamic = {each for span in ranges for each in range(span.first, span.last + 1)} - {*reserved.values()}
+        return dynamic | {reserved.get(client)}
+
+    return policy, {client: allowed(client) for client in CLIENTS}
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+@pytest.mark.parametrize("seed", range(6))
+def test_after_any_edit_a_client_has_a_valid_address_after_one_refusal_at_most(servers, seed):
+    rng = random.Random(seed)
+    lan = WatchedLan(servers, seed=seed)
+    held = {client: lan.join(client) for client in CLIENTS}
+    for _ in range(5):
+        policy, allowed = random_policy(rng, held)
+        lan.edit(policy)
+        if rng.random() < 0.3:
+            lan.restart(rng.randrange(servers))
+        lan.run_for(30)
+        for client in rng.sample(CLIENTS, len(CLIENTS)):
+            at = rng.randrange(servers)
+            way = rng.choice(
+                [
+                    {"o50": held[client]},
+                    {"ciaddr": held[client]},
+                    {"ciaddr": held[client], "at": at, "to": FIRST_SERVER + at},
+                ]
+            )
+            kinds = lan.kinds(c.REQUEST, client, **way)
+            assert kinds
+            if c.NAK in kinds:
+                held[client] = lan.join(client, wish=rng.choice([0, held[client]]))
+            assert held[client] in allowed[client]
+            assert len(set(held.values())) == len(held)

@@ -55,3 +55,51 @@ def test_bootp_does_not_give_out_a_reserved_address_that_is_still_leased_to_anot
     assert lan.tell(BOOTP, 2) == []
     lan.tell(c.RELEASE, 1, ciaddr=held)
     assert [reply.yiaddr for reply in lan.tell(BOOTP, 2)] == [held]
+
+
+@alone_and_paired
+@pytest.mark.parametrize("how", ["o50", "ciaddr", "wish"])
+def test_the_clients_of_a_previous_server_keep_their_addresses(servers, how):
+    lan = WatchedLan(servers)
+    formers = [address("10.0.0.130") + step for step in range(0, 124, 9)]
+    lan.users.update({former: client for client, former in enumerate(formers, 1)} if how == "ciaddr" else {})
+    for client, former in enumerate(formers, 1):
+        if how == "wish":
+            assert lan.join(client, wish=former) == former
+        else:
+            assert lan.kinds(c.REQUEST, client, **{how: former}) == {c.ACK}
+    assert lan.duplicates == []
+
+
+@alone_and_paired
+@on_link_and_relayed
+def test_a_guest_with_its_hosts_hardware_address_is_another_client(servers, way):
+    lan = WatchedLan(servers, policy=BEHIND_RELAY)
+    usual, other = {"o61": b"\1" + mac(1), **way}, {"o61": b"\1" + mac(77), **way}
+    host = lan.join(1, **usual) or lan.join(1, **usual)
+    assert lan.kinds(c.REQUEST, 1, o50=host, **other) == {c.NAK}
+    guest = lan.join(1, wish=host, **other)
+    assert guest not in (0, host)
+    assert lan.kinds(c.REQUEST, 1, ciaddr=host, **way) == {c.ACK}, "a renewal may omit the identifier"
+    assert (lan.join(1, **usual), lan.join(1, **way), lan.join(1, **other)) == (host, host, guest)
+
+
+@alone_and_paired
+def test_a_lease_stored_under_the_hardware_address_learns_the_identifier_and_keeps_its_details(servers):
+    """Earlier releases stored a client that sent 01 and its MAC like one without an identifier."""
+    lan = WatchedLan(servers, policy=BEHIND_RELAY)
+    fields = {"giaddr": RELAY, "o12": b"host", "o82": b"\1\1x"}
+    held = lan.join(1, **fields) or lan.join(1, **fields)
+    assert lan.kinds(c.REQUEST, 1, 0, ciaddr=held, to=lan.client_link(0).address, o61=b"\1" + mac(1)) == {c.ACK}
+    for disk in lan.disks:
+        assert (disk.leases[held].hostname, disk.leases[held].relay_info) == (b"host", b"\1\1x")
+    assert lan.join(1, giaddr=RELAY, o61=b"\0guest") not in (0, held)
+
+
+@alone_and_paired
+def test_clients_without_a_hardware_address_are_not_one_device(servers):
+    lan = WatchedLan(servers, policy=BEHIND_RELAY)
+    infiniband = {"giaddr": RELAY, "htype": 32, "hlen": 0, "chaddr": bytes(16)}
+    lan.join(1, giaddr=RELAY)
+    got = [lan.join(0, o61=b"\xff" + bytes((number,)) * 8, **infiniband) for number in range(70)]
+    assert len(set(got) - {0}) == 70

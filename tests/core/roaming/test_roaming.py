@@ -49,8 +49,10 @@ def test_a_crashed_owners_client_renews_for_as_long_as_its_lease_runs() -> None:
     assert (kind, granted) == (c.ACK, address)
     assert seconds is not None
     assert seconds == 300
-    swarm.run_for(seconds)
-    assert all(kind != c.NAK for kind, _, _ in replies_to(swarm, 1, message(c.REQUEST, xid=11, ciaddr=address), 10))
+    for xid in range(11, 15):  # far beyond the owner's last claim
+        swarm.run_for(seconds - 10)
+        ((kind, granted, seconds),) = replies_to(swarm, 1, message(c.REQUEST, xid=xid, ciaddr=address), 2)
+        assert (kind, granted) == (c.ACK, address)
     assert swarm.duplicates == []
 
 
@@ -81,8 +83,10 @@ def test_a_renewal_across_a_partition_is_not_longer_than_the_owner_holds_the_add
     assert kind == c.ACK
     assert seconds is not None
     (owned,) = swarm.nodes[0].leases()
-    kept_s = 1.5 * 300 + 100
-    assert swarm.now + seconds <= owned.expires_at + kept_s
+    swarm.run_for(seconds - 10)
+    assert owned.expires_at < swarm.now, "only the renewal that the owner has not seen is still running"
+    ((_, offered, _),) = replies_to(swarm, 0, message(c.DISCOVER, client=2, xid=20, o50=address), 1)
+    assert offered != address
     swarm.cut = lambda sender, receiver: False
     swarm.run_for(1)
     ((kind, _, seconds),) = replies_to(swarm, 2, message(c.REQUEST, xid=10, ciaddr=address), 1)

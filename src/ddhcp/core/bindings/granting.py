@@ -6,13 +6,13 @@ import math
 from typing import Final
 
 from ...dhcp import Message
-from ...dhcp.constants import OPT_FQDN, OPT_RELAY_AGENT
+from ...dhcp.constants import OPT_FQDN
 from ..effects import ProlongLease
 from ..membership.address_usage import AddressUsage
 from ..ownership.grant_authority import Authority
 from ..replication.replica_selection import ReplicaSelector
 from ..state.component import Component, State
-from ..state.lease import ASSIGNED, HELD, LEASED, OFFERED, SELF, Lease, belongs, has_duplicate_id
+from ..state.lease import ASSIGNED, HELD, LEASED, OFFERED, SELF, Lease, belongs, has_client_id, has_duplicate_id
 from ..state.leases import SHORTEST_GRANT_S
 from .lead_time import AckGate, Reply
 from .record_publisher import REAFFIRM, REASSIGN, Publisher
@@ -62,21 +62,21 @@ class Granting(Component):
 
     def bind(
         self, address: int, key: bytes, chaddr: bytes, term_s: int, now: float, request: Message | None = None,
-        at: bytes = SELF,
+        at: bytes = SELF, relay_info: bytes = b"",
     ) -> int:  # fmt: skip
         """Lease an address that is free or the client's own. Returns the seconds granted, 0 if it cannot be.
 
         ``request``: the message that describes the client, unless it is known already. ``at``: the node at which the
-        client is. Before it replies, the caller checks :meth:`must_wait`.
+        client is. ``relay_info``: option 82, if it is trusted. Before it replies, the caller checks :meth:`must_wait`.
         """
         leases, holder = self._leases, self._leases.at(address)
         is_its_own = holder is not None and holder.state in ASSIGNED and holder.chaddr == chaddr
-        if (
-            holder is not None
-            and is_its_own
-            and (has_duplicate_id(holder) or (holder.identity[:1] == b"\0" != key[:1]))
-        ):
-            key = holder.identity  # the client omitted the identifier that it sent before
+        details = b"", b""
+        if holder is not None and is_its_own and holder.identity != key:
+            if has_duplicate_id(holder) or (has_client_id(holder.identity) and not has_client_id(key)):
+                key = holder.identity  # the client omitted the identifier that it sent before
+            else:
+                details = holder.hostname, holder.relay_info  # a renewal does not repeat them
         is_new = holder is None or holder.state not in HELD or holder.identity != key
         is_renewal = holder is not None and holder.state is LEASED and is_its_own and not is_new
         lease_s = term_s
@@ -97,7 +97,8 @@ class Granting(Component):
         if lease.is_pending:
             granted_s = self._limit_to_lead_time(lease, granted_s, now)
         lease.renewed_at = lease.granted_at = now
-        _describe(lease, request, term_s)
+        hostname, fqdn = (b"", b"") if request is None else (request.name, request.options.get(OPT_FQDN, b""))
+        lease.describe(hostname or details[0], relay_info or details[1], fqdn[0] if fqdn else -1, term_s)
         self._record(lease, granted_s, 0 if is_renewal else REASSIGN if is_new else REAFFIRM, at, now)
         if is_renewal and index not in self._table.ours:
             self._context.count("swarm.renewals_from_replica")
@@ -179,13 +180,3 @@ class Granting(Component):
             host = self._leases.plan.reservation(other.address)
             may_return = host is None or host.recognises(other.identity, other.chaddr)
             self._termination.release(other.address, now, is_relayed=may_return)
-
-
-def _describe(lease: Lease, request: Message | None, term_s: int) -> None:
-    if request is None:
-        lease.describe(b"", b"", -1, term_s)
-        return
-    # Without a relay, option 82 comes from the client itself and is not trusted (RFC 3046 2.1).
-    relay_info = request.options.get(OPT_RELAY_AGENT, b"") if request.giaddr else b""
-    fqdn = request.options.get(OPT_FQDN, b"")
-    lease.describe(request.name, relay_info, fqdn[0] if fqdn else -1, term_s)

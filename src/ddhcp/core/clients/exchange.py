@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from ...dhcp import Message, identity
+from ...dhcp import Message, binding_identity
 from ..bindings.eligibility import Applicant
 from ..ownership.orphaned_blocks import Orphans
 from ..state.component import Component, State
@@ -13,6 +13,7 @@ from .renewal_cache import CachedRenewal
 from .subnets.client_policy import ClientPolicy, PolicyResolver
 
 _MAC_SIZE = 6
+_NO_CHADDR = bytes(16)
 MAX_AWAITING = 1024  # exchanges that wait for a block to get an owner
 
 
@@ -21,24 +22,37 @@ class Exchange(Applicant):
 
     ``link``: the name of the receiving interface.
     ``source``, ``is_unicast``: the datagram's source address and kind of destination.
+    ``relay_info``: its option 82, if that is trusted.
     ``renewal``: its entry in the renewal cache, if it is a renewal.
     ``live_leases_seen``: how many leases were probed for reclaiming and found in use.
     """
 
-    __slots__ = ("is_unicast", "link", "live_leases_seen", "policy", "renewal", "request", "source")
+    __slots__ = ("is_unicast", "link", "live_leases_seen", "policy", "relay_info", "renewal", "request", "source")
 
     @property
     def mac(self) -> bytes:
         """The first 6 bytes of the client's hardware address."""
         return self.chaddr[:_MAC_SIZE]
 
+    @property
+    def device(self) -> bytes:
+        """What tells the client's machine from others: its hardware address, or without one its identity."""
+        return self.key if self.chaddr == _NO_CHADDR else self.chaddr
+
     def __init__(
-        self, request: Message, policy: ClientPolicy, key: bytes, source: int = 0, is_unicast: bool = False
+        self,
+        request: Message,
+        policy: ClientPolicy,
+        key: bytes,
+        source: int = 0,
+        is_unicast: bool = False,
+        relay_info: bytes = b"",
     ) -> None:
         super().__init__(key, request.chaddr, policy.scope, policy.reservation, policy.lease_s, None)
         self.request = request
         self.policy = policy
         self.link = policy.link.name
+        self.relay_info = relay_info
         self.source = source
         self.is_unicast = is_unicast
         self.renewal: CachedRenewal | None = None
@@ -80,14 +94,13 @@ class Exchanges(Component):
     def refreshed(self, exchange: Exchange) -> Exchange | None:
         """Return a client request under the current policy, or None if its link or subnet is gone."""
         link = self._policies.links.get(exchange.link)
-        policy = self._policies.resolve(exchange.request, link) if link is not None else None
+        policy = self._policies.resolve(exchange.request, link, exchange.is_unicast) if link is not None else None
         if policy is None:
             return None
-        return (
-            exchange
-            if policy is exchange.policy
-            else Exchange(exchange.request, policy, exchange.key, exchange.source, exchange.is_unicast)
-        )
+        if policy is exchange.policy:
+            return exchange
+        relay_info = self._policies.trusted_relay_info(exchange.request)
+        return Exchange(exchange.request, policy, exchange.key, exchange.source, exchange.is_unicast, relay_info)
 
     def continuation(self, exchange: Exchange, step: Callable[[Exchange, float], None]) -> Callable[[float], None]:
         """Return a callback that resumes a client request at ``step``, unless its link is gone or the node stops."""
@@ -104,5 +117,5 @@ class Exchanges(Component):
         policy = self._policies.resolve(request, link) if link is not None else None
         if policy is None:
             return None
-        key = identity(request, ignore_client_id=self._context.config.policy.ignore_client_id)
-        return Exchange(request, policy, key)
+        key = binding_identity(request, ignore_client_id=self._context.config.policy.ignore_client_id)
+        return Exchange(request, policy, key, relay_info=self._policies.trusted_relay_info(request))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections import OrderedDict
 from collections.abc import Mapping
 from typing import Final
 
@@ -13,12 +14,13 @@ from ..formatting import dotted_or_none, mac_text
 from ..policy import INFINITE_LEASE_S, Broadcast
 from ..pool import dotted
 from ..state.component import Component, State
-from ..state.limits import RateLimiter
+from ..state.limits import RateLimiter, remember
 from .exchange import Exchange
 from .subnets.client_policy import ClientPolicy
 
 # T1 and T2 are spread by up to this share of the lease, so that clients do not renew in step.
 TIMER_JITTER: Final = 0.05
+MAX_REMEMBERED: Final = 65536  # timers kept for lease queries, about 13 MB; those of other leases are derived
 # Enum attribute access is slow in Python 3.11.
 _ALWAYS: Final = Broadcast.ALWAYS
 _NEVER: Final = Broadcast.NEVER
@@ -43,11 +45,15 @@ def server_id(request: Message, policy: ClientPolicy) -> int:
 
 
 class ReplySender(Component):
-    """Builds and emits OFFER, ACK and NAK messages, and records dropped requests."""
+    """Builds and emits OFFER, ACK and NAK messages, and records dropped requests.
+
+    ``timers``: by address, the time of the latest ACK with its T1 and T2, while lease queries are enabled.
+    """
 
     def __init__(self, state: State) -> None:
         super().__init__(state)
         self._random = self._context.rng.random
+        self.timers: OrderedDict[int, tuple[float, int, int]] = OrderedDict()
         self.configure()
 
     def configure(self) -> None:
@@ -59,13 +65,13 @@ class ReplySender(Component):
         """Send a DHCPOFFER. Address 0 is for clients that prefer IPv6-only operation (RFC 8925)."""
         self._context.tally.offers += 1
         self._decisions.note(exchange.chaddr, now, "DISCOVER", "offered", "", address)
-        self._lease(exchange, c.OFFER, address, lease_s)
+        self._lease(exchange, c.OFFER, address, lease_s, now)
 
     def ack(self, exchange: Exchange, address: int, lease_s: int, now: float, *, is_rapid: bool = False) -> None:
         """Send a DHCPACK once the lease is persisted, then run the hook and log the grant."""
         self._context.tally.acks += 1
         self._decisions.note(exchange.chaddr, now, "DISCOVER" if is_rapid else "REQUEST", "granted", "", address)
-        self._lease(exchange, c.ACK, address, lease_s, is_rapid=is_rapid)
+        self._lease(exchange, c.ACK, address, lease_s, now, is_rapid=is_rapid)
         renewal = exchange.renewal
         if renewal is None or renewal.find_answer(exchange.policy, address, lease_s) is None:
             self._context.effects.extend(_grant_notices(exchange, address, lease_s))
@@ -93,7 +99,7 @@ class ReplySender(Component):
 
     def nak(self, exchange: Exchange, reason: str, address: int, now: float, text: bytes = b"") -> None:
         """Send a rate-limited DHCPNAK. ``reason`` is logged, and selects option 56 unless ``text`` is given."""
-        if not self._nak_rate.allows(exchange.chaddr, now):
+        if not self._nak_rate.allows(exchange.device, now):
             self.ignore(exchange.request, exchange.link, "nak-rate", now, address)
             return
         context = self._context
@@ -123,15 +129,12 @@ class ReplySender(Component):
             address=dotted_or_none(address), **relayed(request),
         )  # fmt: skip
 
-    def _lease(self, exchange: Exchange, kind: int, address: int, lease_s: int, *, is_rapid: bool = False) -> None:
-        jitter = self._random() * TIMER_JITTER * lease_s
-        t1_s, t2_s = int(lease_s * 0.5 - jitter), int(lease_s * 0.875 - jitter)
-        if exchange.policy.t1_s or exchange.policy.t2_s:
-            t1_s, t2_s = _configured_timers(exchange.policy, lease_s, t1_s, t2_s)
-        elif lease_s == INFINITE_LEASE_S:
-            t1_s = 0
-        if not 0 < t1_s < t2_s < lease_s:  # omit both; the client uses its defaults
-            t1_s = t2_s = 0
+    def _lease(
+        self, exchange: Exchange, kind: int, address: int, lease_s: int, now: float, *, is_rapid: bool = False
+    ) -> None:
+        t1_s, t2_s = timers_s(exchange.policy, lease_s, self._random() * TIMER_JITTER * lease_s)
+        if self._context.config.policy.leasequery_sources and kind == c.ACK:
+            remember(self.timers, address, (now, t1_s, t2_s), MAX_REMEMBERED)
         renewal = exchange.renewal
         template = renewal.find_answer(exchange.policy, address, lease_s) if renewal is not None else None
         if template is not None and t1_s:
@@ -183,6 +186,16 @@ class ReplySender(Component):
         self._context.effects.append(
             SendDhcp(link.name, payload, exchange.policy.source, to.address, to.port, to.mac, durable, binding)
         )
+
+
+def timers_s(policy: ClientPolicy | None, lease_s: int, jitter_s: float) -> tuple[int, int]:
+    """Return T1 and T2 of a lease; both are 0 if they are omitted, and the client uses its defaults."""
+    t1_s, t2_s = int(lease_s * 0.5 - jitter_s), int(lease_s * 0.875 - jitter_s)
+    if policy is not None and (policy.t1_s or policy.t2_s):
+        t1_s, t2_s = _configured_timers(policy, lease_s, t1_s, t2_s)
+    elif lease_s == INFINITE_LEASE_S:
+        return 0, 0
+    return (t1_s, t2_s) if 0 < t1_s < t2_s < lease_s else (0, 0)
 
 
 def _configured_timers(policy: ClientPolicy, lease_s: int, t1_s: int, t2_s: int) -> tuple[int, int]:

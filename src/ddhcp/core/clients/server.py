@@ -15,7 +15,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from ...dhcp import DecodeError, identity, parse_bootp, parse_request
+from ...dhcp import DecodeError, Message, binding_identity, identity, parse_bootp, parse_request
 from ...dhcp import constants as c
 from ..bindings.eligibility import BOOTP, Eligibility, Refusal
 from ..effects import RunHook
@@ -24,8 +24,10 @@ from ..formatting import mac_text
 from ..pool import dotted
 from ..state.component import Component, State
 from ..state.internal_events import ClientLocated
+from ..state.lease import HELD
 from ..state.limits import RateLimiter
-from .admission.gate import CHADDR_AT, Admission
+from .admission.gate import CHADDR_AT, CIADDR_AT, Admission
+from .admission.relay_filter import is_unicast_on
 from .exchange import Exchange, Exchanges
 from .handlers.discover import DiscoverHandler
 from .handlers.leasequery import LeaseQueryHandler
@@ -102,11 +104,34 @@ class Server(Component):
         if request.message_type == c.LEASEQUERY:
             self._queries.answer(request, link, now)
             return
+        if request.message_type == c.REQUEST:
+            self._normalise_renewal(request, event, link)
         exchange = self._admission.admit(
-            request, identity(request, ignore_client_id=policy.ignore_client_id), link, event, now
+            request, binding_identity(request, ignore_client_id=policy.ignore_client_id), link, event, now
         )
         if exchange is not None:
             self._answer(exchange, event, now)
+
+    def _normalise_renewal(self, request: Message, event: DhcpReceived, link: ClientLink) -> None:
+        """Remove options 50 and 54 from a renewal or rebind, where some clients send them (RFC 2131 Table 4).
+
+        Other clients fill in ciaddr before they have an address, so it takes a sign that the address is in use.
+        """
+        ciaddr = int.from_bytes(event.data[CIADDR_AT : CIADDR_AT + 4], "big")
+        if not ciaddr or request.requested_address not in (None, ciaddr):
+            return
+        lease = self._leases.at(ciaddr)
+        is_held = lease is not None and lease.state in HELD and lease.chaddr == request.chaddr
+        if request.giaddr:
+            is_bound = is_held and request.server_identifier is not None
+        elif is_unicast_on(event.destination, link):
+            is_bound = is_held or event.source == ciaddr
+        else:  # with option 54 and no lease, the client may be selecting another server
+            is_bound = event.source == ciaddr and (is_held or request.server_identifier is None)
+        if is_bound:
+            request.ciaddr = ciaddr
+            request.options.pop(c.OPT_REQUESTED_ADDRESS, None)
+            request.options.pop(c.OPT_SERVER_ID, None)
 
     def _answer(self, exchange: Exchange, event: DhcpReceived, now: float) -> None:
         context, kind = self._context, exchange.request.message_type

@@ -80,6 +80,10 @@ class BlockClaimer(Component):
         if len(self._table.claiming) < MAX_CLAIMING and self._arbitration.may_choose(index, now):
             self.want(index, now)
 
+    def hurry(self, now: float) -> None:
+        """Speed up the pending claims of free blocks, because a client waits for one."""
+        self._expedite(SOON_GAP_S, now)
+
     def ensure_supply(self, now: float, scope: int = 0) -> None:
         """Claim blocks if a scope has too few free addresses for spares and expected clients."""
         waiting = self._demand.in_scope(scope)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from .lease import ASSIGNED, HELD, OFFERED, Lease, belongs, duplicate_identity
+from .lease import ASSIGNED, HELD, OFFERED, Lease, belongs, canonical_identity, duplicate_identity
 
 MANY_BINDINGS: Final = 8  # from this many bindings on one MAC, idle ones are reclaimed when the pool is full
+_NO_CHADDR: Final = bytes(16)  # as with InfiniBand (RFC 4390); such clients are indexed by identity alone
 
 
 class ClientIndex:
@@ -31,7 +32,7 @@ class ClientIndex:
 
     def of(self, identity: bytes, chaddr: bytes) -> Lease | None:
         """Return this client's binding, of any state."""
-        lease = self._by_identity.get(identity)
+        lease = self._by_identity.get(canonical_identity(identity))
         if lease is not None:
             duplicate = self._by_identity.get(duplicate_identity(identity, chaddr)) if lease.chaddr != chaddr else None
             return lease if duplicate is None else duplicate
@@ -40,6 +41,7 @@ class ClientIndex:
 
     def all_of(self, identity: bytes, chaddr: bytes) -> dict[int, Lease]:
         """Return all bindings with this identity or hardware address, by address."""
+        identity = canonical_identity(identity)
         found = dict(self._several.get(identity, ()))
         found.update(self._shared_macs.get(chaddr, ()))
         for lease in (self._by_identity.get(identity), self._by_chaddr.get(chaddr)):
@@ -49,6 +51,7 @@ class ClientIndex:
 
     def other_binding(self, address: int, identity: bytes) -> Lease | None:
         """Return a binding of this identity to an address other than ``address``, preferring leases to offers."""
+        identity = canonical_identity(identity)
         several = self._several.get(identity)
         if several is None:
             lease = self._by_identity.get(identity)
@@ -82,7 +85,7 @@ class ClientIndex:
 
     def bound(self, lease: Lease) -> None:
         """Index a binding that was created, renewed or changed."""
-        identity, chaddr = lease.identity, lease.chaddr
+        identity, chaddr = canonical_identity(lease.identity), lease.chaddr
         is_assigned = lease.state in ASSIGNED
         before = self._by_identity.get(identity)
         if before is None or before is lease or is_assigned or before.state not in ASSIGNED:
@@ -92,6 +95,8 @@ class ClientIndex:
         if is_assigned and (several := self._several.get(identity)) is not None:
             several.pop(lease.address, None)
             several[lease.address] = lease
+        if chaddr == _NO_CHADDR:
+            return
         latest = self._by_chaddr.get(chaddr)
         if latest is None or latest is lease or latest.state not in ASSIGNED:
             self._by_chaddr[chaddr] = lease
@@ -105,8 +110,8 @@ class ClientIndex:
 
     def restored(self, lease: Lease) -> bool:
         """Index a binding loaded in any order, preferring current ones. Returns False if its client has another."""
-        before = self._by_identity.setdefault(lease.identity, lease)
-        latest = self._by_chaddr.setdefault(lease.chaddr, lease)
+        before = self._by_identity.setdefault(canonical_identity(lease.identity), lease)
+        latest = lease if lease.chaddr == _NO_CHADDR else self._by_chaddr.setdefault(lease.chaddr, lease)
         if before is lease and latest is lease:
             return True
         if lease.state in ASSIGNED or before.expires_at <= lease.expires_at:
@@ -115,12 +120,13 @@ class ClientIndex:
 
     def ended(self, lease: Lease) -> None:
         """Stop counting a binding as current. It can still be found as the client's previous address."""
-        several = self._several.get(lease.identity)
+        identity = canonical_identity(lease.identity)
+        several = self._several.get(identity)
         if several is not None and several.pop(lease.address, None) is not None:
-            if self._by_identity.get(lease.identity) is lease:
-                self._by_identity[lease.identity] = next(reversed(several.values()))
+            if self._by_identity.get(identity) is lease:
+                self._by_identity[identity] = next(reversed(several.values()))
             if len(several) == 1:
-                del self._several[lease.identity]
+                del self._several[identity]
         bindings = self._shared_macs.get(lease.chaddr)
         if bindings is not None and bindings.pop(lease.address, None) is not None:
             self._by_chaddr[lease.chaddr] = next(reversed(bindings.values()))
@@ -132,7 +138,8 @@ class ClientIndex:
     def forget(self, lease: Lease) -> None:
         """Remove a binding from the index by client."""
         self.ended(lease)
-        if self._by_identity.get(lease.identity) is lease:
-            del self._by_identity[lease.identity]
+        identity = canonical_identity(lease.identity)
+        if self._by_identity.get(identity) is lease:
+            del self._by_identity[identity]
         if self._by_chaddr.get(lease.chaddr) is lease:
             del self._by_chaddr[lease.chaddr]

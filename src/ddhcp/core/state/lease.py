@@ -117,11 +117,21 @@ class Lease:
         self.granted_s, self.held_until = granted_s, self.expires_at + slack_s
 
 
-# Identities that no client sends; see ddhcp.dhcp.identity for the others.
+# Identities that no client sends; see ddhcp.dhcp.binding_identity for the others.
 _DUPLICATE: Final = b"\2"
 _CONFLICT: Final = b"\3"
 _MAC_SIZE: Final = 6
 _MAX_IDENTITY: Final = 256
+
+
+def has_client_id(identity: bytes) -> bool:
+    """Return whether a client sent an identifier, even one that only repeats its hardware address."""
+    return identity[:1] in (b"\0", b"\4")
+
+
+def canonical_identity(identity: bytes) -> bytes:
+    """Return the identity that a client has whether or not it repeats its hardware address as an identifier."""
+    return b"\1" + identity[1:] if identity[:1] == b"\4" else identity
 
 
 def duplicate_identity(identity: bytes, chaddr: bytes) -> bytes:
@@ -159,5 +169,4 @@ def belongs(lease: Lease | StoredLease, identity: bytes, chaddr: bytes) -> bool:
     """
     if lease.identity == identity:
         return True
-    both_have_client_id = lease.identity[:1] == b"\0" and identity[:1] == b"\0"
-    return lease.chaddr == chaddr and not both_have_client_id
+    return lease.chaddr == chaddr and not (has_client_id(lease.identity) and has_client_id(identity))

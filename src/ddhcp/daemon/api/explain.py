@@ -37,6 +37,7 @@ _REASONS = {
     "outside-ranges": "the address is outside the configured ranges",
     "not-promised": "the server link is down and the claim on the block is expiring",
     "partner-differs": "this node's configuration forbids the address, but its partner's differs; the partner answers",
+    "claiming": "the block of the requested address is being claimed",
     "not-ours": "this server does not manage the address",
     "reserved-for-another": "the address is reserved for another client",
     "another-reserved": "another address is reserved for this client",

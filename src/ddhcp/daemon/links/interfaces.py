@@ -25,6 +25,7 @@ _NLM_F_REQUEST = 0x1
 _NLM_F_DUMP_INTERRUPTED = 0x10
 _NLM_F_DUMP = 0x300
 _IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MTU = 1, 3, 4
+_IFLA_LINK, _IFLA_LINKINFO, _IFLA_LINK_NETNSID, _IFLA_INFO_KIND = 5, 18, 37, 1
 _IFA_ADDRESS, _IFA_LOCAL, _IFA_FLAGS = 1, 2, 8
 _IFF_UP = 0x1
 _IFF_RUNNING = 0x40
@@ -60,6 +61,7 @@ class Interface:
     ipv4: tuple[int, int] | None
     link_local: bytes | None
     more_ipv4: tuple[tuple[int, int], ...] = ()
+    parent: int = 0  # of a macvlan or ipvlan device: the index of the interface whose link it shares
 
 
 def get_interface(name: str) -> Interface | None:
@@ -89,7 +91,14 @@ def get_interface(name: str) -> Interface | None:
         ipv4=ipv4[0] if ipv4 else None,
         link_local=link_local,
         more_ipv4=tuple(ipv4[1:]),
+        parent=_parent(attributes),
     )
+
+
+def _parent(attributes: dict[int, bytes]) -> int:
+    kind = dict(read_attributes(attributes.get(_IFLA_LINKINFO, b""), 0)).get(_IFLA_INFO_KIND)
+    is_local = _IFLA_LINK in attributes and _IFLA_LINK_NETNSID not in attributes
+    return _UINT32.unpack(attributes[_IFLA_LINK])[0] if is_local and kind in (b"macvlan\0", b"ipvlan\0") else 0
 
 
 def interfaces_with_ipv4(names: Iterable[str]) -> list[Interface]:

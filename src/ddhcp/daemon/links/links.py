@@ -28,7 +28,7 @@ from .ipv6 import diagnose_link_local
 from .receive_queue import ReceiveQueue
 from .routed_link import RoutedLink, interface_for_address
 from .routed_replies import RoutedReplies
-from .routes import ReversePathCheck
+from .routes import ReversePathCheck, carrier_of
 from .server_link import ServerLink
 
 RESCAN_S = 2.0  # polling interval for missing interfaces, in addition to netlink
@@ -306,11 +306,14 @@ class Links:
         if len(events) == BATCH or name in self._queues:
             events = self._prioritize(name, sockets, events, now)
         feed = self.feed
+        carrier = carrier_of(sockets.interface, (each.interface for each in self._clients.values()))
         for event in events:
+            if carrier is not sockets.interface and event.destination != BROADCAST_ADDRESS:
+                event.link = carrier.name
             giaddr = event.data[24:28]
             if giaddr != _NO_RELAY:
                 relay = int.from_bytes(giaddr, "big")
-                event.is_astray = self._routes.leads_elsewhere(relay, sockets.interface.index, now)
+                event.is_astray = self._routes.leads_elsewhere(relay, carrier.index, now)
             feed(event, now)
 
     def _receive(self, sockets: ClientSockets) -> list[e.DhcpReceived]:

@@ -7,11 +7,13 @@ import socket
 import struct
 import sys
 from collections import OrderedDict
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
+from ...core.policy import network_of
 from ...core.state.limits import remember
-from .interfaces import NetlinkClient, read_attributes
+from .interfaces import Interface, NetlinkClient, read_attributes
 
 _RTM_GETROUTE, _RTM_NEWROUTE = 26, 24
 _RTM_F_FIB_MATCH = 0x2000  # return the matching routing table entry (Linux 4.13)
@@ -65,6 +67,19 @@ def _next_hops(value: bytes) -> tuple[int, ...]:
         indices.append(index)
         position += max(_NEXT_HOP.size, (size + 3) & ~3)
     return tuple(indices)
+
+
+def carrier_of(interface: Interface, others: Iterable[Interface]) -> Interface:
+    """Return the interface whose routes serve ``interface``: its parent if it has a virtual address in that network.
+
+    VRRP puts the virtual address on a macvlan device, which has no routes.
+    """
+    if interface.parent and interface.ipv4 is not None:
+        for other in others:
+            if other.index == interface.parent and other.ipv4 is not None:
+                networks = [network_of(*address) for address in (other.ipv4, *other.more_ipv4)]
+                return other if any(interface.ipv4[0] in network for network in networks) else interface
+    return interface
 
 
 class ReversePathCheck:

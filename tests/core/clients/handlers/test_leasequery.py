@@ -60,8 +60,10 @@ def test_f8_the_reply_has_the_remaining_lease_time_t1_and_t2() -> None:
     """RFC 4388 6.4.3: elapsed timers are omitted."""
     segment = Segment(QUERIES)
     bound = segment.lease(1)
-    for passed_s, expected in ((100, {51: 200, 58: 50, 59: 162}), (100, {51: 100, 59: 62}), (70, {51: 30})):
-        segment.pass_time(passed_s - (segment.now - 1004.0) % 1)
+    t1, t2 = (int.from_bytes(segment.replies[-1].message.options[code], "big") for code in (58, 59))
+    steps = ((100, {51: 200, 58: t1 - 100, 59: t2 - 100}), (100, {51: 100, 59: t2 - 200}), (70, {51: 30}))
+    for passed_s, expected in steps:
+        segment.pass_time(passed_s)
         options = segment.ask(query(ciaddr=bound, o55=b"\x33\x3a\x3b")).message.options  # type: ignore[arg-type]
         found = {code: int.from_bytes(options[code], "big") for code in (51, 58, 59) if code in options}
         assert found.keys() == expected.keys()

@@ -102,10 +102,12 @@ def unowned(segment: Segment) -> int:
     return POOL.first_address((POOL.index_of(segment.lease()) + 1) % POOL.block_count) + 5
 
 
-def test_d7_init_reboot_in_an_unclaimed_block_gets_a_nak_if_authoritative() -> None:
-    """A client from another network with the same prefix should not have to time out."""
+def test_d7_init_reboot_in_an_unclaimed_block_gets_a_nak_in_a_mesh() -> None:
+    """A client from another network with the same prefix should not have to time out, nor tie up a block."""
     segment = Segment()
-    nak = segment.ask(request(2, o50=unowned(segment)))
+    segment.meet_classic_node()
+    wanted = next(POOL.first_address(x) + 5 for x in range(7) if x not in segment.node.own_blocks(segment.now))
+    nak = segment.ask(request(2, o50=wanted))
     assert (nak.kind, segment.why(2)) == (c.NAK, ("refused", "no-owner"))
     silent = Segment(Policy(authoritative=False))
     assert silent.send(request(2, o50=unowned(silent))) == []

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from ....dhcp import Message
-from ....dhcp import constants as c
 from ...events import ClientLink, DhcpReceived
 from ...state.component import Component, State
 from ..exchange import Exchange
@@ -13,10 +12,10 @@ from ..replies import ReplySender
 from ..subnets.client_policy import ClientPolicy, PolicyResolver
 from .load_balancing import LoadBalancer
 from .rate_limits import RateLimits
-from .relay_filter import RelayFilter, is_on_link
+from .relay_filter import RelayFilter, is_on_link, is_unicast_on
 
 CHADDR_AT: Final = 28  # offsets in a DHCP message (RFC 2131 2)
-_CIADDR_AT: Final = 12
+CIADDR_AT: Final = 12
 _CHADDR_SIZE: Final = 16
 
 
@@ -43,11 +42,13 @@ class Admission(Component):
         """Return whether an unparsed datagram is from a current or former client, and matches its lease."""
         data = event.data
         chaddr = data[CHADDR_AT : CHADDR_AT + _CHADDR_SIZE]
-        if any(ciaddr := data[_CIADDR_AT : _CIADDR_AT + 4]):
+        if any(ciaddr := data[CIADDR_AT : CIADDR_AT + 4]):
             return self._rate_limits.has_address(chaddr, int.from_bytes(ciaddr, "big"))
         giaddr = int.from_bytes(data[CHADDR_AT - 4 : CHADDR_AT], "big")
         if giaddr and not self._policies.subnets.accepts_relay(giaddr):
-            return False
+            if not self._relays.is_neighbour(giaddr, event.link):
+                return False
+            giaddr = 0
         scopes = self._policies.subnets.scopes_near(event.link, giaddr)
         return any(self._rate_limits.is_known(chaddr, scope) for scope in scopes)
 
@@ -55,17 +56,18 @@ class Admission(Component):
         """Return a client message with its resolved policy, or None if its relay, client or subnet is not served."""
         reason = self._relays.check(request.giaddr, link, event.is_astray, now) if request.giaddr else ""
         policy: ClientPolicy | None = None
+        is_unicast = is_unicast_on(event.destination, link)
         if not reason and self._policies.is_denied(request):
             reason = "denied"
         elif not reason:
-            policy = self._policies.resolve(request, link)
+            policy = self._policies.resolve(request, link, is_unicast)
             reason = policy.denied if policy is not None else "no-subnet"
             if policy is None and request.giaddr and not self._policies.subnets.networks(request, link):
                 self._relays.note_dropped(request.giaddr, link.name, reason, now)
         if policy is None or reason:
             self._replies.ignore(request, link.name, reason, now)
             return None
-        return Exchange(request, policy, key, event.source, event.destination != c.BROADCAST_ADDRESS)
+        return Exchange(request, policy, key, event.source, is_unicast, self._policies.trusted_relay_info(request))
 
     def admit_discover(self, exchange: Exchange, now: float) -> bool:
         """Return whether a DISCOVER is answered now. One that is deferred comes back from :meth:`take_deferred`."""

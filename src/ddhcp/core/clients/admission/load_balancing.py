@@ -180,4 +180,4 @@ def _is_on(address: int, link: ClientLink) -> bool:
 
 
 def _rank(node_id: bytes, exchange: Exchange) -> tuple[int, bytes]:
-    return zlib.crc32(node_id + exchange.chaddr), node_id
+    return zlib.crc32(node_id + exchange.device), node_id

@@ -41,11 +41,11 @@ class RateLimits(Component):
     def admits_request(self, exchange: Exchange, now: float) -> bool:
         """Return whether to answer a DISCOVER, or a REQUEST for an address that the client does not hold."""
         return self._request_rate.allows(
-            exchange.chaddr, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.scope)
+            exchange.device, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.scope)
         )
 
     def admits_inform(self, exchange: Exchange, now: float) -> bool:
         """Return whether the rate limit admits an INFORM."""
         return self._inform_rate.allows(
-            exchange.chaddr, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.scope)
+            exchange.device, now, is_priority=self.is_known(exchange.chaddr, exchange.policy.scope)
         )

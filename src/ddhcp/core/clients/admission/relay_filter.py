@@ -5,29 +5,40 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import Final
 
+from ....dhcp.constants import BROADCAST_ADDRESS
 from ...events import ClientLink
 from ...state.component import Component, State
-from ...state.limits import remember
+from ...state.limits import RateLimiter, remember
 from ..subnets.client_policy import PolicyResolver
+from ..subnets.subnet_selection import UNNUMBERED
 
 MAX_DROPPED: Final = 16  # rejected relays that are remembered
 REPORTED_S: Final = 600.0  # how long a rejected relay is reported after its last message
+# Unlisted relays in the link's own subnet. A reply to an invented one occupies a neighbour entry for seconds.
+MAX_NEIGHBOURS: Final = 1024
+NEW_NEIGHBOURS_PER_S: Final = 5
+NEW_NEIGHBOURS_BURST: Final = 100
 
 
 class RelayFilter(Component):
-    """Accepts a configured relay on the interface that leads to it, since any client can forge giaddr."""
+    """Accepts a configured relay on the interface that leads to it, since any client can forge giaddr.
+
+    A relay in the link's own subnet needs no configuration, and gains nothing that a client there does not have.
+    """
 
     def __init__(self, state: State, policies: PolicyResolver) -> None:
         super().__init__(state)
         self._policies = policies
         self._dropped: OrderedDict[tuple[int, str], tuple[str, float]] = OrderedDict()
+        self._neighbours: OrderedDict[int, None] = OrderedDict()
+        self._neighbour_rate = RateLimiter(0, 1, NEW_NEIGHBOURS_PER_S, NEW_NEIGHBOURS_BURST)
 
     def check(self, giaddr: int, link: ClientLink, is_astray: bool, now: float) -> str:
         """Return why a relayed message is dropped, or "". ``is_astray``: it failed the reverse path check."""
         links = self._policies.links.values()
         if any(own.has(giaddr) for own in links):
             reason = "own-giaddr"
-        elif not self._policies.subnets.accepts_relay(giaddr):
+        elif not self._policies.subnets.accepts_relay(giaddr) and not self._admit_neighbour(giaddr, link, now):
             reason = "relay-not-allowed"
         elif link.name not in self._context.config.policy.relay_interfaces and (
             is_astray or (not is_on_link(giaddr, link) and any(is_on_link(giaddr, other) for other in links))
@@ -39,6 +50,22 @@ class RelayFilter(Component):
             return ""
         self.note_dropped(giaddr, link.name, reason, now)
         return reason
+
+    def is_neighbour(self, giaddr: int, name: str) -> bool:
+        """Return whether a relay's address is that of a host in the subnet of the link ``name``."""
+        link, network = self._policies.links.get(name), self._leases.plan.network_at(giaddr)
+        if link is None or not is_on_link(giaddr, link) or not is_unicast_on(giaddr, link):
+            return False
+        is_network_address = any(giaddr == own >> (32 - length) << (32 - length) for own, length in link.addresses)
+        return not is_network_address and (network is None or network in self._policies.subnets.on_links[name])
+
+    def _admit_neighbour(self, giaddr: int, link: ClientLink, now: float) -> bool:
+        if not self.is_neighbour(giaddr, link.name):
+            return False
+        is_admitted = giaddr in self._neighbours or self._neighbour_rate.allows(b"", now)
+        if is_admitted:
+            remember(self._neighbours, giaddr, None, MAX_NEIGHBOURS)
+        return is_admitted
 
     def note_dropped(self, giaddr: int, link: str, reason: str, now: float) -> None:
         """Remember that a relay's message was dropped."""
@@ -56,3 +83,10 @@ class RelayFilter(Component):
 def is_on_link(address: int, link: ClientLink) -> bool:
     """Return whether an address is in one of a link's networks."""
     return any(not (address ^ own) >> (32 - prefix_len) for own, prefix_len in link.addresses)
+
+
+def is_unicast_on(destination: int, link: ClientLink) -> bool:
+    """Return whether a destination is neither the limited broadcast address nor that of a link's network."""
+    if destination in (link.address, BROADCAST_ADDRESS):
+        return destination != BROADCAST_ADDRESS
+    return not any(destination == own | BROADCAST_ADDRESS >> n for own, n in link.addresses if n < UNNUMBERED)

@@ -79,8 +79,9 @@ class LeaseCommitter(Component):
 
         ``is_repeat``: the lease already holds the host name and relay information of this message.
         """
+        request = None if is_repeat else exchange.request
         granted_s = self._granting.bind(
-            address, exchange.key, exchange.chaddr, lease_s, now, None if is_repeat else exchange.request
+            address, exchange.key, exchange.chaddr, lease_s, now, request, relay_info=exchange.relay_info
         )
         if granted_s <= 0:
             return False

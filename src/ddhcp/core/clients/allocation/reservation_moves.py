@@ -65,7 +65,7 @@ class ReservationMoves(Component):
 
     def move(self, exchange: Exchange, address: int, now: float) -> bool:
         """Send a NAK so that the client restarts with a DISCOVER. Returns False if that is rate limited."""
-        is_moved = self._rate.allows(exchange.chaddr, now)
+        is_moved = self._rate.allows(exchange.device, now)
         if is_moved:
             self._replies.nak(exchange, "another-reserved", address, now)
         return is_moved

@@ -10,7 +10,7 @@ import logging
 from ...formatting import mac_text
 from ...pool import dotted
 from ...state.component import Component, State
-from ...state.lease import HELD, Lease, duplicate_identity, has_duplicate_id
+from ...state.lease import HELD, Lease, canonical_identity, duplicate_identity, has_duplicate_id
 from ..exchange import Exchange
 from .arp_probe import NOBODY, ArpProbes, Callback
 
@@ -24,9 +24,8 @@ class DuplicateClientIds(Component):
 
     def _is_certain(self, exchange: Exchange, lease: Lease) -> bool:
         """Return whether the lease matches the client in both identifier and hardware address."""
-        if lease.state not in HELD or (
-            lease.chaddr == exchange.chaddr and (lease.identity == exchange.key or has_duplicate_id(lease))
-        ):
+        is_same = canonical_identity(lease.identity) == canonical_identity(exchange.key)
+        if lease.state not in HELD or (lease.chaddr == exchange.chaddr and (is_same or has_duplicate_id(lease))):
             return True
         return self._leases.is_reservation_holder(lease, exchange.chaddr)
 

@@ -9,6 +9,7 @@ from ...state.lease import ASSIGNED
 from ..allocation.allocator import Allocator
 from ..allocation.offers import Offers
 from ..allocation.reserved_offers import ReservedOffers
+from ..allocation.wished_blocks import WishedBlocks
 from ..conflicts.detector import ConflictDetector
 from ..exchange import Exchange, Exchanges
 
@@ -25,6 +26,7 @@ class DiscoverHandler(Component):
         conflicts: ConflictDetector,
         offers: Offers,
         reserved: ReservedOffers,
+        wishes: WishedBlocks,
     ) -> None:
         super().__init__(state)
         self._lookup = lookup
@@ -33,6 +35,7 @@ class DiscoverHandler(Component):
         self._conflicts = conflicts
         self._offers = offers
         self._reserved = reserved
+        self._wishes = wishes
 
     def handle(self, exchange: Exchange, now: float) -> None:
         """Answer an admitted DISCOVER, first asking peers if the client may have a lease elsewhere."""
@@ -60,6 +63,9 @@ class DiscoverHandler(Component):
             self._decisions.note(
                 exchange.chaddr, now, "DISCOVER", "asking", "owner-silent", exchange.request.requested_address or 0
             )
+            return
+        if hint and lease is None and self._wishes.await_claim(exchange, hint, now):
+            self._decisions.note(exchange.chaddr, now, "DISCOVER", "waiting", "claiming", hint)
             return
         if not has_local_lease and self._lookup.find_lease(
             exchange.request, exchange.link, exchange.key, exchange.policy.scope, now

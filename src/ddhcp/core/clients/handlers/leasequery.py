@@ -7,11 +7,15 @@ from typing import Final
 
 from ....dhcp import MIN_REPLY, Message, hardware_identity
 from ....dhcp import constants as c
+from ...bindings.eligibility import SAME_GRANT_S
 from ...effects import SendDhcp
 from ...events import ClientLink
 from ...ownership.grant_authority import Authority
+from ...policy import INFINITE_LEASE_S
 from ...state.component import Component, State
 from ...state.lease import LEASED, Lease
+from ..replies import ReplySender, timers_s
+from ..subnets.client_policy import PolicyResolver
 
 _CHADDR_SIZE: Final = 16
 _NO_CHADDR: Final = bytes(_CHADDR_SIZE)
@@ -21,9 +25,11 @@ MAX_ASSOCIATED: Final = 64  # addresses in option 92; more would not fit the dat
 class LeaseQueryHandler(Component):
     """Answers lease queries from the local table; other addresses get DHCPLEASEUNKNOWN (RFC 4388 6.4.2)."""
 
-    def __init__(self, state: State, authority: Authority) -> None:
+    def __init__(self, state: State, authority: Authority, policies: PolicyResolver, replies: ReplySender) -> None:
         super().__init__(state)
         self._authority = authority
+        self._policies = policies
+        self._replies = replies
 
     def answer(self, query: Message, link: ClientLink, now: float) -> None:
         """Answer a lease query at its giaddr, if that is a configured source (RFC 4388 6.4)."""
@@ -35,7 +41,7 @@ class LeaseQueryHandler(Component):
             return
         leases = [lease for lease in self._leases_of(query) if lease.state is LEASED and lease.expires_at > now]
         if leases:
-            kind, reply = c.LEASEACTIVE, self._active(query, leases, now)
+            kind, reply = c.LEASEACTIVE, self._active(query, leases, link, now)
         else:  # echo only the query's keys
             is_ours = query.ciaddr in context.pool and self._is_serving(query.ciaddr, now)
             kind = c.LEASEUNASSIGNED if is_ours else c.LEASEUNKNOWN
@@ -65,7 +71,7 @@ class LeaseQueryHandler(Component):
         key = hardware_identity(query.htype, query.hardware_address)
         return self._leases.all_leases(key, query.hardware_address.ljust(_CHADDR_SIZE, b"\0"))
 
-    def _active(self, query: Message, leases: list[Lease], now: float) -> Message:
+    def _active(self, query: Message, leases: list[Lease], link: ClientLink, now: float) -> Message:
         """Build a DHCPLEASEACTIVE for the latest lease, with all addresses in option 92 (RFC 4388 6.4.3)."""
         lease = leases[0]
         reply = Message(ciaddr=lease.address, chaddr=lease.chaddr)
@@ -76,7 +82,7 @@ class LeaseQueryHandler(Component):
             if not any(lease.chaddr):
                 reply.hlen = 0
         wanted = query.parameter_list
-        for code, seconds in _times(lease, now).items():
+        for code, seconds in self._times_left(lease, link, now).items():
             if code in wanted and seconds > 0:  # omit expired timers
                 reply.options[code] = int(seconds).to_bytes(4, "big")
         if c.OPT_LAST_TRANSACTION in wanted and lease.renewed_at > -math.inf:
@@ -88,13 +94,21 @@ class LeaseQueryHandler(Component):
             reply.options[c.OPT_ASSOCIATED_ADDRESS] = b"".join(addresses)
         return reply
 
-
-def _times(lease: Lease, now: float) -> dict[int, float]:
-    """Return the seconds until a lease's expiry, T1 and T2, by option code."""
-    remaining_s = lease.expires_at - now
-    granted_s = lease.granted_s if lease.renewed_at == -math.inf else lease.expires_at - lease.renewed_at
-    return {
-        c.OPT_LEASE_TIME: remaining_s,
-        c.OPT_T1: remaining_s - granted_s / 2 if granted_s else 0,
-        c.OPT_T2: remaining_s - granted_s / 8 if granted_s else 0,
-    }
+    def _times_left(self, lease: Lease, link: ClientLink, now: float) -> dict[int, float]:
+        """Return the seconds until a lease's expiry, and until the T1 and T2 that its client was told, by option."""
+        remaining_s = lease.expires_at - now
+        is_infinite = lease.term_s == INFINITE_LEASE_S and remaining_s > INFINITE_LEASE_S / 2
+        granted_s = lease.granted_s if lease.renewed_at == -math.inf else round(lease.expires_at - lease.renewed_at)
+        told = self._replies.timers.get(lease.address)
+        if told is not None and told[0] + SAME_GRANT_S > lease.renewed_at:
+            told_at, t1_s, t2_s = told
+        else:  # a peer sent the ACK, or this node before its restart
+            told_at = lease.expires_at - granted_s
+            t1_s, t2_s = timers_s(
+                self._policies.of_lease(lease, link), INFINITE_LEASE_S if is_infinite else granted_s, 0
+            )
+        return {
+            c.OPT_LEASE_TIME: INFINITE_LEASE_S if is_infinite else remaining_s,
+            c.OPT_T1: told_at + t1_s - now if t1_s else 0,
+            c.OPT_T2: told_at + t2_s - now if t2_s else 0,
+        }

@@ -8,6 +8,7 @@ from ...state.component import Component, State
 from ...state.internal_events import RenewalAnswered
 from ..admission.gate import Admission
 from ..allocation.commit import LeaseCommitter
+from ..allocation.wished_blocks import WishedBlocks
 from ..exchange import Exchange
 from ..replies import ReplySender
 
@@ -23,6 +24,7 @@ class RemoteRequests(Component):
         admission: Admission,
         committer: LeaseCommitter,
         replies: ReplySender,
+        wishes: WishedBlocks,
     ) -> None:
         super().__init__(state)
         self._ownership = ownership
@@ -30,6 +32,7 @@ class RemoteRequests(Component):
         self._admission = admission
         self._committer = committer
         self._replies = replies
+        self._wishes = wishes
 
     def forward(self, exchange: Exchange, address: int, owner: bytes, now: float) -> None:
         """Ask the peer ``owner`` whether the client may have ``address``."""
@@ -46,7 +49,8 @@ class RemoteRequests(Component):
             exchange.policy.lease_time_s(exchange.request.lease_time_s),
         )
         if is_selecting and not self._ownership.is_learning and not self._leases.has_block(index):
-            self._replies.nak(exchange, "no-owner", address, now, b"address no longer available")
+            if not self._awaits_claim(exchange, address, now):
+                self._replies.nak(exchange, "no-owner", address, now, b"address no longer available")
         elif not is_selecting and self._forwarding.forward_to_replicas(
             exchange.request, exchange.link, address, lease_s, now
         ):
@@ -54,10 +58,19 @@ class RemoteRequests(Component):
         else:
             self._without_owner(exchange, address, now)
 
+    def _awaits_claim(self, exchange: Exchange, address: int, now: float) -> bool:
+        is_waiting = self._admission.check_rate(exchange, "", now) and self._wishes.await_claim(exchange, address, now)
+        if is_waiting:
+            self._decisions.note(exchange.chaddr, now, "REQUEST", "waiting", "claiming", address)
+        return is_waiting
+
     def _without_owner(self, exchange: Exchange, address: int, now: float) -> None:
-        """Send a NAK or stay silent when no node is known to own the requested address."""
+        """Claim the block, send a NAK or stay silent when no node is known to own the requested address."""
         index = self._context.pool.index_of(address)
-        is_new_here = self._context.config.policy.authoritative and self._ownership.is_unowned(index, now)
+        is_authoritative = self._context.config.policy.authoritative
+        if is_authoritative and self._awaits_claim(exchange, address, now):
+            return
+        is_new_here = is_authoritative and self._ownership.is_unowned(index, now)
         if is_new_here and not exchange.request.ciaddr:
             # The client has probably moved here from another network with the same prefix.
             self._replies.nak(exchange, "no-owner", address, now)

@@ -20,6 +20,7 @@ from ...policy import (
     network_of,
 )
 from ...state.component import Component, State
+from ...state.lease import Lease
 from ...views import GivenOption, NetworkView
 from ..classification.reservations import ReservationIndex
 from .network_options import HOST_MASK, addresses_in, network_options, own_address
@@ -28,7 +29,8 @@ from .subnet_selection import SubnetSelector
 MAX_CACHED: Final = 4096  # cached policies, beside two for each scope
 _MAC_SIZE: Final = 6
 # Strings that are NUL-terminated for clients that do so themselves.
-_STRINGS: Final = (c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, 17, 40, 64, c.OPT_TFTP_SERVER, c.OPT_BOOT_FILE)
+_STRINGS: Final = (c.OPT_HOSTNAME, c.OPT_DOMAIN_NAME, 17, 40, 64)
+_BOOT_STRINGS: Final = (c.OPT_TFTP_SERVER, c.OPT_BOOT_FILE)  # for all clients: some firmware reads on to the next NUL
 _BOOT_SERVERS: Final = (c.OPT_TFTP_SERVER, c.OPT_TFTP_SERVERS)
 _NO_RELAY_INFO: Final[Mapping[int, bytes]] = {}
 EXPECTED: Final = (c.OPT_ROUTER, c.OPT_DNS)  # options that get a default, since clients need them for internet access
@@ -149,25 +151,46 @@ class PolicyResolver(Component):
             return False
         return not any(link.has(server_id) for link in self.links.values())
 
-    def _relay_info(self, request: Message) -> Mapping[int, bytes]:
-        """Return the sub-options of option 82, from the relay or, for a message that bypasses it, from the lease.
+    def trusted_relay_info(self, request: Message) -> bytes:
+        """Return option 82 if a configured relay sent it, or switches are trusted to; else b"".
 
-        Without a relay, the option in a message could come from the client itself (RFC 3046 2.1).
+        Otherwise the option could come from the client itself (RFC 3046 2.1).
         """
-        if request.giaddr:
+        value = request.options.get(c.OPT_RELAY_AGENT, b"")
+        if not value or self._policy.trusts_option_82:
+            return value
+        return value if request.giaddr and self.subnets.accepts_relay(request.giaddr) else b""
+
+    def _relay_info(self, request: Message) -> Mapping[int, bytes]:
+        """Return the sub-options of option 82: from the message or, for one that bypasses the relay, from the lease."""
+        if self.trusted_relay_info(request):
             return request.relay_suboptions
+        if request.giaddr:
+            return _NO_RELAY_INFO
         lease = self._leases.at(request.ciaddr) if request.ciaddr else None
         return suboptions(lease.relay_info) if lease is not None and lease.chaddr == request.chaddr else _NO_RELAY_INFO
 
-    def resolve(self, request: Message, link: ClientLink) -> ClientPolicy | None:
+    def resolve(self, request: Message, link: ClientLink, is_unicast: bool = True) -> ClientPolicy | None:
         """Return the policy for the sender of ``request``; None if no subnet serves it."""
         if self._is_plain and not request.giaddr:
             return self._plain[link.name]
-        networks = self.subnets.networks(request, link)
+        networks = self.subnets.networks(request, link, is_unicast)
         if not networks:
             return None
         if self._is_plain:
             return self._plain[link.name]
+        return self._resolve_in(networks, request, link)
+
+    def of_lease(self, lease: Lease, link: ClientLink) -> ClientPolicy | None:
+        """Return the policy of a lease's client, but for the classes that depend on options which are not stored."""
+        network = self._plan.network_at(lease.address)
+        options = {c.OPT_HOSTNAME: lease.hostname}
+        if lease.identity[:1] == b"\0":
+            options[c.OPT_CLIENT_ID] = lease.identity[1:]
+        request = Message(ciaddr=lease.address, chaddr=lease.chaddr, options=options)
+        return None if network is None else self._resolve_in((network,), request, link)
+
+    def _resolve_in(self, networks: tuple[int, ...], request: Message, link: ClientLink) -> ClientPolicy | None:
         relay = self._relay_info(request) if self._uses_relay_info else _NO_RELAY_INFO
         host = reserved = None
         if self._hosts is not None:
@@ -263,6 +286,7 @@ class PolicyResolver(Component):
         if v6only_wait_s is not None:
             options[c.OPT_IPV6_ONLY] = v6only_wait_s.to_bytes(4, "big")
         options = {code: value for code, value in options.items() if value}  # an empty value removes an option
+        options = _with_nul(options, _BOOT_STRINGS)
         lease_s = _most_specific(layers, "lease_time_s", None) or self._context.lease_time_s
         reserved = reservation.address if reservation is not None else None
         source = own_address(link, network)
@@ -276,7 +300,7 @@ class PolicyResolver(Component):
             source=source,
             server_id=int.from_bytes(options[c.OPT_SERVER_ID], "big"),
             options=OptionSet(options, sorted(forced)),
-            options_with_nul=OptionSet(_with_nul(options), sorted(forced)),
+            options_with_nul=OptionSet(_with_nul(options, _STRINGS), sorted(forced)),
             lease_s=lease_s,
             min_s=min(lease_s, _most_specific(layers, "min_lease_s", None) or DEFAULT_MIN_LEASE_S),
             max_s=max(lease_s, _most_specific(layers, "max_lease_s", None) or 0),
@@ -319,5 +343,5 @@ def _denial(reservation: Reservation | None, classes: tuple[ClientClass, ...]) -
     return "denied-class" if any(each.deny for each in classes) else ""
 
 
-def _with_nul(options: Mapping[int, bytes]) -> dict[int, bytes]:
-    return {code: value + b"\0" if code in _STRINGS else value for code, value in options.items()}
+def _with_nul(options: Mapping[int, bytes], codes: tuple[int, ...]) -> dict[int, bytes]:
+    return {code: value.removesuffix(b"\0") + b"\0" if code in codes else value for code, value in options.items()}

@@ -30,15 +30,15 @@ def network_options(
     meant for another network, so they are not filtered.
     """
     found = {
-        c.OPT_SUBNET_MASK: GivenOption(_bytes([0xFFFFFFFF << (32 - network.prefix_len) & 0xFFFFFFFF]), _FROM_NETWORK),
+        c.OPT_SUBNET_MASK: GivenOption(_mask(network), _FROM_NETWORK),
         c.OPT_BROADCAST: GivenOption(_bytes([network.last]), _FROM_NETWORK),
     }
     given = {code: GivenOption(value) for code, value in configured.items() if code != c.OPT_ROUTER}
     if not is_only_one:
         for code in _ROUTES.intersection(given):
             given[code] = GivenOption(routes_through(configured[code], network.__contains__))
-    is_host_mask = configured.get(c.OPT_SUBNET_MASK) == HOST_MASK
-    found = found | given if subnet is None or is_host_mask else given | found
+    replaced = replaced_options(network, configured) if subnet is not None else ()
+    found |= {code: option for code, option in given.items() if code not in replaced}
     if link is not None and c.OPT_SERVER_ID not in configured:
         found[c.OPT_SERVER_ID] = GivenOption(_bytes([own_address(link, network)]), "the address of this node")
     if subnet is not None:
@@ -57,6 +57,20 @@ def network_options(
         if (servers := _name_servers(network, link, has_router=has_router)) is not None:
             found[c.OPT_DNS] = servers
     return found
+
+
+def replaced_options(network: Network, configured: Mapping[int, bytes]) -> list[int]:
+    """Return the codes of the global options that describe another network, so that a subnet's own replace them."""
+    mask, broadcast = configured.get(c.OPT_SUBNET_MASK), configured.get(c.OPT_BROADCAST)
+    if mask == HOST_MASK:
+        return []
+    replaced = [c.OPT_SUBNET_MASK] if mask and mask != _mask(network) else []
+    is_foreign = broadcast and broadcast != HOST_MASK and int.from_bytes(broadcast, "big") not in network
+    return [*replaced, c.OPT_BROADCAST] if is_foreign else replaced
+
+
+def _mask(network: Network) -> bytes:
+    return _bytes([0xFFFFFFFF << (32 - network.prefix_len) & 0xFFFFFFFF])
 
 
 def own_address(link: ClientLink, network: Network) -> int:

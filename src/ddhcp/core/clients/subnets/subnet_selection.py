@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from ....dhcp import Message, identity
+from ....dhcp import Message, binding_identity
 from ....dhcp import constants as c
 from ...address_set import AddressSet
 from ...events import ClientLink
@@ -105,11 +105,11 @@ class SubnetSelector(Component):
             networks = self._behind(giaddr) or (self._plan.network_at(giaddr) or 0,)
         return [scope for network in networks for scope in self._scopes[network]]
 
-    def networks(self, request: Message, link: ClientLink) -> tuple[int, ...]:
+    def networks(self, request: Message, link: ClientLink, is_unicast: bool = True) -> tuple[int, ...]:
         """Return a client's candidate subnets, by link or subnet selection (RFC 3527, 3011), giaddr or interface."""
         plan = self._plan
         selected = request.subnet_selection if self._policy.subnet_selection else None
-        if request.giaddr:
+        if request.giaddr and self.accepts_relay(request.giaddr):  # any other is on the link, and selects nothing
             selected = request.link_selection or selected
             if selected is None:
                 if plan.scope_count == 1 and self._has_rest:
@@ -120,13 +120,14 @@ class SubnetSelector(Component):
         if selected is not None:
             network = plan.network_at(selected)
             return () if network is None else (network,)
-        if request.ciaddr and request.requested_address is None and plan.scope_count > 1:
+        is_direct = is_unicast and not request.giaddr
+        if is_direct and request.ciaddr and request.requested_address is None and plan.scope_count > 1:
             network = plan.network_at(request.ciaddr)
             if network is not None and self._is_relayed(network):  # a unicast renewal bypasses the relay
                 return (network,)
         return self.on_links[link.name]
 
-    def scope(self, request: Message, networks: Iterable[int], memberships: int, reserved: int | None) -> int | None:
+    def scope(self, request: Message, networks: tuple[int, ...], memberships: int, reserved: int | None) -> int | None:
         """Return the scope to allocate a client's address from, or None. ``reserved``: its reserved address."""
         plan = self._plan
         scopes = [
@@ -137,15 +138,27 @@ class SubnetSelector(Component):
         ]
         if reserved is not None and (reserved_scope := plan.scope_at(reserved)) is not None:
             scopes.insert(0, reserved_scope)
+        if request.message_type == c.INFORM:  # it needs options, but no address
+            own = plan.scope_at(request.ciaddr)
+            if own is not None and plan.scopes[own].network in networks:
+                return own
+            return scopes[0] if scopes else networks[0]
         if len(scopes) < 2:
             return scopes[0] if scopes else None
         requested = request.requested_address or request.ciaddr
         requested_scope = self._plan.scope_at(requested) if requested else None
+        # A member with an ordinary address moves to its class's range when it starts, and so loses no connection.
+        is_rebooting = request.message_type == c.REQUEST and not request.ciaddr and request.server_identifier is None
+        if reserved is None and (is_rebooting or request.message_type == c.DISCOVER):
+            preferred = [scope for scope in scopes if plan.scopes[scope].network != scope]
+            if any(self._leases.free_in_scope(scope) for scope in preferred):
+                ordinary = {plan.scopes[scope].network for scope in preferred}
+                scopes = [scope for scope in scopes if scope not in ordinary]
         if request.message_type != c.DISCOVER and requested_scope in scopes:
             return requested_scope
         if reserved is not None:
             return scopes[0]
-        key = identity(request, ignore_client_id=self._policy.ignore_client_id)
+        key = binding_identity(request, ignore_client_id=self._policy.ignore_client_id)
         for scope in scopes:
             lease = self._leases.in_scope(scope, key, request.chaddr)
             if lease is not None and lease.state in ASSIGNED:

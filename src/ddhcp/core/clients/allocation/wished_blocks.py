@@ -1,0 +1,68 @@
+"""Claim the block of an address that a client asks for, so that the clients of a previous server keep theirs."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from typing import Final
+
+from ...ownership.block_claiming import BlockClaimer
+from ...ownership.ownership import Ownership
+from ...state.blocks import BlockState
+from ...state.component import Component, State
+from ...state.internal_events import BlockSettled
+from ...state.limits import remember
+from ..exchange import MAX_AWAITING, Exchange, Exchanges
+
+PATIENCE_S: Final = 3.0  # twice what a claim takes; a client's retransmission after this is served without its wish
+RETRY_AFTER_S: Final = 60.0  # after this, the same client may wait again
+STALE_S: Final = 10.0  # a message that has waited for longer has been retransmitted or given up
+_BEING_CLAIMED: Final = (BlockState.CLAIMING, BlockState.TENTATIVE)
+
+
+class WishedBlocks(Component):
+    """Suspends a client's message while this node or its partner claims the block of the requested address."""
+
+    def __init__(self, state: State, ownership: Ownership, claimer: BlockClaimer, exchanges: Exchanges) -> None:
+        super().__init__(state)
+        self._ownership = ownership
+        self._claimer = claimer
+        self._exchanges = exchanges
+        self._asked_at: dict[int, float] = {}  # the latest message that waits, by block
+        self._waiting_since: OrderedDict[bytes, float] = OrderedDict()  # by client identity
+
+    def await_claim(self, exchange: Exchange, address: int, now: float) -> bool:
+        """Claim the block of a dynamic address if it is free. Returns whether the message waits for that."""
+        leases, index = self._leases, self._context.pool.index_of(address)
+        # In a mesh, each client that comes back with an old address would tie up a block at some node.
+        is_lan = len(self._peers) == len(self._peers.partners)
+        if not is_lan or not self._context.link_up or leases.plan.scope_at(address) != exchange.scope:
+            return False
+        if not leases.plan.is_dynamic(address) or leases.is_reserved(address):
+            return False
+        if self._table.state(index) is BlockState.FREE and self._ownership.is_learning:
+            return self._suspend(index, exchange, now)
+        since = self._waiting_since.get(exchange.key)
+        if since is not None and PATIENCE_S < now - since < RETRY_AFTER_S:
+            return False
+        self._claimer.want_if_available(index, now)
+        if self._table.state(index) not in _BEING_CLAIMED:
+            return False
+        self._claimer.hurry(now)
+        if since is None or now - since >= RETRY_AFTER_S:
+            remember(self._waiting_since, exchange.key, now, MAX_AWAITING)
+        return self._suspend(index, exchange, now)
+
+    def _suspend(self, index: int, exchange: Exchange, now: float) -> bool:
+        if index not in self._asked_at and len(self._asked_at) >= MAX_AWAITING:
+            return False
+        self._asked_at[index] = now
+        self._exchanges.await_owner(index, exchange)
+        return True
+
+    def resume(self, now: float) -> None:
+        """Resume the messages whose block is no longer being claimed."""
+        for index in [index for index in self._asked_at if self._table.state(index) not in _BEING_CLAIMED]:
+            if now - self._asked_at.pop(index) <= STALE_S:
+                self._context.internal_events.append(BlockSettled(index))
+            else:
+                self._exchanges.take_awaiting(index)
