@@ -151,6 +151,10 @@ class Termination(Component):
         if self._leases.has_block(index):
             self._leases.taint_block(index)
 
+    def require_probe(self, address: int) -> None:
+        """Have an address probed before it is offered, even to the client for which it is set aside."""
+        self._leases.taint(address)
+
     def note_unused(self, address: int) -> None:
         """Record that a probe found no conflict for an address."""
         self._leases.untaint(address)

@@ -102,7 +102,6 @@ class ArpProbes(Component):
         pending = self._in_progress.get(address)
         if pending is None and self.sender.wait_s(now) > MAX_WAIT_S:
             self._context.count("dhcp.drop.probe-rate")
-            self._leases.taint(address)  # or the retransmission would pass for that of a client that has its offer
             return
         (pending or self._start(address, scope, now, is_idle=False)).then[client] = then
 

@@ -71,6 +71,10 @@ class ConflictDetector(Component):
         if not self._probes.is_in_progress(address):
             self._probed.charge(exchange.policy.scope)
         self._probes.probe(address, exchange.policy.scope, now, then, exchange.key)
+        lease = self._leases.at(address)
+        if not self._probes.is_in_progress(address) and lease is not None and lease.state is OFFERED:
+            # The rate limit refused the probe, and the retransmission would pass for one after a lost OFFER.
+            self._termination.require_probe(address)
 
     def confirm_offer(self, exchange: Exchange, address: int, now: float) -> bool:
         """Return whether a probed address may be offered; quarantine it if another device answered."""
