@@ -19,6 +19,30 @@ from .value_types import did_you_mean
 T = TypeVar("T")
 
 
+class _BuiltReservations:
+    """Keeps the reservations of the last policy, so that a change to one of thousands builds only that one.
+
+    An unchanged entry has the same ``values`` object. Threads may overlap: a lost round only costs time.
+    """
+
+    def __init__(self) -> None:
+        self._by_id: dict[int, tuple[object, core.Reservation]] = {}  # holding the values keeps their id in use
+
+    def next_round(self) -> Callable[[Entry], core.Reservation]:
+        """Return the function that builds the reservations of one policy."""
+        earlier = self._by_id
+        current = self._by_id = {}
+
+        def build(entry: Entry) -> core.Reservation:
+            built = current[id(entry.values)] = earlier.get(id(entry.values)) or (entry.values, _reservation(entry))
+            return built[1]
+
+        return build
+
+
+_BUILT = _BuiltReservations()
+
+
 def make_policy(settings: Settings) -> core.Policy:
     """Build the DHCP policy. Raises :class:`~ddhcp.core.errors.ConfigError` for invalid settings."""
     policy, problems = _read(settings)
@@ -58,7 +82,7 @@ def _read(settings: Settings) -> tuple[core.Policy | None, list[Problem]]:
                 problems.append(Problem(str(error), entry.place))
         return tuple(made)
 
-    reservations = all_of(dhcp.RESERVATION, _reservation)
+    reservations = all_of(dhcp.RESERVATION, _BUILT.next_round())
     assigned = {name for host in reservations for name in host.classes}
     classes = all_of(dhcp.CLASS, lambda entry: _class(entry, assigned))
     subnets = all_of(dhcp.SUBNET, _subnet)
@@ -108,13 +132,15 @@ def _duplicates(settings: Settings) -> list[Problem]:
     )  # fmt: skip
     for entries, setting in unique:
         seen: dict[object, Entry] = {}
+        name = setting.name
         for entry in settings.all_of(entries):
-            given = entry.get(setting)
+            if not (given := entry.values.get(name)):
+                continue
             address = entry.get(dhcp.HOST_ADDRESS) if isinstance(given, tuple) else None
             subnet: object = subnet_at(int(address)) if address is not None else None
             if subnet is None and isinstance(given, tuple):
                 subnet = entry.get(dhcp.IN_SUBNETS)
-            for value in given if isinstance(given, tuple) else (given,) if given else ():
+            for value in given if isinstance(given, tuple) else (given,):
                 key = (subnet, value.lower() if isinstance(value, str) and setting is dhcp.HOST_CALLED else value)
                 other = seen.setdefault(key, entry)
                 if other is not entry:
