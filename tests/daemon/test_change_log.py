@@ -195,3 +195,12 @@ def test_setting_a_global_value_names_the_clients_that_do_not_get_it(cluster: Cl
         ("options.routers", "subnet 10.0.5.0/24", "10.0.5.1"),
         ("dhcp.lease-time", f"reservation {PRINTER}", "7200"),
     ]
+
+
+def test_one_more_reservation_reuses_the_others(cluster: Cluster) -> None:
+    cluster.run(0, "reserve-host", mac=PRINTER, address="10.0.3.9")
+    (before,) = cluster.hosts[0].node.reservations()
+    cluster.run(0, "reserve-host", mac=PHONE, address="10.0.3.8")
+    assert any(each is before for each in cluster.hosts[0].node.reservations())
+    cluster.run(0, "reserve-host", mac=PRINTER, address="10.0.3.7")
+    assert reserved(cluster.hosts[0]) == {PRINTER: "10.0.3.7", PHONE: "10.0.3.8"}

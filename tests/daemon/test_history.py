@@ -21,7 +21,7 @@ from ddhcp.core import NodeConfig
 from ddhcp.core import effects as f
 from ddhcp.core.effects import HeardMemo, SaveHost, SavePast, StoreEffect
 from ddhcp.core.records import StoredHost, StoredPast
-from ddhcp.daemon.api import history, history_recorder
+from ddhcp.daemon.api import history, history_backfill, history_recorder
 from ddhcp.daemon.api.arguments import RequestError
 from ddhcp.daemon.api.history import History
 from ddhcp.daemon.api.history_recorder import PRUNE_INTERVAL_S, WRITE_INTERVAL_S, HistoryRecorder
@@ -114,8 +114,8 @@ def test_a_store_of_format_4_is_migrated(tmp_path: Path) -> None:
         assert db.execute("pragma user_version").fetchone() == (len(MIGRATIONS),) == (8,)
 
 
-@pytest.mark.parametrize("subject", [ADDRESS, PHONE, "Büro"])
-def test_history_messages_round_trip(subject: int | bytes | str) -> None:
+@pytest.mark.parametrize("subject", [ADDRESS, PHONE, "Büro", None])
+def test_history_messages_round_trip(subject: int | bytes | str | None) -> None:
     longest = HistoryRow(ADDRESS, PHONE, 1, 2, None, b"n" * 255, b"c" * 255, b"r" * 255, b"x" * 68)
     page = m.periods_page(7, [longest] * 2)
     assert (page.rows, page.has_more) == ((longest,), True)
@@ -133,9 +133,10 @@ class Recording(Cluster):
 
     def __init__(self, directory: Path, patch: pytest.MonkeyPatch, config: NodeConfig = KEYED) -> None:
         super().__init__(config)
-        for module in (history, history_recorder):
+        for module in (history, history_backfill, history_recorder):
             patch.setattr(module, "time", self)
         self.stores = [SqliteStore(directory / f"store{number}") for number in range(3)]
+        self.queries: dict[int, History] = {}
         self.recorders = [self._attach(number) for number in range(3)]
         self.writes = 0
         perform = self.swarm._perform
@@ -164,7 +165,14 @@ class Recording(Cluster):
         recorder = HistoryRecorder(host.node, save, host.api.host_names, self.time)
         queries = History(host.node, recorder, store.path, lambda work: settled(work()), host.api.cluster, self.time)
         host.history = queries.answer  # type: ignore[attr-defined]
+        self.queries[number] = queries
         return recorder
+
+    def run_timers(self, seconds: int) -> None:
+        for _ in range(seconds):
+            pass_time(self, 1)
+            for each in self.queries.values():
+                each.run(self.time())
 
     def keep(self, retention_s: int) -> None:
         for recorder in self.recorders:
@@ -297,7 +305,7 @@ def test_history_is_not_shared_without_a_swarm_key(cluster: Recording) -> None:
     cluster.stores[1].commit([seen(100)])
     assert cluster.history(0, "10.0.3.7") == []
     node = cluster.hosts[1].api.cluster
-    node.history.read = lambda query: pytest.fail("a stranger asked")
+    node.history.read = lambda *_: pytest.fail("a stranger asked")
     for request in (m.HistoryRequest(1, ADDRESS, 0), m.PeriodsRequest(1, HistoryQuery(ADDRESS), 0)):
         node.receive(HeardMemo(m.write(request), cluster.swarm.addresses[0], is_trusted=True), cluster.swarm.now)
     cluster.keep(0)
@@ -328,3 +336,37 @@ def test_a_replica_knows_the_relay_port(cluster: Recording) -> None:
     cluster.isolate(1)
     (row,) = cluster.history(0, str(IPv4Address(offer.yiaddr)))
     assert (row["circuit_id"], row["remote_id"]) == ("Gi1/0/7", "sw1")
+
+
+@pytest.mark.parametrize("has_restarted", [False, True])
+def test_a_node_that_returns_has_the_history_of_its_absence_when_the_others_fail(
+    cluster: Recording, has_restarted: bool
+) -> None:
+    lease(cluster.swarm, 1, 3, b"earlier")
+    cluster.run_timers(20)
+    cluster.isolate(0)
+    cluster.run_timers(30)
+    for number in (1, 2):  # the node may have to obtain free addresses first
+        options = {c.OPT_MESSAGE_TYPE: bytes((c.DISCOVER,))}
+        cluster.swarm.client_sends(1, Message(xid=9, chaddr=client(number), options=options))
+    cluster.run_timers(8)
+    began = cluster.time()
+    visitor, resident = lease(cluster.swarm, 1, 1, b"visitor"), lease(cluster.swarm, 1, 2, b"resident")
+    cluster.stores[1].commit([seen(began + at / 2, is_end=bool(at % 2), port=b"p%d" % (at // 2)) for at in range(200)])
+    cluster.run_timers(100)
+    cluster.run(1, "release", address=visitor)
+    cluster.run_timers(20)
+    cluster.isolate(None)
+    if has_restarted:
+        cluster.recorders[0] = cluster._attach(0)
+        cluster.recorders[0].start(DAY_S, cluster.time(), has_history=True)
+    cluster.run_timers(90)
+    expected = [cluster.history(1, subject) for subject in (visitor, resident, "earlier", "10.0.3.7")]
+    assert [len(rows) for rows in expected] == [1, 1, 1, 100]
+    cluster.isolate(0)
+    found = [cluster.history(0, subject) for subject in (visitor, resident, "earlier", "10.0.3.7")]
+    for rows in (*expected, *found):
+        for row in rows:
+            del row["heard_at"]
+    assert found == expected
+    assert found[0][0]["began_at"] == pytest.approx(began, abs=2)

@@ -190,6 +190,7 @@ class StoredPast:
 
     ``until``: when the lease ends unless renewed; None if another entry will record the end, with ``until == at``.
     ``circuit_id``, ``remote_id``: the relay's port. ``node``: the name of the serving node, b"" for this one.
+    ``began_at`` is set in the copy of a whole period from a peer.
     """
 
     address: int
@@ -200,3 +201,4 @@ class StoredPast:
     circuit_id: bytes = b""
     remote_id: bytes = b""
     node: bytes = b""
+    began_at: float | None = None

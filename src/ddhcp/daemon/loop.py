@@ -343,7 +343,7 @@ class Loop:
         deadline = self._node.deadline()
         if deadline is not None:
             deadline = max(deadline, self._backoff_until)
-        cluster_at = min(self._cluster.deadline(), self._recorder.deadline())
+        cluster_at = min(self._cluster.deadline(), self._history.deadline())
         deadlines = [deadline, self._links.deadline(), self._stop_by, self._service.deadline()]
         if cluster_at < math.inf:
             deadlines.append(cluster_at)
@@ -359,7 +359,7 @@ class Loop:
         self._timer.clear()
         self._guard.run(self._wake, now)
         self._guard.run(self._cluster.run, now)
-        self._guard.run(self._recorder.run, now)
+        self._guard.run(self._history.run, now)
         rescan_at = self._links.deadline()
         if rescan_at is not None and rescan_at <= now:
             self._guard.run(self._links.rescan, now)

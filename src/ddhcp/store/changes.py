@@ -99,7 +99,8 @@ def _flatten(effect: StoreEffect) -> tuple[object, ...]:
     if isinstance(effect, SavePast):
         past = effect.past
         seen = past and (
-            past.address, past.mac, past.at, past.until, past.hostname, past.circuit_id, past.remote_id, past.node
+            past.address, past.mac, past.at, past.until, past.hostname, past.circuit_id, past.remote_id, past.node,
+            past.began_at,
         )  # fmt: skip
         return "past", seen, effect.kept_since
     table, key = key_of(effect)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterable
-from contextlib import closing
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -34,6 +34,13 @@ update past set
 where address = ?1 and (ended_at is null or ended_at > ?3)
 """
 _INSERT: Final = f"insert into past ({_COLUMNS}) values (?1, ?2, ?3, ?3, ?4, ?5, ?6, ?7, ?8)"
+# Parameters as above, and the start. Nodes note one event up to a few seconds apart.
+_COPY: Final = f"""
+insert into past ({_COLUMNS}) select ?1, ?2, ?9, ?3, ?4, ?5, ?6, ?7, ?8 where not exists (
+    select 1 from past where address = ?1 and mac = ?2 and began_at <= ?9 + 5 and heard_at >= ?3 - 5
+        and (?4 > ?3 or ended_at = heard_at)
+)
+"""
 _PRUNE: Final = "delete from past where heard_at < ?1 and (ended_at < ?1 or ?1 > ?2)"
 _PRUNE_OPEN: Final = """
 delete from past where heard_at < ? and ended_at is null and not exists (
@@ -41,6 +48,7 @@ delete from past where heard_at < ? and ended_at is null and not exists (
 )
 """
 _SELECT: Final = f"select {_COLUMNS} from past where {{}} and began_at < ?2 + 1 order by began_at desc"
+_SELECT_ALL: Final = f"select {_COLUMNS} from past where heard_at >= ? order by rowid limit ? offset ?"
 _SUBJECTS: Final = {int: "address = ?1", bytes: "mac = ?1", str: "lower(cast(hostname as text)) = lower(?1)"}
 
 
@@ -65,9 +73,12 @@ class HistoryRow:
 
 @dataclass(slots=True, frozen=True)
 class HistoryQuery:
-    """Asks for the periods of an IPv4 address, MAC address or host name that overlap a span of whole Unix seconds."""
+    """Asks for the periods of an IPv4 address, MAC address or host name that overlap a span of whole Unix seconds.
 
-    subject: int | bytes | str
+    Without a subject: for all rows that were written since the start of the span, in the order of their creation.
+    """
+
+    subject: int | bytes | str | None
     since: int = 0
     until: int = LATEST
 
@@ -94,27 +105,43 @@ def write_history(db: sqlite3.Connection, changes: Iterable[SavePast]) -> None:
             past.remote_id,
             past.node,
         )
-        if not db.execute(_EXTEND, values).rowcount and past.until != past.at:
+        if past.began_at is not None:
+            db.execute(_COPY, (*values, past.began_at))
+        elif not db.execute(_EXTEND, values).rowcount and past.until != past.at:
             db.execute(_CLOSE, (past.address, past.mac, past.at))  # the period of the previous holder, or port
             db.execute(_INSERT, values)
 
 
-def read_periods(path: Path, query: HistoryQuery) -> list[HistoryRow]:
+def read_periods(path: Path, query: HistoryQuery, skip: int = 0, limit: int = MAX_ROWS) -> list[HistoryRow]:
     """Return the periods that match a query, newest first. Raises OSError.
 
     A few that ended earlier are included: they correct a node that missed the end and still counts the period in.
     """
-    found: list[HistoryRow] = []
-    earlier = 0
+    with _reading(path) as db:
+        if query.subject is None:
+            return [HistoryRow(*fields) for fields in db.execute(_SELECT_ALL, (query.since, limit, skip))]
+        found: list[HistoryRow] = []
+        earlier = 0
+        for fields in db.execute(_SELECT.format(_SUBJECTS[type(query.subject)]), (query.subject, query.until)):
+            row = HistoryRow(*fields)
+            earlier += not query.matches(row)
+            if earlier <= EARLIER_ROWS or query.matches(row):
+                found.append(row)
+            if len(found) >= min(skip + limit, MAX_ROWS):
+                break
+        return found[skip:]
+
+
+def last_entry_before(path: Path, at: float) -> float:
+    """Return the Unix time of the last history entry before ``at``, or 0. Raises OSError."""
+    with _reading(path) as db:
+        return float(db.execute("select max(heard_at) from past where heard_at < ?", (at,)).fetchone()[0] or 0)
+
+
+@contextmanager
+def _reading(path: Path) -> Iterator[sqlite3.Connection]:
     try:
         with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True)) as db:
-            for fields in db.execute(_SELECT.format(_SUBJECTS[type(query.subject)]), (query.subject, query.until)):
-                row = HistoryRow(*fields)
-                earlier += not query.matches(row)
-                if earlier <= EARLIER_ROWS or query.matches(row):
-                    found.append(row)
-                if len(found) >= MAX_ROWS:
-                    break
+            yield db
     except sqlite3.Error as error:
         raise OSError(f"the store cannot be read: {error}") from None
-    return found

@@ -8,14 +8,15 @@ from dataclasses import replace
 from functools import partial
 from ipaddress import AddressValueError, IPv4Address
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from ...core import Node, dotted
-from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow, read_periods
+from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow, last_entry_before, read_periods
 from ..cluster.dispatcher import ClusterDispatcher
 from ..cluster.history_exchange import Histories
 from ..runtime.deferred import Deferred, both, settled
 from .arguments import MAX_NUMBER, MAX_SEARCH, Answer, Arguments, RequestError, int_argument, string_argument
+from .history_backfill import HistoryBackfill
 from .history_periods import Period, combined
 from .history_recorder import HistoryRecorder
 from .rows import ETHERNET_SIZE, address_text, hostname_text, mac_text, parse_mac
@@ -34,7 +35,7 @@ class History:
         node: Node,
         recorder: HistoryRecorder,
         path: Path | None,
-        background: Callable[[Callable[[], list[HistoryRow]]], Deferred[list[HistoryRow]]],
+        background: Callable[[Callable[[], Any]], Deferred[Any]],
         cluster: ClusterDispatcher,
         clock: Callable[[], float],
     ) -> None:
@@ -44,13 +45,26 @@ class History:
         self._background = background
         self._cluster = cluster
         self._clock = clock
+        self._backfill = HistoryBackfill(recorder, cluster, self._last_before)
         cluster.history.read = self.read
 
-    def read(self, query: HistoryQuery) -> Deferred[list[HistoryRow]]:
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due; infinity if never."""
+        return min(self._recorder.deadline(), self._backfill.deadline())
+
+    def run(self, now: float) -> None:
+        """Prune the lease history, and copy what this node has missed."""
+        self._recorder.run(now)
+        self._backfill.run(now)
+
+    def _last_before(self, at: float) -> Deferred[float]:
+        return settled(at) if self._path is None else self._background(partial(last_entry_before, self._path, at))
+
+    def read(self, query: HistoryQuery, skip: int = 0, limit: int = MAX_ROWS) -> Deferred[list[HistoryRow]]:
         """Read this node's lease history."""
         if self._path is None or not self._recorder.retention_s:
             return settled([])
-        return self._background(partial(read_periods, self._path, query))
+        return self._background(partial(read_periods, self._path, query, skip, limit))
 
     def answer(self, arguments: Arguments) -> Deferred[Answer]:
         """Combine the lease history of all nodes for an address, MAC address or name. Raises :class:`RequestError`."""

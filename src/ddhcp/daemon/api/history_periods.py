@@ -40,11 +40,13 @@ def _continues(first: HistoryRow, second: HistoryRow) -> bool:
 
 
 def _joined(first: Period, second: Period) -> Period:
-    """The node that heard of the lease last knows its end: the other may have been down, or only have estimated it."""
+    """A recorded end counts if no node heard of the lease afterwards. Of estimates, the latest does."""
     older, newer = sorted((first.row, second.row), key=lambda row: (int(row.heard_at), row.ended_at == row.heard_at))
+    ends = [newer.ended_at] if newer.ended_at == newer.heard_at else [older.ended_at, newer.ended_at]
+    ended_at = None if None in ends else max(end or 0.0 for end in ends)
     server = second if second.is_first_hand and not first.is_first_hand else first
     row = replace(
-        newer, began_at=first.row.began_at, hostname=newer.hostname or older.hostname,
+        newer, began_at=first.row.began_at, ended_at=ended_at, hostname=newer.hostname or older.hostname,
         circuit_id=newer.circuit_id or older.circuit_id, remote_id=newer.remote_id or older.remote_id,
     )  # fmt: skip
     return replace(server, row=row)

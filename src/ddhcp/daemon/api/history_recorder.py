@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address
 from typing import Final
 
@@ -15,6 +15,7 @@ from ...core import Node
 from ...core.effects import SaveLease, SavePast, StoreEffect
 from ...core.records import StoredLease, StoredPast
 from ...dhcp import suboptions
+from ...store.history import HistoryRow
 from ..host_names import HostNames
 from .rows import ETHERNET_SIZE
 
@@ -22,6 +23,7 @@ WRITE_INTERVAL_S: Final = 600.0  # minimum interval between history writes for a
 PRUNE_INTERVAL_S: Final = 3600.0
 MAX_CACHED_WRITES: Final = 65536  # cached last writes; a miss costs one extra write
 LEASES_PER_STEP: Final = 500  # recorded in one iteration of the event loop when the history is turned on
+COPY_LASTS_S: Final = 60.0  # a copied period that has not ended, until this node's own entries continue it
 _CIRCUIT_ID, _REMOTE_ID = 1, 2  # RFC 3046 2.0
 
 
@@ -101,6 +103,16 @@ class HistoryRecorder:
             del self._written[next(iter(self._written))]
         is_own = self._node.inspect.lease(address) is not None
         self._save(_effect(StoredPast(address, mac, at, None if is_own else self._estimate_end(address, at))))
+
+    def copy(self, peer: bytes, rows: Sequence[HistoryRow]) -> None:
+        """Add periods that a peer has recorded, unless this node knows them."""
+        name, lasts_until = self._node.inspect.name_of(peer).encode(), time.time() + COPY_LASTS_S
+        for row in rows if self.retention_s else ():
+            past = StoredPast(
+                row.address, row.mac, min(row.heard_at, lasts_until), min(row.ended_at or math.inf, lasts_until),
+                row.hostname, row.circuit_id, row.remote_id, row.node or name, min(row.began_at, lasts_until),
+            )  # fmt: skip
+            self._save(_effect(past))
 
     def _estimate_end(self, address: int, at: float) -> float:
         times = (each.profile.lease_time_s for each in self._node.config.policy.subnets if address in each.network)

@@ -48,7 +48,7 @@ class ClusterDispatcher:
         self.shares_leases = True
         self.lease_query = LeaseQuery(self._targets, self._send)
         self.history = HistoryExchange(self._send)
-        self._sync = ConfigSync(config, self._send, self._reachable, random.Random())
+        self._sync = ConfigSync(config, self._send, self.reachable, random.Random())
         self.confirmations = Confirmations(config, self._sync)
         self._responder = LeaseResponder(node, names)
         self._lease_polls: Requests[m.LeaseReply] = Requests()
@@ -142,7 +142,7 @@ class ClusterDispatcher:
         if self._node.inspect.lease(address) is not None:
             client = self._responder.active(address, now)
             return settled((b"", client) if client else None)
-        peers = self._reachable(now)
+        peers = self.reachable(now)
         if len(peers) > SMALL_SWARM:
             peers = self._remote_owner(address, now)
         poll = self._lease_polls.poll(peers, lambda peer, n: self._send(peer, m.LeaseRequest(n, address)), now)
@@ -164,7 +164,7 @@ class ClusterDispatcher:
         if (client := self._responder.active(address, now)) is not None:
             return settled(client.mac != mac)
         owner, replica = self._remote_owner(address, now), self._responder.replica(address, now)
-        if replica is not None and set(owner).isdisjoint(self._reachable(now)):
+        if replica is not None and set(owner).isdisjoint(self.reachable(now)):
             return settled(replica.mac != mac)
         return self._is_gone(owner, address, mac, now)
 
@@ -222,14 +222,15 @@ class ClusterDispatcher:
 
     def query_history(self, query: HistoryQuery, now: float) -> Deferred[Histories]:
         """Query all reachable peers for their lease history."""
-        return self.history.query(self._reachable(now) if self.shares_history else [], query, now)
+        return self.history.query(self.reachable(now) if self.shares_history else [], query, now)
 
     # --- peers ----------------------------------------------------------------------------------
 
     def _send(self, address: bytes, message: m.Message) -> None:
         self._feed(e.SendMemo(m.write(message), address))
 
-    def _reachable(self, now: float) -> list[bytes]:
+    def reachable(self, now: float) -> list[bytes]:
+        """Return the peers that are up and read management messages."""
         return [peer.address for peer in self._node.inspect.peers(now) if peer.reads_memos and peer.state == "up"]
 
     def _targets(self, now: float) -> Iterator[Target]:

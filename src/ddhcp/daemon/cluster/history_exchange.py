@@ -7,17 +7,17 @@ from collections.abc import Callable, Sequence
 from ...store.history import LATEST, MAX_ROWS, HistoryQuery, HistoryRow
 from ..runtime.deferred import Deferred, settled
 from . import messages as m
-from .requests import END, Address, Requests
+from .requests import END, Address, Outcome, Requests
 
 Histories = tuple[dict[Address, list[HistoryRow]], set[Address]]  # the rows by peer, and the peers that lack some
 
 
 class HistoryExchange:
-    """Both sides of lease history queries between nodes. ``read`` reads the local store."""
+    """Both sides of lease history queries between nodes. ``read(query, skip, limit)`` reads the local store."""
 
     def __init__(self, send: m.Send) -> None:
         self._send = send
-        self.read: Callable[[HistoryQuery], Deferred[list[HistoryRow]]] = lambda query: settled([])
+        self.read: Callable[[HistoryQuery, int, int], Deferred[list[HistoryRow]]] = lambda *_: settled([])
         self.requests: Requests[m.PeriodsReply] = Requests()
 
     def query(self, peers: Sequence[Address], query: HistoryQuery, now: float) -> Deferred[Histories]:
@@ -28,7 +28,7 @@ class HistoryExchange:
         def request(peer: Address, number: int, skip: int) -> None:
             self._send(peer, m.PeriodsRequest(number, query, skip))
             # A peer that ignored the first attempt may be of version 0.3, which knows only the older request.
-            if peer in asked and not skip and not isinstance(query.subject, str):
+            if peer in asked and not skip and isinstance(query.subject, int | bytes):
                 self._send(peer, m.HistoryRequest(number, query.subject, query.since * (query.since == query.until)))
             asked.add(peer)
 
@@ -39,6 +39,20 @@ class HistoryExchange:
 
         return self.requests.fetch_all(peers, request, accept, now).map(lambda silent: (found, silent))
 
+    def fetch_since(
+        self, peer: Address, since: int, store: Callable[[Sequence[HistoryRow]], None], now: float
+    ) -> Deferred[Outcome]:
+        """Pass all rows that a peer has written since a Unix time to ``store``, page by page."""
+
+        def request(number: int, skip: int) -> None:
+            self._send(peer, m.PeriodsRequest(number, HistoryQuery(None, since), skip))
+
+        def accept(reply: m.PeriodsReply, skip: int, now: float) -> int:
+            store(reply.rows)
+            return skip + len(reply.rows) if reply.has_more and reply.rows else END
+
+        return self.requests.fetch(peer, request, accept, now)
+
     def handle_reply(self, source: Address, reply: m.PeriodsReply | m.HistoryReply, now: float) -> None:
         """Take a page of a peer's history."""
         page = m.PeriodsReply(reply.number, reply.rows) if isinstance(reply, m.HistoryReply) else reply
@@ -48,9 +62,9 @@ class HistoryExchange:
         """Send a peer a page of this node's history; nothing if the store is unreadable, so that the gap shows."""
         if isinstance(request, m.HistoryRequest):
             at = min(request.at, LATEST)
-            query = HistoryQuery(request.subject, at, at or LATEST)
+            query, skip = HistoryQuery(request.subject, at, at or LATEST), 0
         else:
-            query = request.query
+            query, skip = request.query, request.skip
 
         def reply(rows: list[HistoryRow] | Exception) -> None:
             if isinstance(rows, Exception):
@@ -59,6 +73,6 @@ class HistoryExchange:
                 matching = [row for row in rows if query.matches(row)]
                 self._send(source, m.HistoryReply(request.number, tuple(matching[: m.HISTORY_PER_MESSAGE])))
             else:
-                self._send(source, m.periods_page(request.number, rows[request.skip :]))
+                self._send(source, m.periods_page(request.number, rows))
 
-        self.read(query).then(reply)
+        self.read(query, skip, m.HISTORY_PER_MESSAGE + 1).then(reply)

@@ -36,10 +36,10 @@ _HOST_DIGESTS: Final = struct.Struct(f"!B{HOST_BUCKETS}I")  # flags, digests
 _HOST: Final = struct.Struct("!6sBQ8sIB")  # MAC, flags, version, author, address, length of the name that follows
 _HISTORY_REQUEST: Final = struct.Struct("!IQ")  # number, Unix time or 0; followed by an IPv4 or MAC address
 _HISTORY_ROW: Final = struct.Struct("!I6sQQQ")  # address, MAC; Unix times of start, last renewal, end or 0
-# Number, rows to skip, Unix times from and to, kind of subject; followed by an IPv4 address, MAC address or host name.
-_PERIODS_REQUEST: Final = struct.Struct("!IHQQB")
+# Number, rows to skip, Unix times from and to, kind of subject; followed by an IPv4 or MAC address or a name, if any.
+_PERIODS_REQUEST: Final = struct.Struct("!IIQQB")
 _PERIODS_REPLY: Final = struct.Struct("!I?")  # number, has more; followed by history rows, each with its four texts
-_SUBJECT_KINDS: Final = (int, bytes, str)
+_SUBJECT_KINDS: Final = (int, bytes, str, type(None))
 _MAX_TEXT_BYTES: Final = 255  # of a text in a history row, which follows its length
 _SUMMARY: Final = struct.Struct(f"!?B{BUCKETS}Q")  # wants reply, state, digests; followed by the note
 _CONFIG_REQUEST: Final = struct.Struct(f"!I{BUCKETS}Q")  # offset, digests
@@ -126,7 +126,7 @@ class HistoryReply:
 
 @dataclass(slots=True, frozen=True)
 class PeriodsRequest:
-    """Requests a page of a peer's lease history, after the ``skip`` newest rows."""
+    """Requests a page of a peer's lease history, after ``skip`` rows."""
 
     number: int
     query: HistoryQuery
@@ -135,7 +135,7 @@ class PeriodsRequest:
 
 @dataclass(slots=True, frozen=True)
 class PeriodsReply:
-    """A page of a peer's lease history with names and relay ports, newest first."""
+    """A page of a peer's lease history with names and relay ports."""
 
     number: int
     rows: tuple[HistoryRow, ...]
@@ -285,7 +285,7 @@ def _write_periods_request(request: PeriodsRequest) -> bytes:
     head = _PERIODS_REQUEST.pack(request.number, request.skip, since, until, _SUBJECT_KINDS.index(type(subject)))
     if isinstance(subject, int):
         return head + _NUMBER.pack(subject)
-    return head + (subject.encode() if isinstance(subject, str) else bytes(subject))
+    return head + (subject.encode() if isinstance(subject, str) else subject or b"")
 
 
 def _read_periods_request(data: bytes) -> PeriodsRequest:
@@ -295,7 +295,9 @@ def _read_periods_request(data: bytes) -> PeriodsRequest:
         raise ValueError("unknown kind of subject")
     wanted = _SUBJECT_KINDS[kind]
     subject = _NUMBER.unpack(rest)[0] if wanted is int else rest.decode() if wanted is str else rest
-    return PeriodsRequest(number, HistoryQuery(subject, min(since, LATEST), min(until, LATEST)), skip)
+    return PeriodsRequest(
+        number, HistoryQuery(None if wanted is type(None) else subject, min(since, LATEST), min(until, LATEST)), skip
+    )
 
 
 def _write_period(row: HistoryRow) -> bytes:

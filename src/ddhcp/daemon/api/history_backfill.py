@@ -1,0 +1,86 @@
+"""Copies the lease history that a peer recorded while this node was down or cut off from it.
+
+Without this, leases that began and ended in that time would be known to one node only.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import cached_property, partial
+from typing import Final
+
+from ..cluster.config_sync import SMALL_SWARM
+from ..cluster.dispatcher import ClusterDispatcher
+from ..cluster.requests import Outcome
+from ..runtime.deferred import Deferred, settled
+from .history_recorder import HistoryRecorder
+
+CHECK_INTERVAL_S: Final = 10.0
+MAX_RETRY_S: Final = 3600.0  # a node of version 0.3 never answers
+MARGIN_S: Final = 300  # for the delay before a peer counts as silent, and for clocks that differ
+
+
+@dataclass(slots=True)
+class _Progress:
+    complete_until: float | None = None  # Unix time; None before the first transfer
+    is_current: bool = False  # the peer has been reachable ever since a transfer
+    fetch_at: float = 0.0  # infinity during a transfer
+    retry_s: float = CHECK_INTERVAL_S
+
+
+class HistoryBackfill:
+    """Fetches the missed history from each peer that becomes reachable, in a swarm of up to SMALL_SWARM peers.
+
+    ``last_before(at)`` reads the Unix time of the last entry in this node's history before ``at``.
+    """
+
+    def __init__(
+        self, recorder: HistoryRecorder, cluster: ClusterDispatcher, last_before: Callable[[float], Deferred[float]]
+    ) -> None:
+        self._recorder = recorder
+        self._cluster = cluster
+        self._last_before = last_before
+        self._started_at = time.time()
+        self._peers: dict[bytes, _Progress] = {}
+        self._check_at = self._now = 0.0
+
+    def deadline(self) -> float:
+        """Return when :meth:`run` is due to look for peers that have returned; infinity if never."""
+        return self._check_at if self._recorder.retention_s and self._cluster.shares_history else math.inf
+
+    def run(self, now: float) -> None:
+        """Start a transfer from each peer that has become reachable."""
+        self._now = now
+        if now < self.deadline():
+            return
+        self._check_at = now + CHECK_INTERVAL_S
+        peers = self._cluster.reachable(now)
+        for peer in peers if len(peers) <= SMALL_SWARM else ():
+            self._peers.setdefault(peer, _Progress())
+        for peer, progress in self._peers.items():
+            if peer not in peers:
+                progress.is_current = False
+            elif progress.is_current:
+                progress.complete_until = time.time()
+            elif now >= progress.fetch_at:
+                progress.fetch_at = math.inf
+                since = progress.complete_until
+                known = self._stopped_at if since is None else settled(since)
+                known.chain(partial(self._fetch, peer)).then(partial(self._finish, progress))
+
+    @cached_property
+    def _stopped_at(self) -> Deferred[float]:
+        """When this node last recorded anything before its start. Read once, as copies then fill the gap."""
+        return self._last_before(self._started_at)
+
+    def _fetch(self, peer: bytes, since: float) -> Deferred[Outcome]:
+        store = partial(self._recorder.copy, peer)
+        return self._cluster.history.fetch_since(peer, max(0, int(since) - MARGIN_S), store, self._now)
+
+    def _finish(self, progress: _Progress, outcome: Outcome | Exception) -> None:
+        progress.is_current = outcome in (Outcome.COMPLETE, Outcome.ENDLESS)
+        progress.retry_s = CHECK_INTERVAL_S if progress.is_current else min(MAX_RETRY_S, 2 * progress.retry_s)
+        progress.fetch_at = self._now + progress.retry_s
