@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import pwd
 import selectors
 import socket
 import stat
@@ -166,3 +168,11 @@ def test_a_regular_file_at_the_socket_path_is_not_replaced(tmp_path: Path) -> No
     assert path.read_text() == "data"
     with pytest.raises(StartError, match="-C"):
         ControlServer(tmp_path / ("long" * 40))
+
+
+def test_the_user_comes_from_the_kernel_not_from_the_request(server: ControlServer) -> None:
+    server.control._answer = lambda request: str(request.arguments["by"])
+    with server.connect() as connection:
+        connection.send(Request(Command.JSON, arguments={"command": "deny", "by": "mallory"}).encode())
+        connection.shutdown(socket.SHUT_WR)
+        assert server.receive(connection).decode().split(" as ")[-1] == pwd.getpwuid(os.geteuid()).pw_name

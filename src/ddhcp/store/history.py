@@ -37,8 +37,8 @@ _INSERT: Final = f"insert into past ({_COLUMNS}) values (?1, ?2, ?3, ?3, ?4, ?5,
 # Parameters as above, and the start. Nodes note one event up to a few seconds apart.
 _COPY: Final = f"""
 insert into past ({_COLUMNS}) select ?1, ?2, ?9, ?3, ?4, ?5, ?6, ?7, ?8 where not exists (
-    select 1 from past where address = ?1 and mac = ?2 and began_at <= ?9 + 5 and heard_at >= ?3 - 5
-        and (?4 > ?3 or ended_at = heard_at)
+    select 1 from past where address = ?1 and mac = ?2 and began_at <= ?9 + 5 and heard_at >= max(?9, ?3 - 5)
+        and (?4 > ?3 or ended_at = heard_at) and ?6 in (x'', circuit_id) and ?7 in (x'', remote_id)
 )
 """
 _PRUNE: Final = "delete from past where heard_at < ?1 and (ended_at < ?1 or ?1 > ?2)"
