@@ -81,6 +81,19 @@ def test_option_81_reports_what_is_updated(policy: FqdnPolicy, flags: int, reser
     assert policy.reply(Fqdn(flags, (b"My_PC", b"corp"), True), "lan", b"My_PC", reserved) == reply
 
 
+@pytest.mark.parametrize(
+    ("policy", "flags", "name", "reply"),
+    [
+        (ON, 0, b"DESKTOP-1", b"\x03\xff\xffdesktop-1.lan."),
+        (ON, 8, b"DESKTOP-1", b"\x08\xff\xffDESKTOP-1.lan."),
+        (ON, 1, b"wpad", b"\x0a\xff\xffwpad.lan."),
+        (FqdnPolicy(publishes=True), 0, b"Ann's PC", b"\x08\xff\xffanns-pc.lan."),
+    ],
+)
+def test_option_81_for_a_name_without_a_domain(policy: FqdnPolicy, flags: int, name: bytes, reply: bytes) -> None:
+    assert policy.reply(Fqdn(flags, (name,), False), "lan", name) == reply
+
+
 class FakeDns:
     """Holds registrations, and raises ``errors`` for names with a given ending."""
 

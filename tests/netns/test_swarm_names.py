@@ -124,7 +124,7 @@ class FqdnClient(DhcpClient):
     """Sends option 81 with the last byte of its MAC address as flags, and keeps the options of the last reply."""
 
     def extra_options(self) -> dict[int, bytes]:
-        return {81: self.mac[5:] + b"\0\0pc%d" % self.mac[5]}
+        return {81: self.mac[5:] + b"\0\0pc%d.home.example" % self.mac[5]}
 
     def handle(self, message: Message, source_mac: bytes, now: float) -> None:
         self.received = message.options

@@ -11,8 +11,9 @@ from ._bootp import build_bootp_reply, parse_bootp
 from ._delivery import Delivery, delivery
 from ._domain_names import Fqdn, encode_fqdn_reply
 from ._formatting import format_message, format_option, message_type_name, option_text, printable
-from ._fqdn_policy import FqdnPolicy, host_label
+from ._fqdn_policy import FqdnPolicy
 from ._frame import UdpFrame, checksum, parse_udp_frame, udp_frame
+from ._host_labels import FORBIDDEN_NAMES, host_label
 from ._message import DecodeError, Message, is_unicast, pack_option
 from ._option_definitions import OPTIONS, Kind, OptionInfo, option_aliases, option_code, option_name
 from ._option_encoding import encode_option
@@ -22,6 +23,7 @@ from ._routes import default_gateway, route_gateways, routes_through
 from ._suboptions import suboptions, vendor_identifying
 
 __all__ = [
+    "FORBIDDEN_NAMES",
     "MAX_CLIENT_ID",
     "MIN_REPLY",
     "OPTIONS",

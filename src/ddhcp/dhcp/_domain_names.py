@@ -103,6 +103,15 @@ class Fqdn:
         return bool(self.flags & FQDN_SERVER_UPDATES)
 
     @property
+    def effective_flags(self) -> int:
+        """Option 81's flags, with S set for a name without a domain, which the client cannot register itself.
+
+        Windows outside a domain sends such a name with S = 0.
+        """
+        is_bare = len(self.labels) <= 1 and not self.wants_no_updates
+        return self.flags | FQDN_SERVER_UPDATES if is_bare else self.flags
+
+    @property
     def wants_no_updates(self) -> bool:
         """Option 81, flag N: the client wants no DNS updates at all."""
         return bool(self.flags & FQDN_NO_UPDATES)
@@ -117,7 +126,7 @@ def decode_fqdn(data: bytes) -> Fqdn | None:
     if flags & FQDN_ENCODED:
         labels, is_complete = _read_partial_name(data[_FQDN_PREFIX_SIZE:])
     else:  # RFC 4702 2.3.1: deprecated ASCII, which real clients still send
-        text = data[_FQDN_PREFIX_SIZE:].rstrip(b"\0")
+        text = data[_FQDN_PREFIX_SIZE:].partition(b"\0")[0]
         is_complete = text.endswith(b".")
         labels = text.removesuffix(b".").split(b".") if text else []
     if labels is None or any(not 0 < len(label) <= _MAX_LABEL or has_controls(label) for label in labels):

@@ -5,18 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ._domain_names import FQDN_NO_UPDATES, FQDN_SERVER_UPDATES, Fqdn, encode_fqdn_reply
-
-_MAX_LABEL = 63  # RFC 1035 2.3.4
-
-
-def host_label(name: bytes) -> str | None:
-    """Return the first label of a host name in lower case, with spaces and underscores replaced by hyphens.
-
-    Returns None if the result is not a valid host name (RFC 1123 2.1).
-    """
-    text = name.decode("utf-8", "replace").partition(".")[0].strip().lower().replace("_", "-").replace(" ", "-")
-    is_valid = text.isascii() and text.replace("-", "").isalnum() and text.strip("-") == text
-    return text if is_valid and len(text) <= _MAX_LABEL and not text.isdigit() else None
+from ._host_labels import FORBIDDEN_NAMES, host_label
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,12 +14,14 @@ class FqdnPolicy:
 
     ``forward``, ``reverse``: update A and PTR records. ``override_client_update``: update the A record even if the
     client wants to do so itself (S = 0). ``override_no_update``: update even if the client asks for no updates (N = 1).
+    ``publishes``: names appear in DNS answers or a hosts file, whatever the client's flags.
     """
 
     forward: bool = False
     reverse: bool = False
     override_client_update: bool = False
     override_no_update: bool = False
+    publishes: bool = False
 
     def updates(self, flags: int) -> tuple[bool, bool]:
         """Return whether the server updates (A, PTR) given a client's option 81 flags; -1 means no option 81."""
@@ -40,17 +31,24 @@ class FqdnPolicy:
             return (self.forward, self.reverse) if self.override_no_update else (False, False)
         return self.forward and (bool(flags & FQDN_SERVER_UPDATES) or self.override_client_update), self.reverse
 
+    def label(self, client_name: bytes, reserved_name: bytes = b"") -> bytes:
+        """Return the host name under which a client is published, unless another holds it; b"" if there is none."""
+        label = host_label(reserved_name or client_name) if self.publishes or self.forward or self.reverse else None
+        return label.encode() if label is not None and (reserved_name or label not in FORBIDDEN_NAMES) else b""
+
     def reply(self, fqdn: Fqdn, domain: str, client_name: bytes, reserved_name: bytes = b"") -> bytes:
         """Encode option 81 for the reply to a client that sent ``fqdn`` and is named ``client_name``.
 
         ``reserved_name``, the host name of its reservation, is published regardless of the client's flags.
         """
-        label = host_label(reserved_name or client_name) if domain else None
-        updates_a, updates_ptr = self.updates(-1 if reserved_name else fqdn.flags)
+        label = self.label(client_name, reserved_name)
+        updates_a, updates_ptr = self.updates(-1 if reserved_name else fqdn.effective_flags)
+        if not domain:
+            updates_a = updates_ptr = False
         try:
-            if label is None or not (updates_a or updates_ptr):
+            if not label or not (updates_a or updates_ptr or self.publishes):
                 return encode_fqdn_reply(fqdn, domain=domain)
-            published = Fqdn(fqdn.flags, (label.encode(),), False)
+            published = Fqdn(fqdn.flags, (label,), False)
             return encode_fqdn_reply(published, updates_a=updates_a, updates_ptr=updates_ptr, domain=domain)
         except ValueError:  # the domain is malformed, or makes the name too long
             return encode_fqdn_reply(fqdn)

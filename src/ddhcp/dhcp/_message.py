@@ -268,14 +268,14 @@ class Message:
 
     @property
     def hostname(self) -> bytes:
-        """Option 12 without trailing NULs (RFC 2132 section 2); b"" if absent or invalid.
+        """Option 12 up to its first NUL (RFC 2132 section 2); b"" if absent or invalid.
 
         A valid name has at most 255 bytes and no control characters. It must still be escaped for display.
         """
         value = self.options.get(c.OPT_HOSTNAME)
         if value is None:
             return b""
-        value = value.rstrip(b"\0")
+        value = value.partition(b"\0")[0]  # some firmware sends the rest of its buffer
         return value if len(value) <= _MAX_HOSTNAME and not has_controls(value) else b""
 
     @property

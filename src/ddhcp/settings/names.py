@@ -105,7 +105,7 @@ DDNS_TTL = Setting("ddns.ttl", Seconds(0, 7 * 86400), 300, "TTL of the records t
 DDNS_REVERSE = Setting("ddns.reverse", BOOLEAN, True, "Update PTR records as well as A records")
 DDNS_OVERRIDE_CLIENT_UPDATE = Setting(
     "ddns.override-client-update", BOOLEAN, False,
-    "Update the A record even if the client wants to do so itself (option 81), as Windows does",
+    "Update the A record even if the client wants to do so itself (option 81), as Windows in a domain does",
 )  # fmt: skip
 DDNS_OVERRIDE_NO_UPDATE = Setting(
     "ddns.override-no-update", BOOLEAN, False, "Update DNS even if the client asks for no updates (option 81)"
@@ -117,19 +117,22 @@ SETTINGS: tuple[Setting[object], ...] = (
 
 
 def publishes_names(settings: Settings) -> bool:
-    """Return whether the node writes a hosts file or updates DNS."""
-    return settings[FILE] is not None or bool(settings[DDNS_SERVERS])
+    """Return whether the node answers DNS queries, writes a hosts file or updates DNS."""
+    return settings[FILE] is not None or bool(settings[LISTEN] or settings[DDNS_SERVERS])
 
 
 def fqdn_policy(settings: Settings) -> FqdnPolicy:
     """Return which DNS records the node updates."""
+    answers = bool(settings[LISTEN])
+    publishes = answers or settings[FILE] is not None
     if not settings[DDNS_SERVERS]:
-        return FqdnPolicy()
+        return FqdnPolicy(forward=answers, reverse=answers, publishes=publishes)
     return FqdnPolicy(
         forward=True,
         reverse=settings[DDNS_REVERSE],
         override_client_update=settings[DDNS_OVERRIDE_CLIENT_UPDATE],
         override_no_update=settings[DDNS_OVERRIDE_NO_UPDATE],
+        publishes=publishes,
     )
 
 

@@ -6,7 +6,6 @@ import math
 from typing import Final
 
 from ...dhcp import Message
-from ...dhcp.constants import OPT_FQDN
 from ..effects import ProlongLease
 from ..membership.address_usage import AddressUsage
 from ..ownership.grant_authority import Authority
@@ -97,8 +96,9 @@ class Granting(Component):
         if lease.is_pending:
             granted_s = self._limit_to_lead_time(lease, granted_s, now)
         lease.renewed_at = lease.granted_at = now
-        hostname, fqdn = (b"", b"") if request is None else (request.name, request.options.get(OPT_FQDN, b""))
-        lease.describe(hostname or details[0], relay_info or details[1], fqdn[0] if fqdn else -1, term_s)
+        hostname, fqdn = (b"", None) if request is None else (request.name, request.fqdn)
+        fqdn_flags = fqdn.effective_flags if fqdn is not None else -1
+        lease.describe(hostname or details[0], relay_info or details[1], fqdn_flags, term_s)
         self._record(lease, granted_s, 0 if is_renewal else REASSIGN if is_new else REAFFIRM, at, now)
         if is_renewal and index not in self._table.ours:
             self._context.count("swarm.renewals_from_replica")

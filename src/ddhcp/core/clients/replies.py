@@ -153,10 +153,9 @@ class ReplySender(Component):
         given: Mapping[int, bytes] = options
         forced: tuple[int, ...] = ()
         has_selected = c.OPT_SUBNET_SELECTION in sent and self._context.config.policy.subnet_selection
-        if c.OPT_FQDN in sent or has_selected or is_rapid:
-            answers = _answers(
-                request, policy, self._context.config.fqdn_policy, is_rapid=is_rapid, has_selected=has_selected
-            )
+        fqdn_policy = self._context.config.fqdn_policy
+        if c.OPT_FQDN in sent or has_selected or is_rapid or _asks_for_name(request, fqdn_policy):
+            answers = _answers(request, policy, fqdn_policy, is_rapid=is_rapid, has_selected=has_selected)
             given, forced = {**options, **answers}, options.forced
         omitted: list[int] = []
         payload = build_reply(
@@ -232,11 +231,21 @@ def relayed(request: Message) -> dict[str, object]:
     return fields
 
 
+def _asks_for_name(request: Message, fqdn_policy: FqdnPolicy) -> bool:
+    """Return whether a client requests option 12 from a server that publishes host names."""
+    is_published = fqdn_policy.publishes or fqdn_policy.forward
+    return is_published and c.OPT_HOSTNAME in request.options.get(c.OPT_PARAMETER_LIST, b"")
+
+
 def _answers(
     request: Message, policy: ClientPolicy, fqdn_policy: FqdnPolicy, *, is_rapid: bool, has_selected: bool
 ) -> dict[int, bytes]:
-    """Build the FQDN (RFC 4702 4), subnet selection (RFC 3011 2) and Rapid Commit (RFC 4039 4) reply options."""
+    """Build the options for names (RFC 4702 4), subnet selection (RFC 3011 2) and Rapid Commit (RFC 4039 4)."""
     answers: dict[int, bytes] = {}
+    has_own_name = _asks_for_name(request, fqdn_policy) and c.OPT_HOSTNAME not in policy.options
+    if has_own_name and (label := fqdn_policy.label(request.name)):
+        has_nul = request.options.get(c.OPT_HOSTNAME, b"").endswith(b"\0")
+        answers[c.OPT_HOSTNAME] = label + b"\0" if has_nul else label
     fqdn = request.fqdn
     if fqdn is not None:
         reserved_name = policy.reservation.hostname if policy.reservation is not None else b""

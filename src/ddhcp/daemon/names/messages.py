@@ -95,10 +95,17 @@ def _decode_leases(data: bytes, now: float) -> Iterator[NamedLease]:
         address, mac, is_configured, flags, age_s, left_s, label_size, id_size = _LEASE.unpack_from(data, end)
         id_at = end + _LEASE.size + label_size
         end = id_at + id_size
-        label = host_label(data[id_at - label_size : id_at])
-        if end > len(data) or label is None:
+        if end > len(data):
             raise ValueError("malformed lease in memo")
+        label = _decode_label(data[id_at - label_size : id_at])
         yield NamedLease(address, label, mac, data[id_at:end], is_configured, flags, now - age_s, now + left_s)
+
+
+def _decode_label(data: bytes) -> str:
+    label = host_label(data)
+    if label is None or label.encode() != data:
+        raise ValueError("malformed name in memo")
+    return label
 
 
 def _seconds(duration: float) -> int:

@@ -11,15 +11,12 @@ import zlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
+from ...dhcp import FORBIDDEN_NAMES
 from .first_use import ClientKey, FirstUseTimes
 from .leases import NamedLease
 from .messages import Ranking
 
 MAX_NAMES = 100_000  # leases with a name chosen by the client
-# Many programs give these names a special meaning.
-FORBIDDEN_NAMES = frozenset(
-    {"localhost", "wpad", "isatap", "broadcasthost", "ip6-localhost", "ip6-loopback", "gateway", "router"}
-)
 _DUID_AT = 5  # in a client identifier of type 255 (RFC 4361 6.1)
 
 
