@@ -104,7 +104,7 @@ class FakeDns:
         self.conflicts: list[str] = []
         self.calls = 0
 
-    def add(self, registration: Registration) -> None:
+    def add(self, registration: Registration, *, is_dynamic: bool) -> None:
         self.remove(registration)
         self.records.add(registration)
 
@@ -122,7 +122,9 @@ class FakeDns:
         return {registration.fqdn for registration in self.records}
 
     def start(self, *names: Name, is_complete: bool = True) -> Reconciler:
-        reconciler = Reconciler(self, Journal(self.path), ON, lambda name, _: self.conflicts.append(name))
+        reconciler = Reconciler(
+            self, Journal(self.path), ON, lambda name, _: self.conflicts.append(name), lambda _: True
+        )
         reconciler.publish(dict(enumerate(names)), is_complete=is_complete)
         reconciler.step(0)
         return reconciler

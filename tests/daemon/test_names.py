@@ -23,13 +23,15 @@ from ddhcp.daemon.names.directory import Directory
 from ddhcp.daemon.names.domains import Domains
 from ddhcp.daemon.names.exchange import REPLIES_PER_S, NameExchange
 from ddhcp.daemon.names.first_use import MAX_PER_MAC, FirstUseTimes
-from ddhcp.daemon.names.hosts_file import HostsFile, format_entry, static_names
-from ddhcp.daemon.names.leases import LocalLeases, NamedLease
+from ddhcp.daemon.names.hosts_file import format_entry, static_names
+from ddhcp.daemon.names.leases import SILENT_REPLICA_WAIT_S, LocalLeases, NamedLease
 from ddhcp.daemon.names.poller import PeerPoller
 from ddhcp.daemon.names.service import NameService
 from ddhcp.daemon.names.table import Name, NameTable
+from ddhcp.daemon.shared_config import document
 from ddhcp.dhcp import Message, host_label
 from ddhcp.dhcp import constants as c
+from ddhcp.settings import parse
 from ddhcp.swarm import MAX_MEMO_BYTES
 from support.bridged import BridgedNode
 
@@ -283,7 +285,7 @@ def daemon() -> Iterator[Daemon]:
 def make_file(daemon: Daemon, tmp_path: Path) -> Callable[..., NameService]:
     def make(path: Path = tmp_path / "hosts") -> NameService:
         return NameService(
-            NamesConfig("mesh.example", HostsFile(path, "hosts")), daemon.node, daemon.exchange,
+            NamesConfig("mesh.example", path), daemon.node, daemon.exchange,
             store=tmp_path / "store", request_queue=daemon.request_queue, log=daemon.log, clock=lambda: daemon.now,
         )  # fmt: skip
 
@@ -412,3 +414,36 @@ def test_a_reply_round_trips_and_cannot_carry_an_invalid_name() -> None:
     for bad in (data[:-1], data[:20], data.replace(b"pc", b'p"')):
         with pytest.raises(ValueError, match="memo"):
             messages.decode(bad, 10)
+
+
+# -- start and reload -----------------------------------------------------------------------------------------
+
+
+def test_nothing_is_published_or_listed_before_the_leases_are_compared(
+    daemon: Daemon, tmp_path: Path, make_file: Callable[..., NameService], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(type(daemon.node.inspect), "uncompared_peers", lambda _: {b"partner"})
+    names, request = make_file(), memo(messages.encode(messages.NamesRequest(1, 0), 0))
+    for is_overdue in (False, True):
+        names.publish()
+        daemon.exchange.receive(request, daemon.now)
+        assert (tmp_path / "hosts").exists() == bool(daemon.sent) == is_overdue
+        daemon.wait(SILENT_REPLICA_WAIT_S)
+
+
+def test_domain_and_format_change_without_a_restart(
+    daemon: Daemon, tmp_path: Path, make_file: Callable[..., NameService]
+) -> None:
+    daemon.lease(1, b"printer")
+    names = make_file()
+    names.publish()
+    names.configure(parse(b'names.domain = "new.example"\nnames.format = "unbound"', "file"))
+    names.publish()
+    assert (tmp_path / "hosts").read_text().splitlines()[1].startswith('local-data: "printer.new.example. ')
+
+
+def test_policy_is_shared_but_paths_and_addresses_are_not() -> None:
+    text = '[names]\ndomain = "lan"\nlisten = "10.0.0.2"\nfile = "/x"\n[ddns]\nservers = "10.0.0.53"\nkey-file = "/k"\n'
+    shared = document.read(text, "file")
+    assert shared.values.keys() == {"names.domain", "ddns.servers"}
+    assert sorted(shared.ignored) == ["ddns.key-file", "names.file", "names.listen"]

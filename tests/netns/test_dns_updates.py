@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
@@ -72,6 +74,34 @@ def test_static_records_of_the_clients_own_address_stay(server: NameServer, upda
         updates.add(other)
     updates.remove(other)
     assert server.dig(www.fqdn, "-x", "10.9.9.9") == ["10.9.9.9", "www.home.example."]
+
+
+def test_the_ptr_record_of_a_dynamic_address_is_taken_over(server: NameServer, updates: DnsUpdates) -> None:
+    pc = client("newcomer", 14)._replace(address=0x0A090908)
+    assert server.dig("-x", "10.9.9.8") == ["gone.home.example."]
+    updates.add(pc, is_dynamic=True)
+    assert server.dig("-x", "10.9.9.8") == ["newcomer.home.example."]
+    updates.remove(pc)
+    assert server.dig("-x", "10.9.9.8") == []
+
+
+def test_a_removal_passes_a_server_with_an_empty_copy_of_the_zone(server: NameServer) -> None:
+    pc, key = client("leaver", 15), parse_key(server.key_file.read_text())
+    address = "127.0.0.2"
+    subprocess.run(["ip", "address", "replace", address, "dev", "lo"], check=True)  # BIND uses only assigned addresses
+    with closing(NameServer("bind", address, is_writable=False)) as other:
+        other.key_file.write_text(
+            f'key {key.name} {{ algorithm {key.algorithm}; secret "{b64encode(key.secret).decode()}"; }};'
+        )
+        other.start()
+        with closing(DnsUpdates([DnsClient(each.address, 53, key) for each in (other, server)], 300)) as updates:
+            updates.add(pc)
+            assert server.dig(pc.fqdn, "-x", "10.0.0.15") == ["10.0.0.15", f"{pc.fqdn}."]
+            updates.remove(pc)
+            assert server.dig(pc.fqdn, "-x", "10.0.0.15") == []
+            serials = [server.dig(zone, "SOA") for zone in ZONES]
+            updates.remove(pc)
+            assert [server.dig(zone, "SOA") for zone in ZONES] == serials
 
 
 def test_a_late_removal_spares_the_new_address_and_the_next_client(server: NameServer, updates: DnsUpdates) -> None:

@@ -15,7 +15,7 @@ READ_ONLY_ZONE = "fixed.example"
 _APEX = "$TTL 60\n@ SOA ns.test. root.test. 1 60 60 60 60\n@ NS ns.test.\n"
 _STATIC = {
     "home.example": "www A 10.9.9.9\nalias CNAME www\n*.wild A 10.9.9.9\n",
-    "10.in-addr.arpa": "9.9.9 PTR www.home.example.\n",
+    "10.in-addr.arpa": "9.9.9 PTR www.home.example.\n8.9.9 PTR gone.home.example.\n",
     READ_ONLY_ZONE: "",
 }
 
@@ -37,8 +37,9 @@ def is_serving(address: str, *question: str) -> bool:
 class NameServer:
     """A primary for ``ZONES``; ``kind`` is "bind" or "knot". ``key_file`` comes from that server's own tool."""
 
-    def __init__(self, kind: str, address: str) -> None:
+    def __init__(self, kind: str, address: str, *, is_writable: bool = True) -> None:
         self.address = address
+        self._is_writable = is_writable
         self._temporary = tempfile.TemporaryDirectory()  # short enough for Knot's control socket
         self._directory = Path(self._temporary.name)
         self._process: subprocess.Popen[bytes] | None = None
@@ -53,7 +54,7 @@ class NameServer:
         self._command = [*(["named", "-g", "-n", "1"] if kind == "bind" else ["knotd"]), "-c", str(config)]
 
     def _bind_config(self) -> str:
-        policy = "update-policy { grant ddhcp zonesub A PTR DHCID; };"
+        policy = "update-policy { grant ddhcp zonesub A PTR DHCID; };" if self._is_writable else ""
         return f"""
 include "{self.key_file}";
 controls {{ }};

@@ -19,6 +19,7 @@ from ..core import Node, NodeConfig
 from ..core import effects as f
 from ..core import events as e
 from ..settings import Settings, locate_problems, schema
+from ..settings.names import publishes_names
 from ..store.committer import Committer
 from ..store.contents import StoreContents
 from ..store.database import Store
@@ -150,13 +151,18 @@ class Loop:
         config.start(Runtime(node, tasks.run, self._activate_shared, log.write))
         leases = LocalLeases(node, lambda lease: self._control_handler.api.host_names().configured(lease), boot_time)
         self._name_exchange = NameExchange(
-            node, leases, self._control_handler.feed_event, lambda: self._cluster.shares_leases
+            node,
+            leases,
+            self._control_handler.feed_event,
+            lambda: self._cluster.shares_leases,
+            lambda: self._links.client_names,
         )
         self._effect_runner.on_memo = self._on_memo
         self._control: ControlSocket | None = None
         self._request_queue: RequestQueue | None = None
         self._http: HttpServer | None = None
         self._names: NameService | None = None
+        self._names_store: Path | None = None
         self._backoff_until = 0.0
         self._wall_minus_boot = wall_minus_boot()
         self._stop_by: float | None = None
@@ -179,8 +185,14 @@ class Loop:
         histograms = {"handling": self._effect_runner.handling, "commit": self._committer.durations}
         self._http = HttpServer(listen, request_queue, self._log, histograms, names=names, access=access)
 
-    def open_names(self, config: NamesConfig, store: Path | None) -> None:
-        """Publish the clients' host names. Their state is persisted beside the lease store at ``store``."""
+    def open_names(self, config: NamesConfig | None, store: Path | None) -> None:
+        """Publish the clients' host names; without ``config``, as soon as a change of the settings asks for it.
+
+        Their state is persisted beside the lease store at ``store``. Raises :class:`~ddhcp.console.errors.StartError`.
+        """
+        self._names_store = store
+        if config is None:
+            return
         from .names.service import NameService
 
         self._effect_runner.listeners.append(self._name_exchange.leases.note_hook)
@@ -188,6 +200,15 @@ class Loop:
             config, self._node, self._name_exchange, store=store, request_queue=self._open_request_queue(),
             log=self._log, clock=boot_time,
         )  # fmt: skip
+
+    def _configure_names(self, settings: Settings) -> None:
+        if self._names is None and publishes_names(settings):
+            from .names.config import NamesConfig
+
+            self.open_names(NamesConfig(), self._names_store)
+        if self._names is not None:
+            self._names.configure(settings)
+            self._names.start()
 
     def _on_memo(self, memo: f.HeardMemo, now: float) -> None:
         if not self._name_exchange.receive(memo, now):
@@ -300,8 +321,7 @@ class Loop:
         self._links.flush()
         if self._http is not None:
             self._http.start()
-        if self._names is not None:
-            self._names.start()
+        self._configure_names(self._config.effective.settings)
 
     def _iterate(self) -> None:
         self._guard.run(self._arm, boot_time())
@@ -409,6 +429,7 @@ class Loop:
         self._effect_runner.feed(e.Reconfigure(config), now)
         self._recorder.set_retention(settings[schema.HISTORY], now)
         self.warn_about_networks(settings)
+        self._configure_names(settings)
 
     def _apply_change(self, change: Change, now: float) -> None:
         """Apply a reloaded configuration."""

@@ -20,7 +20,7 @@ from ..console.errors import StartError
 from ..control_protocol.protocol import RUNTIME_DIR_VARIABLE, default_socket_path
 from ..core import Node, NodeConfig, Pool
 from ..settings import Settings, dhcp, schema
-from ..settings.names import publishes_names
+from ..settings.names import DDNS_KEY_FILE, publishes_names
 from ..store.database import MemoryStore, SqliteStore
 from ..store.location import link_legacy_store, stored_pool
 from ..store.writer import make_writer
@@ -161,6 +161,10 @@ def _preload_modules(settings: Settings) -> None:
     if settings[schema.KEY_FILE] is not None:  # for config-apply
         import difflib  # noqa: F401
         import tomllib  # noqa: F401
+    if settings.file or settings[schema.KEY_FILE] is not None:  # a reload or a peer can turn dynamic DNS on
+        from .names import config, service  # noqa: F401
+
+        config.preload()
     if settings[schema.HTTP_LISTEN] is not None:
         from .http.service import require_libraries
 
@@ -202,8 +206,8 @@ def _names(settings: Settings) -> Callable[[Loop, Path | None], None]:
 
     Its modules and TSIG key are loaded now, with full privileges.
     """
-    if not publishes_names(settings):
-        return lambda loop, store: None
+    if not publishes_names(settings) and settings[DDNS_KEY_FILE] is None:
+        return lambda loop, store: loop.open_names(None, store)
     from .names import config, service  # noqa: F401
 
     names = config.names_config(settings)

@@ -79,7 +79,7 @@ DOMAIN: Setting[str | None] = Setting(
     "names.domain", Text("a domain name", "DOMAIN", check_domain), None,
     "DNS domain of clients whose subnet sets no domain-name option; also the default of that option",
     "the global domain-name option", example="mesh.example.org", flags=("--domain",),
-    flag_help="default domain for the hosts file, dynamic DNS and option 15",
+    flag_help="default domain for the hosts file, dynamic DNS and option 15", reloadable=True,
 )  # fmt: skip
 LISTEN: Setting[tuple[str, ...]] = Setting(
     "names.listen", OneOrMore(Text("an IP address, optionally with :PORT", "ADDRESS", _check_listen), MAX_LISTEN), (),
@@ -91,29 +91,43 @@ FORMAT = Setting(
     Choice("hosts", "unbound"),
     "hosts",
     "Format of the client host name file: hosts(5), or local-data lines for unbound",
+    reloadable=True,
 )
 DDNS_SERVERS: Setting[tuple[str, ...]] = Setting(
     "ddns.servers", OneOrMore(Text("a host, optionally with :PORT", "HOST", _check_server), MAX_SERVERS), (),
     "Primary name servers for dynamic DNS. Each update goes to the first one that accepts it",
-    "none: dynamic DNS is off", example=["10.0.0.53"],
+    "none: dynamic DNS is off", example=["10.0.0.53"], reloadable=True,
 )  # fmt: skip
 DDNS_KEY_FILE: Setting[str | None] = Setting(
     "ddns.key-file", PATH, None, "File with the TSIG key that signs DNS updates, as tsig-keygen or keymgr prints it",
     "none: updates are unsigned", example="/etc/ddhcp/ddns.key",
 )  # fmt: skip
-DDNS_TTL = Setting("ddns.ttl", Seconds(0, 7 * 86400), 300, "TTL of the records that dynamic DNS creates")
-DDNS_REVERSE = Setting("ddns.reverse", BOOLEAN, True, "Update PTR records as well as A records")
+DDNS_TTL = Setting(
+    "ddns.ttl", Seconds(0, 7 * 86400), 300, "TTL of the records that dynamic DNS creates", reloadable=True
+)
+DDNS_REVERSE = Setting("ddns.reverse", BOOLEAN, True, "Update PTR records as well as A records", reloadable=True)
 DDNS_OVERRIDE_CLIENT_UPDATE = Setting(
     "ddns.override-client-update", BOOLEAN, False,
     "Update the A record even if the client wants to do so itself (option 81), as Windows in a domain does",
+    reloadable=True,
 )  # fmt: skip
 DDNS_OVERRIDE_NO_UPDATE = Setting(
-    "ddns.override-no-update", BOOLEAN, False, "Update DNS even if the client asks for no updates (option 81)"
+    "ddns.override-no-update",
+    BOOLEAN,
+    False,
+    "Update DNS even if the client asks for no updates (option 81)",
+    reloadable=True,
 )
 SETTINGS: tuple[Setting[object], ...] = (
     LISTEN, FILE, DOMAIN, FORMAT,
     DDNS_SERVERS, DDNS_KEY_FILE, DDNS_TTL, DDNS_REVERSE, DDNS_OVERRIDE_CLIENT_UPDATE, DDNS_OVERRIDE_NO_UPDATE,
 )  # fmt: skip
+POLICY = tuple(setting for setting in SETTINGS if setting.reloadable)  # the same on all nodes, so they can share it
+
+
+def _may_get_shared_policy(settings: Settings) -> bool:
+    """Return whether the shared configuration, which needs a swarm key, can bring a domain or DNS servers."""
+    return "swarm.key-file" in settings.given
 
 
 def publishes_names(settings: Settings) -> bool:
@@ -148,6 +162,11 @@ def warnings(settings: Settings) -> list[Problem]:
     domain, option = settings[DOMAIN], global_options(settings).get(OPT_DOMAIN_NAME)
     if domain and option and option.lower().rstrip(b".") != domain.lower().rstrip(".").encode():
         found.append(Problem("differs from the domain-name option that clients get; remove one of them", DOMAIN.place))
+    if _may_get_shared_policy(settings):
+        return found
+    in_subnets = any(OPT_DOMAIN_NAME in subnet.get(dhcp.OWN_OPTIONS) for subnet in settings.all_of(dhcp.SUBNET))
+    if settings[LISTEN] and not option and not in_subnets:
+        found.append(Problem("answers for no client without a domain; set names.domain", LISTEN.place))
     if settings[DDNS_KEY_FILE] is not None and not settings[DDNS_SERVERS]:
         found.append(Problem("has no effect without ddns.servers", DDNS_KEY_FILE.place))
     return found

@@ -110,6 +110,11 @@ class SubnetInspection(Component):
         plan = self._leases.plan
         return {plan.network_of(scope): self._lease_time_s(scope) for scope in sorted(self._policies.subnets.served())}
 
+    def networks(self) -> list[Network]:
+        """Return the network of each subnet."""
+        plan = self._leases.plan
+        return [plan.network_of(number) for number in plan.subnet_scopes()]
+
     def network_at(self, address: int) -> Network | None:
         """Return the subnet or client link network that contains an address."""
         plan = self._leases.plan

@@ -305,6 +305,10 @@ class Inspection(Component):
             leases.leased_count + leases.replica_count, unreplicated, peers, recovering_s, cap_s, takeover_s
         )
 
+    def uncompared_peers(self) -> set[bytes]:
+        """Return the replicas with which this node has yet to compare leases. Takes time for each stored block."""
+        return {peer for replicas in self._replica_sets.all() for peer in replicas.uncompared}
+
     def peers(self, now: float) -> list[PeerView]:
         """Return all known peers, the most recently seen last."""
         return [

@@ -372,6 +372,11 @@ EVENTS: tuple[LogEvent, ...] = (
         "Create its directory, and give the daemon's user write access.", path="path of the file", error=ERROR,
     ),
     _event(
+        "name-refused", _W, "A client asked for a host name whose holder is still present, and has no name meanwhile.",
+        "Rename one of them, or give each a reservation with a `hostname`. One machine on two links needs nothing.",
+        name="the host name", address=ADDRESS, mac=MAC, holder="the address that has the name",
+    ),
+    _event(
         "ddns-failed", _W, "A dynamic DNS update failed. It is retried until it succeeds.",
         "Follow the advice in the error field.", error=ERROR, backlog="number of names that wait for an update",
     ),

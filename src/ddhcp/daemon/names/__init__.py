@@ -1,8 +1,9 @@
-"""Collect the host names of the whole swarm and publish them in a hosts file and through dynamic DNS.
+"""Collect the host names of the whole swarm and publish them in DNS answers, a hosts file and dynamic DNS.
 
-Every node answers its peers' requests for names (``exchange``). A node that publishes names also runs ``service``:
+Every node answers its peers' requests for names (``exchange``), and probes its clients for them (``presence``). A node
+that publishes names also runs ``service``:
 
-    leases (local), poller (peers) -> directory (merge) -> table (one client per name) -> hosts_file, ddns
+    leases (local), poller (peers) -> directory (merge) -> table (one client per name) -> answers, hosts_file, ddns
 
 ``collector`` moves the data from the sources to the table.
 """

@@ -3,28 +3,36 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import socket
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
+from queue import Empty
 from typing import Protocol, TypeVar
 
 from ...core import Node, NodeConfig
 from ...dhcp import host_label
+from ..api.request_queue import Busy
 from .directory import Directory
 from .domains import Domains
+from .exchange import NameExchange
 from .files import read_text, replace_text
 from .first_use import FirstUseTimes
 from .hosts_file import static_names
-from .leases import LocalLeases, NamedLease
-from .messages import Ranking
-from .table import Name, NameTable
+from .leases import NamedLease
+from .messages import Presence, PresenceQuery, Ranking
+from .table import Name, NameTable, Refusal
 
 SCAN_INTERVAL_S = 3.0  # at least; replicas change without notice
 IDLE_FACTOR = 50  # pause after a scan or a save, relative to its duration
 MAX_QUEUED_RANKINGS = 4096  # messages; peers repeat them in every round
+MAX_QUERIES = 16  # about the presence of clients, per update
+QUERY_RETRY_S = 1.5  # while there is no recent result
+QUERY_INTERVAL_S = 30.0  # otherwise; another node's query may have led to a newer result
+UNANSWERED_QUERIES = 8  # after these, as when the peer is of an older version, only the longer interval applies
 ETC_HOSTS = Path("/etc/hosts")
 
 T = TypeVar("T")
@@ -39,14 +47,14 @@ class LoopCall(Protocol):
 class NameCollector:
     """Feeds the host name table from all sources. One thread calls its methods.
 
-    Other threads append to ``peer_listings`` and ``peer_rankings``, and read ``rankings`` and ``domains``.
-    ``first_use_path``: where first-use times are persisted, if anywhere.
+    Other threads append to ``peer_listings``, ``peer_rankings`` and ``presences``, set ``default_domain``, and read
+    ``rankings`` and ``domains``. ``first_use_path``: where first-use times are persisted, if anywhere.
     """
 
     def __init__(
         self,
         node: Node,
-        leases: LocalLeases,
+        exchange: NameExchange,
         on_loop: LoopCall,
         *,
         default_domain: str | None,
@@ -54,22 +62,26 @@ class NameCollector:
     ) -> None:
         self.peer_listings: deque[dict[bytes, list[NamedLease]]] = deque(maxlen=1)
         self.peer_rankings: deque[list[Ranking]] = deque(maxlen=MAX_QUEUED_RANKINGS)
+        self.presences: deque[Presence] = deque(maxlen=MAX_QUEUED_RANKINGS)
         self.rankings: list[Ranking] = []
+        self.default_domain = default_domain
         self._node = node
-        self._leases = leases
+        self._exchange = exchange
+        self._leases = exchange.leases
         self._on_loop = on_loop
-        self._default_domain = default_domain
         self._first_use_path = first_use_path
         self._first_use = FirstUseTimes(read_text(first_use_path) if first_use_path is not None else "")
         self._directory = Directory()
         self._table = NameTable(self._first_use)
+        self._asked: dict[int, tuple[float, int]] = {}  # by address: the last presence query, unanswered ones
+        self.awaits_presence = False  # some holder of a contested name has never been probed
         self._scan_at = self._save_at = 0.0
         self._configure(node.config)
 
     def update(self, now: float) -> dict[int, Name | None]:
         """Return the host names that changed since the last call, by address. ``now`` is on the node's clock."""
         wall_offset = time.time() - now
-        if (config := self._node.config) is not self._config:
+        if (config := self._node.config) is not self._config or self.default_domain != self._applied_domain:
             self._configure(config)
         if self.peer_listings:
             self._directory.set_remote(self.peer_listings.pop(), now)
@@ -86,11 +98,28 @@ class NameCollector:
                 self._table.put(lease, self.domains.of(address), now, wall_offset)
         for _ in range(len(self.peer_rankings)):
             self._table.merge(self.peer_rankings.popleft())
+        for _ in range(len(self.presences)):
+            self._table.note_presence(self.presences.popleft())
         changes = self._table.resolve()
         self.rankings = self._table.rankings()
+        with contextlib.suppress(Busy, Empty):  # the changes must not be lost
+            self._ask_presence(now)
         if time.monotonic() >= self._save_at:
             self.save()
         return changes
+
+    @property
+    def names(self) -> Mapping[int, Name]:
+        """All published host names, by address."""
+        return self._table.names
+
+    def take_refusals(self) -> list[Refusal]:
+        """Return the clients that were refused a name since the last call."""
+        return self._table.take_refusals()
+
+    def is_dynamic(self, address: int) -> bool:
+        """Return whether an address has no reservation. Safe in any thread."""
+        return address not in self._reserved_addresses
 
     def save(self) -> None:
         """Persist when each client first used its host name, if that changed."""
@@ -103,11 +132,29 @@ class NameCollector:
         self._save_at = started_at + IDLE_FACTOR * (time.monotonic() - started_at)
 
     def _configure(self, config: NodeConfig) -> None:
-        self._config = config
-        self.domains = Domains(config, self._default_domain)
+        self._config, self._applied_domain = config, self.default_domain
+        self.domains = Domains(config, self._applied_domain)
+        self._reserved_addresses = {host.address for host in config.policy.reservations}
         self._directory.set_reservations(config.policy.reservations)
         self._reserved_labels = {host_label(host.hostname) for host in config.policy.reservations}
         self._scan_at = 0.0
+
+    def _ask_presence(self, now: float) -> None:
+        """Ask whether the holders of contested names are still present, the longest overdue first."""
+        queries = list(self._table.presence_queries(now))
+        self.awaits_presence = any(result is None for _, result in queries)
+        self._asked = {query.address: self._asked.get(query.address, (-math.inf, 0)) for query, _ in queries}
+        due: list[tuple[float, int, PresenceQuery]] = []
+        for query, result in queries:
+            asked_at, unanswered = self._asked[query.address]
+            is_open = result is None or result.probed_at < query.since
+            if not is_open:
+                self._asked[query.address] = (asked_at, 0)
+            if now >= asked_at + (QUERY_RETRY_S if is_open and unanswered < UNANSWERED_QUERIES else QUERY_INTERVAL_S):
+                due.append((asked_at, unanswered + 1, query))
+        for _, unanswered, query in sorted(due, key=lambda each: each[0])[:MAX_QUERIES]:
+            self._asked[query.address] = (now, unanswered)
+            self._on_loop(partial(self._exchange.ask_presence, query, self._directory.reporter(query.address), now))
 
     def _scan(self, now: float) -> None:
         started_at = time.monotonic()

@@ -1,51 +1,97 @@
-"""Build the hosts file writer and the DNS update client from the ``[names]`` and ``[ddns]`` settings."""
+"""Build the outputs for host names from the ``[names]`` and ``[ddns]`` settings."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import contextlib
+from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import NamedTuple
 
 from ...console.errors import StartError
+from ...dhcp import FqdnPolicy
 from ...settings import Settings, names, with_error_source
 from ..process.secret_files import creation_hint, read_secret
 from .ddns.reconciler import Updates
 from .ddns.tsig_key import TsigKey, parse_key
-from .hosts_file import HostsFile
 
 MAX_KEY_FILE_BYTES = 16384
 _MAKE_KEY = "tsig-keygen ddhcp"
+_NEEDS_DNSPYTHON = (
+    "{} needs the Python package dnspython; install it with `pip install dnspython` or `apt install python3-dnspython`"
+)
+
+
+class DdnsConfig(NamedTuple):
+    """Where and what dynamic DNS writes."""
+
+    servers: tuple[str, ...]
+    ttl_s: int
+    policy: FqdnPolicy
 
 
 @dataclass(frozen=True, slots=True)
 class NamesConfig:
-    """Where host names are published, and the default domain."""
+    """Where host names are published, and the default domain. ``file``, ``listen`` and ``key`` take a restart."""
 
     domain: str | None = None
-    hosts_file: HostsFile | None = None
-    dns_updates: Updates | None = None
+    file: Path | None = None
+    file_format: str = "hosts"
+    listen: tuple[tuple[str, int], ...] = ()
+    ddns: DdnsConfig | None = None
+    key: TsigKey | None = field(default=None, repr=False)
+    key_error: str | None = None
+
+    @property
+    def has_output(self) -> bool:
+        """Whether host names are published anywhere."""
+        return self.file is not None or bool(self.listen) or self.ddns is not None
+
+    def with_policy(self, settings: Settings) -> NamesConfig:
+        """Return a copy with those values of ``settings`` that can change while the daemon runs."""
+        servers = settings[names.DDNS_SERVERS]
+        ddns = DdnsConfig(servers, settings[names.DDNS_TTL], names.fqdn_policy(settings)) if servers else None
+        return replace(self, domain=settings[names.DOMAIN], file_format=settings[names.FORMAT], ddns=ddns)
+
+    def dns_updates(self) -> Updates:
+        """Create the DNS update client, if ``ddns`` is set. Raises :class:`StartError`."""
+        assert self.ddns is not None
+        if self.key_error is not None:
+            raise StartError(f"{self.key_error}; then restart the daemon")
+        try:
+            from .ddns.client import DnsClient
+            from .ddns.updates import DnsUpdates
+        except ImportError:
+            raise StartError(_NEEDS_DNSPYTHON.format(names.DDNS_SERVERS.key)) from None
+        return DnsUpdates([DnsClient(*names.parse_server(x), self.key) for x in self.ddns.servers], self.ddns.ttl_s)
 
 
 def names_config(settings: Settings) -> NamesConfig:
     """Read the TSIG key and import dnspython, before the daemon drops its privileges. Raises :class:`StartError`."""
-    path = settings[names.FILE]
-    return NamesConfig(
-        settings[names.DOMAIN],
-        HostsFile(Path(path), settings[names.FORMAT]) if path is not None else None,
-        _dns_updates(settings) if settings[names.DDNS_SERVERS] else None,
-    )
-
-
-def _dns_updates(settings: Settings) -> Updates:
+    file, path = settings[names.FILE], settings[names.DDNS_KEY_FILE]
+    config = NamesConfig(
+        file=Path(file) if file is not None else None,
+        listen=tuple(dict.fromkeys(map(names.parse_listen, settings[names.LISTEN]))),
+    ).with_policy(settings)
+    if config.listen:
+        try:
+            from .answers import service  # noqa: F401
+        except ModuleNotFoundError:
+            raise StartError(_NEEDS_DNSPYTHON.format(names.LISTEN.key)) from None
+    if config.ddns is not None:
+        config.dns_updates()
     try:
-        from .ddns.client import DnsClient
-        from .ddns.updates import DnsUpdates
-    except ModuleNotFoundError:
-        cure = "install it with `pip install dnspython` or `apt install python3-dnspython`"
-        raise StartError(f"ddns.servers needs the Python package dnspython; {cure}") from None
-    path = settings[names.DDNS_KEY_FILE]
-    key = with_error_source(settings, names.DDNS_KEY_FILE, lambda: _read_key(path)) if path is not None else None
-    servers = [DnsClient(*names.parse_server(text), key) for text in settings[names.DDNS_SERVERS]]
-    return DnsUpdates(servers, settings[names.DDNS_TTL])
+        key = with_error_source(settings, names.DDNS_KEY_FILE, lambda: _read_key(path)) if path is not None else None
+    except StartError as error:
+        if config.ddns is not None:
+            raise
+        return replace(config, key_error=str(error))  # it matters only if dynamic DNS is turned on later
+    return replace(config, key=key)
+
+
+def preload() -> None:
+    """Import what dynamic DNS needs, in case it is turned on after the daemon has dropped its privileges."""
+    with contextlib.suppress(ModuleNotFoundError):
+        from .ddns import updates  # noqa: F401
 
 
 def _read_key(path: str) -> TsigKey:

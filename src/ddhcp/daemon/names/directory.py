@@ -74,6 +74,10 @@ class Directory:
         changed, self._changed = self._changed, set()
         return {address: self._lease_at(address) for address in changed}
 
+    def reporter(self, address: int) -> bytes:
+        """Return the peer that listed the lease of an address, or b""."""
+        return self._remote[address][0] if address in self._remote else b""
+
     def _lease_at(self, address: int) -> NamedLease | None:
         remote = self._remote[address][1] if address in self._remote else None
         leases = [lease for lease in (self._reserved.get(address), self._local.get(address), remote) if lease]

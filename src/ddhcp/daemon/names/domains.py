@@ -16,7 +16,7 @@ class Domains:
     """Maps addresses to domains: the reservation's, else the subnet's, else ``default``, else the global option."""
 
     def __init__(self, config: NodeConfig, default: str | None) -> None:
-        self._default = _parse(default.encode() if default else config.options.get(OPT_DOMAIN_NAME, b""))
+        self.default = _parse(default.encode() if default else config.options.get(OPT_DOMAIN_NAME, b""))
         subnets = [subnet for subnet in config.policy.subnets if OPT_DOMAIN_NAME in subnet.profile.options]
         self._find_subnet = finder([subnet.network for subnet in subnets])
         self._of_subnets = [_parse(subnet.profile.options[OPT_DOMAIN_NAME]) for subnet in subnets]
@@ -25,14 +25,14 @@ class Domains:
             for host in config.policy.reservations
             if OPT_DOMAIN_NAME in host.profile.options
         }
-        self.all = frozenset({self._default, *self._of_subnets, *self._of_hosts.values()} - {""})
+        self.all = frozenset({self.default, *self._of_subnets, *self._of_hosts.values()} - {""})
 
     def of(self, address: int) -> str:
         """Return the domain of ``address``, or "" if it has none."""
         if address in self._of_hosts:
             return self._of_hosts[address]
         index = self._find_subnet(address)
-        return self._default if index is None else self._of_subnets[index]
+        return self.default if index is None else self._of_subnets[index]
 
 
 def _parse(option: bytes) -> str:

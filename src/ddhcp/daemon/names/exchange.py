@@ -1,80 +1,145 @@
-"""Send and receive host name messages on the event loop, and answer peers' requests for this node's names."""
+"""Send and receive host name messages on the event loop, and answer peers' requests."""
 
 from __future__ import annotations
 
+import contextlib
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from ipaddress import IPv4Address, IPv6Address
 
 from ...core import Node
 from ...core.effects import HeardMemo
 from ...core.events import SendMemo
+from ...dhcp import host_label
+from ..cluster.requests import TokenBucket
+from ..links.interfaces import interfaces_with_ipv4
+from . import messages as m
 from .leases import REPLICAS, LocalLeases
-from .messages import KINDS, REPLY_CAPACITY, Message, NamesReply, NamesRequest, Ranking, decode, encode, encoded_size
+from .presence import PresenceChecks, probe_clients
 
 REPLIES_PER_S = 200  # to all peers together
+MAX_FORWARDED = 1024  # presence queries that wait for a reply; the oldest is forgotten
 _LEASES_PER_REPLY = 40  # about as many as fit
+_UNNAMED = "ddhcp"  # for a node whose name is no host name
+
+Report = m.NamesReply | list[m.Ranking] | m.ServerName | m.Presence
 
 
 class NameExchange:
     """The node's endpoint for host name messages. ``shares_leases()`` is the setting ``swarm.share-clients``.
 
-    A node that publishes names sets ``on_message`` to receive replies and rankings.
+    A node that publishes names sets ``on_message`` to receive reports, and ``dns_addresses`` to where it answers DNS.
     """
 
     def __init__(
-        self, node: Node, leases: LocalLeases, feed: Callable[[SendMemo], None], shares_leases: Callable[[], bool]
+        self,
+        node: Node,
+        leases: LocalLeases,
+        feed: Callable[[SendMemo], None],
+        shares_leases: Callable[[], bool],
+        client_interfaces: Callable[[], Sequence[str]] = tuple,
     ) -> None:
         self.leases = leases
-        self.on_message: Callable[[bytes, NamesReply | list[Ranking]], None] = lambda source, message: None
+        self.on_message: Callable[[bytes, Report], None] = lambda source, message: None
+        self.dns_addresses: Sequence[IPv4Address | IPv6Address] = ()
+        self.presence = PresenceChecks(lambda macs: probe_clients(client_interfaces(), macs))
         self._node = node
         self._feed = feed
         self._shares_leases = shares_leases
-        self._second_ends_at = -math.inf
-        self._replies_left = 0
+        self._client_interfaces = client_interfaces
+        self._replies = TokenBucket(REPLIES_PER_S, REPLIES_PER_S)
         self._peers_up: set[bytes] = set()
+        self._peers_read_at = -math.inf
+        self._askers: dict[int, set[bytes]] = {}  # of forwarded presence queries, by address
 
-    def send(self, peer: bytes, message: Message, now: float) -> None:
-        """Send a host name message to a peer.
-
-        Rankings of contested names identify clients, so a node that does not share its clients sends none.
-        """
-        if self._shares_leases() or not isinstance(message, list):
-            self._feed(SendMemo(encode(message, now), peer))
+    def send(self, peer: bytes, message: m.Message, now: float) -> None:
+        """Send a host name message to a peer. A node that does not share its clients sends none that identifies one."""
+        if self._shares_leases() or not isinstance(message, list | m.PresenceQuery | m.Presence):
+            self._feed(SendMemo(m.encode(message, now), peer))
 
     def receive(self, memo: HeardMemo, now: float) -> bool:
         """Handle a peer's host name message, dropping it if it is malformed or unauthenticated.
 
         Returns False if it is not about names.
         """
-        if memo.data[:1] not in KINDS:
+        if memo.data[:1] not in m.KINDS:
             return False
         if not memo.is_trusted:
             return True
         try:
-            message = decode(memo.data, now)
+            message = m.decode(memo.data, now)
         except ValueError:
             return True
-        if isinstance(message, NamesRequest):
-            self._answer(memo.source, message, now)
-        else:
-            self.on_message(memo.source, message)
+        if isinstance(message, m.NamesRequest | m.ServerRequest | m.PresenceQuery):
+            if self._replies.take(now) and (reply := self._answer(memo.source, message, now)) is not None:
+                self.send(memo.source, reply, now)
+            return True
+        if isinstance(message, m.Presence):
+            for asker in self._askers.pop(message.address, ()):
+                self.send(asker, message, now)
+        self.on_message(memo.source, message)
         return True
 
-    def _answer(self, source: bytes, request: NamesRequest, now: float) -> None:
-        if now >= self._second_ends_at:
-            self._second_ends_at, self._replies_left = now + 1, REPLIES_PER_S
-            self._peers_up = {peer.address for peer in self._node.inspect.peers(now) if peer.state == "up"}
-        if self._replies_left:
-            self._replies_left -= 1
-            self.send(source, self._reply(request) if self._shares_leases() else NamesReply(request.number, 0), now)
+    def server_name(self) -> m.ServerName:
+        """Return this node's own name, with the addresses at which clients reach it."""
+        addresses: list[IPv4Address | IPv6Address] = []
+        with contextlib.suppress(OSError):
+            for interface in interfaces_with_ipv4(self._client_interfaces()):
+                addresses += [IPv4Address(each) for each, _ in filter(None, (interface.ipv4, *interface.more_ipv4))]
+        addresses += [x for x in self.dns_addresses if not (x.is_unspecified or x.is_loopback or x.is_link_local)]
+        label = host_label(self._node.config.name.encode()) or _UNNAMED
+        return m.ServerName(label, tuple(dict.fromkeys(addresses))[: m.MAX_SERVER_ADDRESSES])
 
-    def _reply(self, request: NamesRequest) -> NamesReply:
+    def ask_presence(self, query: m.PresenceQuery, reporter: bytes, now: float) -> None:
+        """Find out whether a client is present; a result, if there is one yet, goes to ``on_message``.
+
+        ``reporter``: the peer that listed the lease, or b"".
+        """
+        is_stored = self.leases.stores(query.address)
+        judge = self._node.inspect.place(query.address) if is_stored else reporter
+        if judge in self._up(now):
+            self.send(judge, m.PresenceQuery(query.address, query.mac, query.since, not is_stored), now)
+        elif (result := self.presence.check(query, now)) is not None:
+            self.on_message(b"", result)
+
+    def _answer(
+        self, source: bytes, request: m.NamesRequest | m.ServerRequest | m.PresenceQuery, now: float
+    ) -> m.Message | None:
+        if isinstance(request, m.ServerRequest):
+            return self.server_name()
+        if isinstance(request, m.PresenceQuery):
+            return self._presence(source, request, now)
+        if not self._shares_leases():
+            return m.NamesReply(request.number, 0)
+        # A peer keeps the names of a node that is silent, whereas a stale listing would revive released ones.
+        return self._page(request, now) if self.leases.are_current() else None
+
+    def _presence(self, source: bytes, query: m.PresenceQuery, now: float) -> m.Presence | None:
+        """Probe a client, or pass the query to the node where it last renewed: others may not reach its link."""
+        if not self._shares_leases() or self._node.subnets.network_at(query.address) is None:
+            return None
+        place = self._node.inspect.place(query.address)
+        if not query.may_forward or place not in self._up(now):
+            return self.presence.check(query, now)
+        self._askers.setdefault(query.address, set()).add(source)
+        if len(self._askers) > MAX_FORWARDED:
+            del self._askers[next(iter(self._askers))]
+        self.send(place, m.PresenceQuery(query.address, query.mac, query.since), now)
+        return None
+
+    def _up(self, now: float) -> set[bytes]:
+        if now >= self._peers_read_at + 1:
+            self._peers_read_at = now
+            self._peers_up = {peer.address for peer in self._node.inspect.peers(now) if peer.state == "up"}
+        return self._peers_up
+
+    def _page(self, request: m.NamesRequest, now: float) -> m.NamesReply:
         # An owner that is up answers for itself; the replicas stand in for one that is not.
-        page = self.leases.page(request.cursor, _LEASES_PER_REPLY, skip_owners=self._peers_up)
+        page = self.leases.page(request.cursor, _LEASES_PER_REPLY, skip_owners=self._up(now))
         size = 0
         for count, lease in enumerate(page.leases):
-            size += encoded_size(lease)
-            if size > REPLY_CAPACITY:
+            size += m.encoded_size(lease)
+            if size > m.REPLY_CAPACITY:
                 cursor = (request.cursor & REPLICAS) + lease.address
-                return NamesReply(request.number, cursor, tuple(page.leases[:count]))
-        return NamesReply(request.number, page.cursor, tuple(page.leases))
+                return m.NamesReply(request.number, cursor, tuple(page.leases[:count]))
+        return m.NamesReply(request.number, page.cursor, tuple(page.leases))

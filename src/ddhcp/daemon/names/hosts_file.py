@@ -19,7 +19,7 @@ class HostsFile:
 
     def __init__(self, path: Path, style: str) -> None:
         self.path = path
-        self._style = style
+        self.style = style
         self._entries: dict[int, str] = {}
         self._is_current = False
 
@@ -30,7 +30,7 @@ class HostsFile:
             if name is None:
                 self._entries.pop(address, None)
             else:
-                self._entries[address] = format_entry(name, address, self._style)
+                self._entries[address] = format_entry(name, address, self.style)
         if not self._is_current:
             replace_text(self.path, _HEADER + "".join(self._entries[key] for key in sorted(self._entries)), 0o644)
             self._is_current = True

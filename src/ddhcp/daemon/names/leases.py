@@ -14,6 +14,8 @@ from ...dhcp import host_label
 
 PAGE_SIZE = 500  # leases per turn of the event loop
 MAX_CHANGED = 100_000  # addresses; the next full scan finds any further changes
+SILENT_REPLICA_WAIT_S = 10.0  # after the start, for a replica to be heard
+COMPARISON_WAIT_S = 60.0  # after the start, for a replica that is up to compare its leases
 REPLICAS = 1 << 32  # added to an address in a cursor: own leases are done, replicas follow
 _LEASE_HOOKS = frozenset({"lease", "release"})
 _ENDED_EARLY = frozenset({"released", "declined"})
@@ -57,6 +59,21 @@ class LocalLeases:
         self._configured_name = configured_name
         self._clock = clock
         self._changed: dict[str, None] = {}
+        self._started_at = clock()
+        self._are_current = False
+
+    def are_current(self) -> bool:
+        """Return whether the stored leases can be published: clients may have released some while the node was off."""
+        if not self._are_current:
+            now, awaited = self._clock(), self._node.inspect.uncompared_peers()
+            is_up = any(peer.address in awaited and peer.state == "up" for peer in self._node.inspect.peers(now))
+            limit_s = COMPARISON_WAIT_S if is_up else SILENT_REPLICA_WAIT_S
+            self._are_current = not awaited or now >= self._started_at + limit_s
+        return self._are_current
+
+    def stores(self, address: int) -> bool:
+        """Return whether this node owns or replicates the lease of an address."""
+        return self._node.inspect.lease(address) is not None or bool(self._node.inspect.copied_from(address))
 
     def note_hook(self, arguments: tuple[str, ...]) -> None:
         """Mark the address of a lease or release hook call for a host name update."""

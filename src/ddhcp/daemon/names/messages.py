@@ -6,18 +6,23 @@ import math
 import struct
 from collections.abc import Iterator
 from dataclasses import astuple, dataclass
+from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from ...dhcp import host_label
 from ...swarm import MAX_MEMO_BYTES
 from .leases import NamedLease
 
-KINDS = _REQUEST, _REPLY, _RANKINGS = b"\x20", b"\x21", b"\x22"
+_REQUEST, _REPLY, _RANKINGS = b"\x20", b"\x21", b"\x22"
+_SERVER_REQUEST, _SERVER_NAME, _PRESENCE_QUERY, _PRESENCE = b"\x23", b"\x24", b"\x25", b"\x26"  # since 0.4
+KINDS = (_REQUEST, _REPLY, _RANKINGS, _SERVER_REQUEST, _SERVER_NAME, _PRESENCE_QUERY, _PRESENCE)
 _HEADER = struct.Struct("!cIQ")  # kind, request number, cursor
 # Address, MAC, is configured, option 81 flags, seconds since renewal, seconds left, sizes of label and client id.
 _LEASE = struct.Struct("!I6s?hIIBB")
 _RANKING = struct.Struct("!I6sIQQ")
-_FOREVER_S = 0xFFFFFFFF
+_PROBE = struct.Struct("!cI6sI?")  # kind, address, MAC, milliseconds ago, may be forwarded or is present
+_FOREVER = 0xFFFFFFFF
 
+MAX_SERVER_ADDRESSES = 60  # with a label, as many IPv6 addresses as fit
 REPLY_CAPACITY = MAX_MEMO_BYTES - _HEADER.size
 RANKINGS_PER_MEMO = (MAX_MEMO_BYTES - 1) // _RANKING.size
 
@@ -53,7 +58,43 @@ class Ranking:
     renewed_at_s: int
 
 
-Message = NamesRequest | NamesReply | list[Ranking]
+@dataclass(frozen=True, slots=True)
+class ServerRequest:
+    """Asks a peer for its :class:`ServerName`."""
+
+
+@dataclass(frozen=True, slots=True)
+class ServerName:
+    """A node's own host name and addresses. Each is encoded with its length in one byte before it."""
+
+    label: str
+    addresses: tuple[IPv4Address | IPv6Address, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PresenceQuery:
+    """Asks whether a client answers. A probe at or after ``since`` counts. Repeated until there is a result.
+
+    ``may_forward``: the sender does not know at which node the client last renewed.
+    """
+
+    address: int
+    mac: bytes
+    since: float
+    may_forward: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Presence:
+    """Whether a client answered a probe."""
+
+    address: int
+    mac: bytes
+    probed_at: float
+    is_present: bool
+
+
+Message = NamesRequest | NamesReply | list[Ranking] | ServerRequest | ServerName | PresenceQuery | Presence
 
 
 def encoded_size(lease: NamedLease) -> int:
@@ -67,9 +108,18 @@ def encode(message: Message, now: float) -> bytes:
         return _RANKINGS + b"".join(_RANKING.pack(*astuple(ranking)) for ranking in message)
     if isinstance(message, NamesRequest):
         return _HEADER.pack(_REQUEST, message.number, message.cursor)
+    if isinstance(message, ServerRequest):
+        return _SERVER_REQUEST
+    if isinstance(message, ServerName):
+        values = (message.label.encode(), *(address.packed for address in message.addresses))
+        return _SERVER_NAME + b"".join(bytes((len(value),)) + value for value in values)
+    if isinstance(message, PresenceQuery | Presence):
+        address, mac, at, flag = astuple(message)
+        kind = _PRESENCE if isinstance(message, Presence) else _PRESENCE_QUERY
+        return _PROBE.pack(kind, address, mac, _whole(1000 * (now - at)), flag)
     parts = [_HEADER.pack(_REPLY, message.number, message.cursor)]
     for lease in message.leases:
-        times = (_seconds(now - lease.renewed_at), _seconds(lease.expires_at - now))
+        times = (_whole(now - lease.renewed_at), _whole(lease.expires_at - now))
         sizes = (len(lease.label), len(lease.client_id))
         parts.append(_LEASE.pack(lease.address, lease.mac, lease.is_configured, lease.fqdn_flags, *times, *sizes))
         parts += (lease.label.encode(), lease.client_id)
@@ -81,6 +131,14 @@ def decode(data: bytes, now: float) -> Message:
     try:
         if data[:1] == _RANKINGS:
             return [Ranking(*fields) for fields in _RANKING.iter_unpack(data[1:])]
+        if data[:1] == _SERVER_REQUEST:
+            return ServerRequest()
+        if data[:1] == _SERVER_NAME:
+            label, *addresses = _split_values(data[1:])
+            return ServerName(_decode_label(label), tuple(map(ip_address, addresses[:MAX_SERVER_ADDRESSES])))
+        if data[:1] in (_PRESENCE_QUERY, _PRESENCE):
+            kind, address, mac, age_ms, flag = _PROBE.unpack_from(data)
+            return (Presence if kind == _PRESENCE else PresenceQuery)(address, mac, now - age_ms / 1000, flag)
         kind, number, cursor = _HEADER.unpack_from(data)
         if kind == _REQUEST:
             return NamesRequest(number, cursor)
@@ -101,6 +159,13 @@ def _decode_leases(data: bytes, now: float) -> Iterator[NamedLease]:
         yield NamedLease(address, label, mac, data[id_at:end], is_configured, flags, now - age_s, now + left_s)
 
 
+def _split_values(data: bytes) -> Iterator[bytes]:
+    while data:
+        (value,) = struct.unpack_from(f"x{data[0]}s", data)
+        yield value
+        data = data[1 + len(value) :]
+
+
 def _decode_label(data: bytes) -> str:
     label = host_label(data)
     if label is None or label.encode() != data:
@@ -108,5 +173,5 @@ def _decode_label(data: bytes) -> str:
     return label
 
 
-def _seconds(duration: float) -> int:
-    return math.ceil(max(0, min(_FOREVER_S, duration)))
+def _whole(duration: float) -> int:
+    return math.ceil(max(0, min(_FOREVER, duration)))

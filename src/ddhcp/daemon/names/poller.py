@@ -1,23 +1,21 @@
-"""Fetch the leases with host names of every peer, one page at a time. Blocks, so it runs in a thread of its own."""
+"""Fetch the leases with host names of every peer. Blocks, so it runs in a thread of its own."""
 
 from __future__ import annotations
 
 import contextlib
-import random
 import time
 from collections.abc import Callable, Sequence
 from queue import Empty, Full, Queue
 
+from ..cluster.requests import END, Requests
 from .leases import NamedLease
 from .messages import RANKINGS_PER_MEMO, Message, NamesReply, NamesRequest, Ranking
 from .table import MAX_NAMES
 
-TIMEOUTS_S = (0.4, 0.8, 1.2)  # for each attempt at one page
 MIN_INTERVAL_S = 3.0  # between rounds
 MEMOS_PER_S = 5  # on average: a larger swarm is polled less often
-MAX_PAGES = 8192  # per peer and round
 MAX_SKIPPED_ROUNDS = 20  # for a peer that never answers, such as one of an older version
-_MAX_QUEUED = 16  # replies; only one request is outstanding
+_MAX_QUEUED = 256  # replies; a lost one is requested again
 
 
 class PeerPoller:
@@ -48,45 +46,44 @@ class PeerPoller:
         self._round += 1
         self._sent = 0
         self._backoff = {peer: self._backoff[peer] for peer in peers if peer in self._backoff}
-        listings: dict[bytes, list[NamedLease]] = {}
-        capacity = MAX_NAMES
-        for peer in peers:
-            failures, next_round = self._backoff.get(peer, (0, 0))
-            if self._round < next_round:
-                continue
-            leases = self._fetch(peer)
-            if leases is None:
+        due = [peer for peer in peers if self._round >= self._backoff.get(peer, (0, 0))[1]]
+        listings = self._fetch(due)
+        for peer in due:
+            failures, _ = self._backoff.pop(peer, (0, 0))
+            if peer not in listings:
                 self._backoff[peer] = (failures + 1, self._round + min(failures, MAX_SKIPPED_ROUNDS))
                 continue
-            self._backoff.pop(peer, None)
-            listings[peer] = leases[:capacity]
-            capacity -= len(listings[peer])
             for start in range(0, len(rankings), RANKINGS_PER_MEMO):
-                self._sent += 1
-                self._send(peer, rankings[start : start + RANKINGS_PER_MEMO])
+                self._send_counted(peer, rankings[start : start + RANKINGS_PER_MEMO])
         return listings
 
-    def _fetch(self, peer: bytes) -> list[NamedLease] | None:
-        leases: list[NamedLease] = []
-        cursor = 0
-        for _ in range(MAX_PAGES):
-            reply = self._request(peer, NamesRequest(random.getrandbits(32), cursor))
-            if reply is None or 0 < reply.cursor <= cursor:
-                return None
-            leases += reply.leases
-            cursor = reply.cursor
-            if not cursor:
-                break
-        return leases
+    def _fetch(self, peers: list[bytes]) -> dict[bytes, list[NamedLease]]:
+        """Return the leases of those peers that sent all their pages."""
+        listings: dict[bytes, list[NamedLease]] = {peer: [] for peer in peers}
+        capacity = MAX_NAMES
 
-    def _request(self, peer: bytes, request: NamesRequest) -> NamesReply | None:
-        for timeout_s in TIMEOUTS_S:
-            self._sent += 1
-            self._send(peer, request)
-            deadline = time.monotonic() + timeout_s
-            with contextlib.suppress(Empty):
-                while (left_s := deadline - time.monotonic()) > 0:
-                    source, reply = self._replies.get(timeout=left_s)
-                    if (source, reply.number) == (peer, request.number):
-                        return reply
-        return None
+        def request(peer: bytes, number: int, cursor: int) -> None:
+            self._send_counted(peer, NamesRequest(number, cursor))
+
+        def accept(peer: bytes, reply: NamesReply, cursor: int, now: float) -> int | None:
+            nonlocal capacity
+            if END < reply.cursor <= cursor:
+                return None
+            listings[peer] += reply.leases[:capacity]
+            capacity = max(0, capacity - len(reply.leases))
+            return reply.cursor
+
+        requests: Requests[NamesReply] = Requests()
+        result = requests.fetch_all(peers, request, accept, time.monotonic())
+        while not isinstance(incomplete := result.unwrapped(), set):
+            try:
+                source, reply = self._replies.get(timeout=max(0.0, requests.deadline() - time.monotonic()))
+            except Empty:
+                requests.run(time.monotonic())
+            else:
+                requests.handle_reply(source, reply.number, reply, time.monotonic())
+        return {peer: leases for peer, leases in listings.items() if peer not in incomplete}
+
+    def _send_counted(self, peer: bytes, message: Message) -> None:
+        self._sent += 1
+        self._send(peer, message)

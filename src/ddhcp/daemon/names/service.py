@@ -1,4 +1,4 @@
-"""Run name collection, peer polling and DNS updates in one thread each, so that none can delay a DHCP reply."""
+"""Run name collection, peer polling, DNS updates and answers in one thread each, so that none delays DHCP."""
 
 from __future__ import annotations
 
@@ -6,13 +6,16 @@ import logging
 import math
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 from queue import Empty, Queue
 from typing import TypeVar
 
+from ...console.errors import StartError
 from ...core import Node
+from ...core.pool import dotted
+from ...settings import Settings
 from ...system.gil import shorten_switch_interval
 from ..api.request_queue import Busy, RequestQueue
 from ..logs.event_log import EventLog
@@ -21,13 +24,17 @@ from .config import NamesConfig
 from .ddns.journal import Journal
 from .ddns.reconciler import DdnsStatus, Reconciler
 from .ddns.records import Registration
-from .exchange import NameExchange
-from .messages import Message, NamesReply, Ranking
+from .exchange import NameExchange, Report
+from .hosts_file import HostsFile
+from .messages import Message, NamesReply, Presence
 from .poller import PeerPoller
+from .table import Name, Refusal
 
 INTERVAL_S = 1.0  # changes within this time are published together
 MAX_INTERVAL_S = 10.0  # however long publishing takes
 DISCOVERY_S = 15.0  # after the start, for peers to be discovered and polled
+STARTUP_INTERVAL_S = 0.5
+FIRST_PROBES_S = 6.0  # for which the first publication waits for the probes of contested names
 LOOP_TIMEOUT_S = 10.0
 STOP_TIMEOUT_S = 2.0
 
@@ -38,7 +45,7 @@ class NameService:
     """Publishes the swarm's host names between :meth:`start` and :meth:`close`.
 
     ``store``: the path of the lease store, beside which state is persisted; None for no persistence. ``error``: why
-    the hosts file cannot be written, if so.
+    the hosts file cannot be written, if so. The constructor raises :class:`StartError`.
     """
 
     def __init__(
@@ -53,92 +60,150 @@ class NameService:
         clock: Callable[[], float],
     ) -> None:
         self.error: str | None = None
-        self._hosts_file = config.hosts_file
+        self._config = config
         self._node = node
         self._exchange = exchange
         self._request_queue = request_queue
         self._event_log = log
         self._clock = clock
         first_use, journal = (Path(f"{store}.{suffix}") if store is not None else None for suffix in ("names", "ddns"))
+        self._journal = Journal(journal)
         self._collector = NameCollector(
-            node, exchange.leases, self._on_loop, default_domain=config.domain, first_use_path=first_use
+            node, exchange, self._on_loop, default_domain=config.domain, first_use_path=first_use
         )
         self._poller = PeerPoller(self._send)
+        self._applied: NamesConfig | None = None  # what the outputs were built from; None before the first names
+        self._hosts_file: HostsFile | None = None
         self._reconciler: Reconciler | None = None
-        steps = {"names": self.publish, "names-poll": self._poll}
-        if config.dns_updates is not None:
-            self._reconciler = Reconciler(
-                config.dns_updates, Journal(journal), node.config.fqdn_policy, self._log_conflict
-            )
-            steps["ddns"] = self._update_dns
-        self._threads = [
-            threading.Thread(target=self._repeat, args=(step,), name=f"ddhcp-{name}", daemon=True)
+        self._ddns_error: str | None = None
+        self._answers = None
+        steps = {"names": self.publish, "names-poll": self._poll, "ddns": self._update_dns}
+        if config.listen:
+            from .answers.service import DnsAnswers  # needs dnspython
+
+            self._answers = DnsAnswers(config.listen, node, exchange, self._on_loop)
+            steps["dns"] = self._answers.server.serve
+        self._threads = {
+            name: threading.Thread(target=self._repeat, args=(step,), name=f"ddhcp-{name}", daemon=True)
             for name, step in steps.items()
-        ]
+        }
         self._stopping = threading.Event()
+        self._are_leases_current = False
+        self._publish_by = math.inf
         self._discovered_at = math.inf
-        self._has_polled = False
+        self._polled_at = -math.inf  # the start of the last complete round
         exchange.on_message = self._on_message
 
     @property
     def ddns(self) -> DdnsStatus:
         """The state of dynamic DNS; all zero if that is off."""
-        if self._reconciler is None:
-            return DdnsStatus()
+        if (reconciler := self._reconciler) is None:
+            return DdnsStatus(error=self._ddns_error)
         if not self._collector.domains.all:  # not a start-up error: the shared configuration may yet bring one
-            return replace(self._reconciler.status, error="no domain is configured; set names.domain")
-        return self._reconciler.status
+            return replace(reconciler.status, error="no domain is configured; set names.domain")
+        return reconciler.status
 
     def statistics(self) -> dict[str, int]:
-        """Return the gauges of dynamic DNS, if it is on."""
-        if self._reconciler is None:
-            return {}
-        return {f"ddhcp.ddns.{name}": getattr(self.ddns, name) for name in ("registered", "backlog", "conflicts")}
+        """Return the gauges of dynamic DNS and the counters of DNS answers, as far as these are on."""
+        gauges = ("registered", "backlog", "conflicts") if self._config.ddns is not None else ()
+        counts = self._answers.server.counts if self._answers is not None else {}
+        found = {f"ddhcp.ddns.{name}": getattr(self.ddns, name) for name in gauges}
+        return found | {f"ddhcp.dns.{name}": count for name, count in counts.items()}
+
+    def configure(self, settings: Settings) -> None:
+        """Apply reloaded or shared settings."""
+        self._config = self._config.with_policy(settings)
+        self._collector.default_domain = self._config.domain
 
     def start(self) -> None:
-        """Start the threads that collect and publish host names."""
-        shorten_switch_interval()
-        self._discovered_at = self._clock() + DISCOVERY_S
-        for thread in self._threads:
-            thread.start()
+        """Start the threads that collect and publish host names, unless they run already."""
+        if self._threads["names"].ident is None:
+            shorten_switch_interval()
+            self._discovered_at = self._clock() + DISCOVERY_S
+            for thread in self._threads.values():
+                thread.start()
 
     def close(self) -> None:
         """Stop publishing host names. Hosts file and DNS records stay, since the leases outlive the daemon."""
         self._stopping.set()
-        publisher = self._threads[0]  # the other threads hold nothing that is not yet persisted
-        if publisher.is_alive():
-            publisher.join(STOP_TIMEOUT_S)
-        if not publisher.is_alive():
+        if self._has_ended("names"):  # the other threads hold nothing that is not yet persisted
             self._collector.save()
+        if self._answers is not None and self._has_ended("dns"):
+            self._answers.server.close()
+
+    def _has_ended(self, name: str) -> bool:
+        if self._threads[name].is_alive():
+            self._threads[name].join(STOP_TIMEOUT_S)
+        return not self._threads[name].is_alive()
 
     def publish(self) -> float:
-        """Pass changed host names to the hosts file and to dynamic DNS. Returns the pause before the next call."""
-        started_at, is_complete = time.thread_time(), self._has_polled
-        changes = self._collector.update(self._clock())
-        if self._reconciler is not None:
-            self._reconciler.publish(changes, is_complete=is_complete)
-        if self._hosts_file is not None:
-            try:
-                self._hosts_file.publish(changes)
-                self.error = None
-            except OSError as error:
-                before, self.error = self.error, error.strerror or str(error)
-                if self.error != before:
-                    self.log(logging.ERROR, "names-failed", path=str(self._hosts_file.path), error=self.error)
+        """Pass changed host names to the outputs. Returns the pause before the next call."""
+        started_at, polled_at, config, now = time.thread_time(), self._polled_at, self._config, self._clock()
+        if not (config.has_output or self._reconciler):
+            return INTERVAL_S
+        if not self._are_leases_current:
+            if not self._on_loop(self._exchange.leases.are_current):
+                return STARTUP_INTERVAL_S
+            self._are_leases_current, self._publish_by = True, now + FIRST_PROBES_S
+        changes: Mapping[int, Name | None] = self._collector.update(now)
+        if self._applied is None:
+            # Probe results are not persisted: without them, a name would briefly return to a holder that has left.
+            if self._collector.awaits_presence and now < self._publish_by:
+                return STARTUP_INTERVAL_S
+            changes = self._collector.names
+        self._publish_file(config, changes)
+        self._publish_updates(config, changes, is_complete=polled_at >= self._discovered_at)
+        self._applied = config
+        for refusal in self._collector.take_refusals():
+            self._log_refusal(refusal)
+        if self._answers is not None:
+            self._answers.publish(changes, self._collector.domains, now, is_complete=polled_at > -math.inf)
         return _pause_after(started_at)
 
+    def _publish_file(self, config: NamesConfig, changes: Mapping[int, Name | None]) -> None:
+        if config.file is None:
+            return
+        if self._hosts_file is None or self._hosts_file.style != config.file_format:
+            self._hosts_file, changes = HostsFile(config.file, config.file_format), self._collector.names
+        try:
+            self._hosts_file.publish(changes)
+            self.error = None
+        except OSError as error:
+            before, self.error = self.error, error.strerror or str(error)
+            if self.error != before:
+                self.log(logging.ERROR, "names-failed", path=str(config.file), error=self.error)
+
+    def _publish_updates(self, config: NamesConfig, changes: Mapping[int, Name | None], *, is_complete: bool) -> None:
+        if self._applied is None or self._applied.ddns != config.ddns:
+            # As after a restart, the journal tells the new reconciler which records have become obsolete.
+            self._reconciler, self._ddns_error, changes = None, None, self._collector.names
+            if config.ddns is not None:
+                try:
+                    self._reconciler = Reconciler(
+                        config.dns_updates(), self._journal, config.ddns.policy, self._log_conflict,
+                        self._collector.is_dynamic,
+                    )  # fmt: skip
+                except StartError as error:
+                    self._ddns_error = str(error)
+                    self.log(logging.WARNING, "ddns-failed", error=self._ddns_error, backlog=len(changes))
+        if self._reconciler is not None:
+            self._reconciler.publish(changes, is_complete=is_complete)
+
     def _poll(self) -> float:
+        if not (self._are_leases_current and self._config.has_output):
+            return STARTUP_INTERVAL_S
         now = self._clock()
         peers = self._on_loop(lambda: self._node.inspect.peers(now))
         reachable = [peer.address for peer in peers if peer.reads_memos and peer.state == "up"]
         self._collector.peer_listings.append(self._poller.poll(reachable, self._collector.rankings))
-        self._has_polled = now >= self._discovered_at
+        self._polled_at = now
         return self._poller.interval_s
 
     def _update_dns(self) -> float:
-        assert self._reconciler is not None
+        if (reconciler := self._reconciler) is None:
+            return INTERVAL_S
         started_at, before = time.thread_time(), self.ddns.error
-        has_more = self._reconciler.step(self._clock())
+        has_more = reconciler.step(self._clock())
         status = self.ddns
         if status.error is not None and status.error != before:
             self.log(logging.WARNING, "ddns-failed", error=status.error, backlog=status.backlog)
@@ -175,11 +240,22 @@ class NameService:
     def _send(self, peer: bytes, message: Message) -> None:
         self._on_loop(lambda: self._exchange.send(peer, message, self._clock()))
 
-    def _on_message(self, source: bytes, message: NamesReply | list[Ranking]) -> None:
+    def _on_message(self, source: bytes, message: Report) -> None:
         if isinstance(message, NamesReply):
             self._poller.receive(source, message)
-        else:
+        elif isinstance(message, Presence):
+            self._collector.presences.append(message)
+        elif isinstance(message, list):
             self._collector.peer_rankings.append(message)
+        elif self._answers is not None:
+            self._answers.receive(source, message)
+
+    def _log_refusal(self, refusal: Refusal) -> None:
+        client, holder = refusal.client, refusal.holder
+        self.log(
+            logging.WARNING, "name-refused", name=refusal.name, address=dotted(client.address), mac=client.mac.hex(":"),
+            holder=dotted(holder.address),
+        )  # fmt: skip
 
     def _log_conflict(self, name: str, client: Registration) -> None:
         self.log(logging.WARNING, "ddns-conflict", name=name, address=str(client.ip), mac=client.mac.hex(":"))

@@ -3,20 +3,26 @@
 A reservation wins, then the client that used the name first, then that client's most recently renewed lease. Nodes
 observe these times separately, so each sends its peers the times of its winners. Merging only ever improves a rank;
 all nodes therefore converge on the best-ranked winner, whatever their clocks say.
+
+A holder that no longer answers probes ranks behind all others, until it answers or renews. One node probes it for all.
 """
 
 from __future__ import annotations
 
+import math
 import zlib
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
 
 from ...dhcp import FORBIDDEN_NAMES
 from .first_use import ClientKey, FirstUseTimes
 from .leases import NamedLease
-from .messages import Ranking
+from .messages import Presence, PresenceQuery, Ranking
 
 MAX_NAMES = 100_000  # leases with a name chosen by the client
+SETTLE_S = 10.0  # after an ACK, in which a client checks its new address and does not answer for it (RFC 5227)
+PRESENT_FOR_S = 30.0  # until a holder that answered is probed again
+ABSENT_FOR_S = 300.0  # likewise for one that did not; most clients renew when they return
 _DUID_AT = 5  # in a client identifier of type 255 (RFC 4361 6.1)
 
 
@@ -48,9 +54,34 @@ class _Candidate:
     domain: str
     first_seen_ms: int
     renewed_at_s: int
+    arrived_at: float  # in this table, on the node's clock
+    presence: Presence | None = None  # the latest probe's result
+    is_refusal_reported: bool = False
 
-    def rank(self) -> tuple[int, int, int]:
+    @property
+    def is_absent(self) -> bool:
+        result = self.presence
+        return result is not None and not result.is_present and result.probed_at > self.lease.renewed_at
+
+    @property
+    def heard_at(self) -> float:
+        result = self.presence
+        return max(self.lease.renewed_at, result.probed_at if result is not None and result.is_present else -math.inf)
+
+    def seniority(self) -> tuple[float, int, int]:
         return -1 if self.lease.is_configured else self.first_seen_ms, -self.renewed_at_s, self.lease.address
+
+    def rank(self) -> tuple[float, int, int]:
+        return (math.inf, -self.renewed_at_s, self.lease.address) if self.is_absent else self.seniority()
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """A client that does not get the host name ``name``, because its holder is still present."""
+
+    name: str
+    client: NamedLease
+    holder: NamedLease
 
 
 class NameTable:
@@ -63,6 +94,8 @@ class NameTable:
         self._candidates: dict[int, _Candidate] = {}
         self._by_label: dict[str, dict[int, _Candidate]] = {}
         self._contested: dict[str, list[Ranking]] = {}
+        self._rivals: dict[str, list[list[_Candidate]]] = {}  # by label, for each contested domain, by seniority
+        self._refusals: list[Refusal] = []
         self._dirty_labels: set[str] = set()
         self._removed: set[int] = set()
 
@@ -88,7 +121,12 @@ class NameTable:
         seen_at = lease.renewed_at if renewed_at_s and not is_renewal else now
         first_seen_ms = self._first_use.record(lease.label, _client_key(lease), int((seen_at + wall_offset) * 1000))
         self.remove(lease.address)
-        candidate = self._candidates[lease.address] = _Candidate(lease, domain, first_seen_ms, renewed_at_s)
+        candidate = _Candidate(lease, domain, first_seen_ms, renewed_at_s, now)
+        if before is not None and is_renewal:
+            candidate = replace(
+                before, lease=lease, domain=domain, first_seen_ms=first_seen_ms, renewed_at_s=renewed_at_s
+            )
+        self._candidates[lease.address] = candidate
         self._by_label.setdefault(lease.label, {})[lease.address] = candidate
         self._dirty_labels.add(lease.label)
 
@@ -119,6 +157,30 @@ class NameTable:
             candidate.renewed_at_s = max(candidate.renewed_at_s, ranking.renewed_at_s)
             self._dirty_labels.add(lease.label)
 
+    def presence_queries(self, now: float) -> Iterator[tuple[PresenceQuery, Presence | None]]:
+        """Yield what to ask about the holder of each contested name and its absent seniors, with the last result."""
+        for rivals in (each for domains in self._rivals.values() for each in domains):
+            last_arrival = max(each.arrived_at for each in rivals)
+            for candidate in rivals:
+                lease, settled_at = candidate.lease, candidate.lease.renewed_at + SETTLE_S
+                since = now - ABSENT_FOR_S if candidate.is_absent else max(now - PRESENT_FOR_S, last_arrival)
+                if not lease.is_configured and now >= settled_at:
+                    yield PresenceQuery(lease.address, lease.mac, max(since, settled_at)), candidate.presence
+                if not candidate.is_absent:
+                    break
+
+    def note_presence(self, result: Presence) -> None:
+        """Record whether a client answered a probe."""
+        candidate = self._candidates.get(result.address)
+        if candidate is not None and candidate.lease.mac == result.mac and not candidate.lease.is_configured:
+            candidate.presence = result
+            self._dirty_labels.add(candidate.lease.label)
+
+    def take_refusals(self) -> list[Refusal]:
+        """Return the clients that were refused a name since the last call; each is reported once."""
+        refusals, self._refusals = self._refusals, []
+        return refusals
+
     def resolve(self) -> dict[int, Name | None]:
         """Update the published host ``names`` and return the differences; None means that an address lost its name."""
         results: dict[int, Name | None] = dict.fromkeys(self._removed)
@@ -140,11 +202,14 @@ class NameTable:
         candidates = [each for each in self._by_label.get(label, {}).values() if self._is_allowed(each.lease)]
         for each in candidates:  # the leases of one client share its earliest time
             each.first_seen_ms = self._first_use.record(label, _client_key(each.lease), each.first_seen_ms)
-        winners: dict[str, _Candidate] = {}
+        by_domain: dict[str, list[_Candidate]] = {}
         for candidate in sorted(candidates, key=_Candidate.rank):
-            winners.setdefault(candidate.domain, candidate)
+            by_domain.setdefault(candidate.domain, []).append(candidate)
+        winners = {domain: ranked[0] for domain, ranked in by_domain.items()}
         self._contested.pop(label, None)
+        self._rivals.pop(label, None)
         if len(candidates) > 1:
+            self._rivals[label] = [sorted(x, key=_Candidate.seniority) for x in by_domain.values() if len(x) > 1]
             crc = zlib.crc32(label.encode())
             self._contested[label] = [
                 Ranking(each.lease.address, each.lease.mac, crc, each.first_seen_ms, each.renewed_at_s)
@@ -155,7 +220,16 @@ class NameTable:
             lease = winner.lease
             flags = -1 if lease.is_configured else lease.fqdn_flags
             names[lease.address] = Name(label, domain, lease.mac, lease.client_id, flags, owns_label=not names)
+            self._refuse(names[lease.address].fqdn, winner, by_domain[domain][1:])
         return names
+
+    def _refuse(self, name: str, holder: _Candidate, others: list[_Candidate]) -> None:
+        """Report the clients that asked for a name whose holder has been heard since."""
+        for other in others:
+            is_refused = holder.heard_at >= other.arrived_at and holder.first_seen_ms != other.first_seen_ms
+            if is_refused and not other.is_absent and not other.is_refusal_reported:
+                other.is_refusal_reported = True
+                self._refusals.append(Refusal(name, other.lease, holder.lease))
 
     def _is_allowed(self, lease: NamedLease) -> bool:
         if lease.is_configured:

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from ...dhcp import OPTIONS, option_name
 from ...dhcp.constants import OPT_SERVER_ID
-from ...settings import Entries, Entry, Setting, dhcp, schema
+from ...settings import Entries, Entry, Setting, dhcp, names, schema
 from ...settings.addresses import MAC
 from ...settings.value_types import INTERFACE, PATH, ListOf, toml
 from .change_log import Change
@@ -35,7 +35,7 @@ def _is_portable(setting: Setting[object]) -> bool:
 # Senders and receivers both go by these tables, so no peer can set a hook, path or interface.
 SCALARS: Final = {
     setting.key: setting
-    for setting in (schema.NETWORK_SETTING, schema.HISTORY, *dhcp.SETTINGS)
+    for setting in (schema.NETWORK_SETTING, schema.HISTORY, *dhcp.SETTINGS, *names.POLICY)
     if _is_portable(setting) and setting not in (dhcp.GLOBAL_OPTIONS, dhcp.DENY)
 }
 TABLES: Final = {table.name: table for table in dhcp.ENTRIES}

@@ -43,12 +43,14 @@ class DnsClient:
         self._socket: socket.socket | None = None
         self._failure: str | None = None
         self._zones: dict[dns.name.Name, dns.name.Name] = {}
+        self._writable: set[dns.name.Name] = set()
 
     def close(self) -> None:
         """Close the connection to the DNS server and clear its cached state; the next request reconnects."""
         self._disconnect()
         self._failure = None
         self._zones.clear()
+        self._writable.clear()
 
     def lookup(self, name: dns.name.Name, rdtype: dns.rdatatype.RdataType) -> list[dns.rdata.Rdata]:
         """Return the DNS records of one type at ``name``, without following aliases."""
@@ -67,6 +69,18 @@ class DnsClient:
         cure = "allow the key in ddns.key-file to update that zone" if rcode in _REFUSALS else "see that server's log"
         zone = str(update.origin).removesuffix(".")
         raise UpdateError(f"{self._host} answered {dns.rcode.to_text(rcode)} to an update of {zone}; {cure}")
+
+    def require_primary(self, name: dns.name.Name) -> None:
+        """Raise :class:`NoZone` unless the server accepts updates of ``name``.
+
+        Only then does a missing record prove anything: a resolver's built-in empty zone (RFC 6303) has none at all.
+        """
+        zone = self._zone_of(name)
+        if zone not in self._writable:
+            if self._exchange(dns.update.UpdateMessage(zone)).rcode() != dns.rcode.NOERROR:
+                text = zone.to_text(omit_final_dot=True)
+                raise NoZone(f"{self._host} takes no updates of {text}; list that zone's primary in ddns.servers")
+            self._writable.add(zone)
 
     def _zone_of(self, name: dns.name.Name) -> dns.name.Name:
         # Starting at the parent keeps a client that is named like a child zone out of that zone.

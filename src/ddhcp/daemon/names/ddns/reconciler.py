@@ -30,7 +30,7 @@ NO_ZONE_ATTEMPTS = 10  # about five minutes, after which a removal from a missin
 class Updates(Protocol):
     """The interface for adding and removing a client's DNS records; see :class:`~.updates.DnsUpdates`."""
 
-    def add(self, registration: Registration) -> None: ...
+    def add(self, registration: Registration, *, is_dynamic: bool) -> None: ...
     def remove(self, registration: Registration) -> None: ...
     def close(self) -> None: ...
 
@@ -58,17 +58,24 @@ class _Retry:
 class Reconciler:
     """Tracks pending DNS updates. One thread calls :meth:`step`; any may call :meth:`publish` and read ``status``.
 
-    ``on_conflict(name, registration)`` is called once when a name turns out to be taken.
+    ``on_conflict(name, registration)`` is called once when a name turns out to be taken. ``is_dynamic(address)``: it
+    has no reservation.
     """
 
     def __init__(
-        self, updates: Updates, journal: Journal, policy: FqdnPolicy, on_conflict: Callable[[str, Registration], None]
+        self,
+        updates: Updates,
+        journal: Journal,
+        policy: FqdnPolicy,
+        on_conflict: Callable[[str, Registration], None],
+        is_dynamic: Callable[[int], bool],
     ) -> None:
         self.status = DdnsStatus()
         self._updates = updates
         self._journal = journal
         self._policy = policy
         self._on_conflict = on_conflict
+        self._is_dynamic = is_dynamic
         self._lock = threading.Lock()
         self._inbox: dict[int, Name | None] = {}
         self._is_complete = False
@@ -193,7 +200,10 @@ class Reconciler:
         retry = self._pending.setdefault(registration, _Retry())
         is_desired = self._is_desired(registration)
         try:
-            (self._updates.add if is_desired else self._updates.remove)(registration)
+            if is_desired:
+                self._updates.add(registration, is_dynamic=self._is_dynamic(registration.address))
+            else:
+                self._updates.remove(registration)
         except Conflict as conflict:
             if not retry.is_conflict:
                 self._on_conflict(str(conflict), registration)

@@ -7,11 +7,12 @@ zone's serial. Every write carries prerequisites, so a change between read and w
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 import dns.name
 import dns.rdata
 from dns.rdataclass import IN
-from dns.rdatatype import DHCID, PTR, A
+from dns.rdatatype import CNAME, DHCID, PTR, A
 
 from .client import DnsClient
 from .records import Conflict, NoZone, Registration, Unreachable, UpdateError
@@ -24,12 +25,15 @@ class DnsUpdates:
         self._servers = servers
         self._ttl_s = ttl_s
 
-    def add(self, registration: Registration) -> None:
-        """Ensure that a client's DNS records exist. Raises :class:`Conflict` if a name is taken."""
+    def add(self, registration: Registration, *, is_dynamic: bool = False) -> None:
+        """Ensure that a client's DNS records exist. Raises :class:`Conflict` if a name is taken.
+
+        ``is_dynamic``: the address has no reservation, so whatever PTR record it has is that of a former holder.
+        """
         if registration.forward:
             self._on_any_server(self._add_forward, registration)
         if registration.reverse:
-            self._on_any_server(self._add_reverse, registration)
+            self._on_any_server(partial(self._add_reverse, is_dynamic=is_dynamic), registration)
 
     def remove(self, registration: Registration) -> None:
         """Remove those DNS records that still belong to the client."""
@@ -75,8 +79,8 @@ class DnsUpdates:
                 return
         raise Conflict(registration.fqdn)
 
-    def _add_reverse(self, server: DnsClient, registration: Registration) -> None:
-        """Replace the PTR record (RFC 4703 5.4), unless the lack of a DHCID marks it as static."""
+    def _add_reverse(self, server: DnsClient, registration: Registration, *, is_dynamic: bool) -> None:
+        """Replace the PTR record (RFC 4703 5.4). That of a reserved address is static if it lacks a DHCID."""
         name = dns.name.from_text(registration.ip.reverse_pointer)
         target = dns.rdata.from_text(IN, PTR, f"{registration.fqdn}.")
         dhcids = server.lookup(name, DHCID)
@@ -86,6 +90,8 @@ class DnsUpdates:
         update = server.new_update(name)
         if dhcids:
             update.present(name, DHCID)
+        elif is_dynamic:  # ISC dhcpd writes no DHCID in reverse zones
+            update.absent(name, CNAME)
         else:
             update.absent(name)
         update.replace(name, self._ttl_s, target)
@@ -98,6 +104,7 @@ def _remove_forward(server: DnsClient, registration: Registration) -> None:
     """Delete the A record, then the DHCID if the client has no address left (RFC 4703 5.5)."""
     name = dns.name.from_text(registration.fqdn)
     if (dhcid := _find_dhcid(server, name, registration)) is None:
+        server.require_primary(name)
         return
     update = server.new_update(name)
     update.present(name, dhcid)
@@ -114,6 +121,7 @@ def _remove_forward(server: DnsClient, registration: Registration) -> None:
 def _remove_reverse(server: DnsClient, registration: Registration) -> None:
     name = dns.name.from_text(registration.ip.reverse_pointer)
     if (dhcid := _find_dhcid(server, name, registration)) is None:
+        server.require_primary(name)
         return
     update = server.new_update(name)
     update.present(name, dhcid)

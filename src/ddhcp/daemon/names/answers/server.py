@@ -1,0 +1,170 @@
+"""Serve DNS over UDP and TCP, with bounds on connections, queries and CPU time. Runs in a thread of its own."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import selectors
+import socket
+import time
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Protocol
+
+from ....console.errors import StartError
+from ....settings.names import SUGGESTED_PORT, join_address
+
+MAX_QUERY_BYTES = 1232  # real queries have fewer than 400
+MAX_CONNECTIONS = 64  # the one that has been idle longest makes room
+IDLE_TIMEOUT_S = 10.0  # without a complete query (RFC 7766 6.2.3)
+MAX_QUERIES_PER_S = 1000  # from one address, so that one host cannot crowd out the others
+MAX_SOURCES = 4096  # addresses per second
+CPU_SHARE = 0.25  # of one core; the kernel drops the datagrams that do not fit
+CPU_BURST_S = 0.1
+_WAIT_S = 1.0
+_IP_PKTINFO, _IP_FREEBIND = 8, 15  # ip(7)
+_CURES = {
+    errno.EADDRINUSE: f"another program, such as a resolver, has that port; choose another, such as {SUGGESTED_PORT}",
+    errno.EACCES: f"ports below 1024 need CAP_NET_BIND_SERVICE; choose a higher one, such as {SUGGESTED_PORT}",
+}
+
+
+class Respond(Protocol):
+    """Returns the response to a DNS message, if any."""
+
+    def __call__(self, wire: bytes, *, is_tcp: bool) -> bytes | None: ...
+
+
+@dataclass(slots=True)
+class _Connection:
+    source: str
+    closes_at: float
+    received: bytearray = field(default_factory=bytearray)
+
+
+class DnsServer:
+    """Listens on ``addresses`` from construction until :meth:`close`. Raises :class:`StartError`.
+
+    ``counts``: the queries that were "answered" and "dropped".
+    """
+
+    def __init__(self, addresses: Iterable[tuple[str, int]], respond: Respond) -> None:
+        self.counts = {"answered": 0, "dropped": 0}
+        self._respond = respond
+        self._selector = selectors.DefaultSelector()
+        self._listeners: list[socket.socket] = []
+        self._connections: dict[socket.socket, _Connection] = {}  # in the order of their timeouts
+        self._queries: Counter[str] = Counter()  # by source, in the current second
+        self._second_ends_at = self._cpu_repaid_at = 0.0
+        for host, port in addresses:
+            try:
+                self._listen(host, port, socket.SOCK_DGRAM)
+                self._listen(host, port, socket.SOCK_STREAM)
+            except OSError as error:
+                self.close()
+                cure = _CURES.get(error.errno or 0, "correct names.listen")
+                raise StartError(f"cannot answer DNS on {join_address(host, port)}: {error.strerror}; {cure}") from None
+
+    def _listen(self, host: str, port: int, kind: socket.SocketKind) -> None:
+        is_ipv6 = ":" in host
+        listener = socket.socket(socket.AF_INET6 if is_ipv6 else socket.AF_INET, kind)
+        self._listeners.append(listener)
+        listener.setblocking(False)
+        listener.setsockopt(socket.IPPROTO_IP, _IP_FREEBIND, 1)  # the address may appear later during boot
+        if is_ipv6:
+            listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+        if kind == socket.SOCK_STREAM:
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        elif is_ipv6:
+            listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+        else:
+            listener.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
+        listener.bind(socket.getaddrinfo(host.encode(), port, flags=socket.AI_NUMERICHOST)[0][4])  # resolves "%eth0"
+        if kind == socket.SOCK_STREAM:
+            listener.listen(MAX_CONNECTIONS)
+        handler = self._accept if kind == socket.SOCK_STREAM else self._read_datagram
+        self._selector.register(listener, selectors.EVENT_READ, partial(handler, listener))
+
+    def serve(self) -> float:
+        """Wait up to a second for DNS queries and answer them. Returns the pause before the next call."""
+        started_at = time.thread_time()
+        ready = self._selector.select(_WAIT_S)
+        now = time.monotonic()
+        if now >= self._second_ends_at:
+            self._second_ends_at = now + 1
+            self._queries.clear()
+            for idle in [each for each, state in self._connections.items() if state.closes_at <= now]:
+                self._disconnect(idle)
+        for key, _ in ready:
+            with contextlib.suppress(OSError):  # nothing to read after all, or the sender is unreachable
+                key.data(now)
+        self._cpu_repaid_at = max(now, self._cpu_repaid_at) + (time.thread_time() - started_at) / CPU_SHARE
+        return max(0.0, self._cpu_repaid_at - now - CPU_BURST_S / CPU_SHARE)
+
+    def close(self) -> None:
+        """Close all DNS sockets."""
+        for each in (*self._listeners, *self._connections):
+            each.close()
+        self._selector.close()
+
+    def _answer(self, wire: bytes, source: str, *, is_tcp: bool) -> bytes | None:
+        response = None
+        has_room = source in self._queries or len(self._queries) < MAX_SOURCES
+        if has_room and self._queries[source] < MAX_QUERIES_PER_S and len(wire) <= MAX_QUERY_BYTES:
+            self._queries[source] += 1
+            response = self._respond(wire, is_tcp=is_tcp)
+        self.counts["dropped" if response is None else "answered"] += 1
+        return response
+
+    def _read_datagram(self, listener: socket.socket, now: float) -> None:
+        wire, destination, _, source = listener.recvmsg(MAX_QUERY_BYTES + 1, socket.CMSG_SPACE(20))
+        if (response := self._answer(wire, source[0], is_tcp=False)) is not None:
+            # On a wildcard socket, too, the response must come from the address that was asked. Routing picks the
+            # interface, whose index is the first field for IPv4 and the last for IPv6.
+            sender = [
+                (level, kind, bytes(4) + info[4:] if level == socket.IPPROTO_IP else info[:16] + bytes(4))
+                for level, kind, info in destination
+            ]
+            listener.sendmsg([response], sender, 0, source)
+
+    def _accept(self, listener: socket.socket, now: float) -> None:
+        connection, source = listener.accept()
+        connection.setblocking(False)
+        if len(self._connections) >= MAX_CONNECTIONS:
+            self._disconnect(next(iter(self._connections)))
+        self._connections[connection] = _Connection(source[0], now + IDLE_TIMEOUT_S)
+        self._selector.register(connection, selectors.EVENT_READ, partial(self._read_stream, connection))
+
+    def _read_stream(self, connection: socket.socket, now: float) -> None:
+        if connection not in self._connections:  # closed earlier in this round
+            return
+        stays_open = False
+        try:
+            stays_open = self._answer_stream(connection, now)
+        finally:
+            if not stays_open:
+                self._disconnect(connection)
+
+    def _answer_stream(self, connection: socket.socket, now: float) -> bool:
+        """Answer the complete queries on a TCP connection (RFC 7766 8). Returns whether to keep it open."""
+        state, data = self._connections[connection], connection.recv(MAX_QUERY_BYTES)
+        state.received += data
+        while len(state.received) >= 2:
+            size = int.from_bytes(state.received[:2], "big")
+            if len(state.received) < 2 + size:
+                return bool(data) and size <= MAX_QUERY_BYTES
+            response = self._answer(bytes(state.received[2 : 2 + size]), state.source, is_tcp=True)
+            del state.received[: 2 + size]
+            # The kernel's buffer is the only one: a client that lets it fill up is not reading.
+            if response is None or connection.send(len(response).to_bytes(2, "big") + response) < 2 + len(response):
+                return False
+            state.closes_at = now + IDLE_TIMEOUT_S
+            self._connections[connection] = self._connections.pop(connection)
+        return bool(data)
+
+    def _disconnect(self, connection: socket.socket) -> None:
+        del self._connections[connection]
+        self._selector.unregister(connection)
+        connection.close()

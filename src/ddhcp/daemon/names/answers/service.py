@@ -1,0 +1,68 @@
+"""Keep the DNS zones up to date, and own the sockets on which they are served."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from ipaddress import ip_address
+
+from ....core import Node
+from ..collector import LoopCall
+from ..domains import Domains
+from ..exchange import NameExchange
+from ..messages import ServerName, ServerRequest
+from ..table import Name
+from .authority import authority, served_networks
+from .responder import respond
+from .server import DnsServer
+from .zones import Zones
+
+REFRESH_S = 3.0  # interfaces and peers change without notice
+SERVER_NAME_INTERVAL_S = 60.0  # between requests to one peer
+FIRST_REQUESTS = 3  # sent sooner, while the peer has not replied; older versions never do
+
+
+class DnsAnswers:
+    """Answers DNS queries on ``listen`` while a thread calls ``server.serve``. Raises :class:`StartError`."""
+
+    def __init__(
+        self, listen: Sequence[tuple[str, int]], node: Node, exchange: NameExchange, on_loop: LoopCall
+    ) -> None:
+        self._zones = Zones()
+        self.server = DnsServer(listen, partial(respond, self._zones))
+        self._node = node
+        self._exchange = exchange
+        self._on_loop = on_loop
+        self._peer_names: dict[bytes, ServerName] = {}  # this and the next are used on the event loop only
+        self._requests: dict[bytes, tuple[int, float]] = {}  # by peer: how many were sent, and when the last
+        self._sources: object = None  # of the current zones
+        self._refresh_at = 0.0
+        exchange.dns_addresses = [ip_address(host) for host, _ in listen]
+
+    def receive(self, peer: bytes, name: ServerName) -> None:
+        """Accept a peer's own name. Runs on the event loop."""
+        if peer in self._requests:
+            self._peer_names[peer] = name
+
+    def publish(self, changes: Mapping[int, Name | None], domains: Domains, now: float, *, is_complete: bool) -> None:
+        """Apply changed host names. ``is_complete``: the peers have been polled."""
+        self._zones.publish(changes)
+        if now >= self._refresh_at or changes:
+            own = self._exchange.server_name()
+            networks, peers = self._on_loop(lambda: (served_networks(self._node, own), self._poll_peers(now)))
+            if (sources := (domains, networks, own, peers)) != self._sources:
+                self._zones.authority, self._sources = authority(*sources), sources
+            self._refresh_at = now + REFRESH_S
+        self._zones.is_complete = is_complete
+
+    def _poll_peers(self, now: float) -> dict[bytes, ServerName]:
+        """Request the names that are due, and return those of all known peers, reachable or not."""
+        peers = self._node.inspect.peers(now)
+        self._requests = {x.address: self._requests[x.address] for x in peers if x.address in self._requests}
+        self._peer_names = {peer: name for peer, name in self._peer_names.items() if peer in self._requests}
+        for peer in (each.address for each in peers if each.reads_memos and each.state == "up"):
+            count, sent_at = self._requests.get(peer, (0, now))
+            if (peer not in self._peer_names and count < FIRST_REQUESTS) or now >= sent_at + SERVER_NAME_INTERVAL_S:
+                self._requests[peer] = (count + 1, now)
+                self._exchange.send(peer, ServerRequest(), now)
+        return dict(sorted(self._peer_names.items()))

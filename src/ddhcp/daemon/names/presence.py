@@ -1,0 +1,114 @@
+"""Find out whether the holder of a contested host name is still on the network, by ARP or ICMP echo."""
+
+from __future__ import annotations
+
+import contextlib
+import select
+import socket
+import threading
+import time
+from collections.abc import Callable, Mapping, Sequence
+
+from ...core.effects import ProbeAddress
+from ..links.arp_probe import parse_sender, probe_frame
+from ..links.icmp_probe import IcmpProber
+from ..links.interfaces import Interface, interfaces_with_ipv4
+from .messages import Presence, PresenceQuery
+
+ATTEMPTS = 3
+ATTEMPT_S = 0.7  # Wi-Fi clients that save power answer late
+MIN_INTERVAL_S = 5.0  # between probes of one address
+MAX_PROBED = 32  # addresses at a time; queries for others are repeated
+MAX_RESULTS = 4096  # the oldest is forgotten
+_ETH_P_ARP = 0x0806
+_MAX_FRAME = 128
+
+Probe = Callable[[Mapping[int, bytes]], set[int]]
+
+
+class PresenceChecks:
+    """Probes clients in a thread and remembers the results, so that all nodes that ask get the same answer.
+
+    ``probe(macs by address)`` blocks, and returns the addresses that answered or raises OSError.
+    """
+
+    def __init__(self, probe: Probe) -> None:
+        self._probe = probe
+        self._lock = threading.Lock()
+        self._results: dict[int, Presence] = {}
+        self._queued: dict[int, tuple[bytes, float]] = {}  # MAC and time of the query, until the probe has ended
+
+    def check(self, query: PresenceQuery, now: float) -> Presence | None:
+        """Return a result that is recent enough, or start a probe and return None. Does not block."""
+        with self._lock:
+            result = self._results.get(query.address)
+            if result is not None and result.mac == query.mac and result.probed_at >= query.since:
+                return result
+            is_due = result is None or now >= result.probed_at + MIN_INTERVAL_S
+            if is_due and len(self._queued) < MAX_PROBED:
+                if not self._queued:
+                    threading.Thread(target=self._run, name="ddhcp-presence", daemon=True).start()
+                self._queued.setdefault(query.address, (query.mac, now))
+        return None
+
+    def _run(self) -> None:
+        has_more = True
+        while has_more:
+            with self._lock:
+                batch = dict(self._queued)
+            results = []
+            with contextlib.suppress(OSError):  # without a result the holder keeps its name
+                answered = self._probe({address: mac for address, (mac, _) in batch.items()})
+                results = [Presence(address, mac, at, address in answered) for address, (mac, at) in batch.items()]
+            with self._lock:
+                for result in results:
+                    self._results.pop(result.address, None)
+                    self._results[result.address] = result
+                while len(self._results) > MAX_RESULTS:
+                    del self._results[next(iter(self._results))]
+                self._queued = {address: query for address, query in self._queued.items() if address not in batch}
+                has_more = bool(self._queued)
+
+
+def probe_clients(interface_names: Sequence[str], macs: Mapping[int, bytes]) -> set[int]:
+    """Return those addresses of ``macs`` that answer within about two seconds. Raises OSError."""
+    interfaces = [each for each in interfaces_with_ipv4(interface_names) if each.is_up]
+    if not interfaces:
+        raise OSError("no client interface is up")
+    silent = set(macs)
+    with contextlib.ExitStack() as stack:
+        icmp = stack.enter_context(contextlib.closing(IcmpProber()))
+        links = {stack.enter_context(_arp_socket(each)): each for each in interfaces if each.mac}
+        for attempts_left in reversed(range(ATTEMPTS)):
+            for address in silent:
+                on_link = {link: own for link, interface in links.items() if (own := _neighbour(address, interface))}
+                for link in on_link or links:  # an interface need not have an address in its clients' subnet
+                    frame = probe_frame(links[link].mac, address, on_link.get(link, 0))
+                    # Only the last attempt is broadcast, for a client behind a repeater that rewrites MAC addresses.
+                    link.send(macs[address] + frame[6:] if attempts_left else frame)
+                if not on_link:
+                    with contextlib.suppress(OSError):  # no route
+                        icmp.probe(ProbeAddress("", address, ATTEMPT_S), time.monotonic())
+            deadline = time.monotonic() + ATTEMPT_S
+            while silent and (left_s := deadline - time.monotonic()) > 0:
+                ready = select.select([each.fileno() for each in links] + [icmp.fileno()], [], [], left_s)[0]
+                silent -= {reply.address for reply in icmp.receive()}
+                senders = (parse_sender(x.recv(_MAX_FRAME), links[x].mac) for x in links if x.fileno() in ready)
+                silent -= {sender[0] for sender in senders if sender is not None}
+    return macs.keys() - silent
+
+
+def _arp_socket(interface: Interface) -> socket.socket:
+    link = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
+    try:
+        link.bind((interface.name, _ETH_P_ARP))
+    except OSError:
+        link.close()
+        raise
+    return link
+
+
+def _neighbour(address: int, interface: Interface) -> int:
+    """Return the interface's own address in the subnet of ``address``, or 0."""
+    own = filter(None, (interface.ipv4, *interface.more_ipv4))
+    return next((each for each, length in own if not (each ^ address) >> (32 - length)), 0)

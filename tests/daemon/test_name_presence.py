@@ -1,0 +1,130 @@
+"""A contested host name stays with a holder that answers, and leaves one that does not."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from ipaddress import ip_address
+
+import pytest
+
+from ddhcp.daemon.names import messages
+from ddhcp.daemon.names.first_use import FirstUseTimes
+from ddhcp.daemon.names.leases import NamedLease
+from ddhcp.daemon.names.messages import Presence, PresenceQuery
+from ddhcp.daemon.names.presence import PresenceChecks
+from ddhcp.daemon.names.table import PRESENT_FOR_S, SETTLE_S, NameTable
+from ddhcp.swarm import MAX_MEMO_BYTES
+from ddhcp.testbed.waiting import wait_until
+
+CABLE, RADIO, THIRD = 1, 2, 3
+
+
+class Network:
+    """A name table whose queries are answered at once. All clients are called "laptop"."""
+
+    def __init__(self) -> None:
+        self.table = NameTable(FirstUseTimes())
+        self.now = 1000.0
+        self.present: set[int] = set()
+        self.probed: list[int] = []
+
+    def renew(self, address: int, *, is_configured: bool = False) -> None:
+        self.present.add(address)
+        lease = NamedLease(address, "laptop", bytes([address] * 6), is_configured=is_configured, renewed_at=self.now)
+        self.table.put(lease, "lan", self.now)
+
+    def holder_after(self, seconds: float) -> int:
+        for _ in range(int(seconds)):
+            self.now += 1
+            self.table.resolve()
+            for query, result in list(self.table.presence_queries(self.now)):
+                if result is None or result.probed_at < query.since:
+                    self.probed.append(query.address)
+                    self.table.note_presence(
+                        Presence(query.address, query.mac, self.now, query.address in self.present)
+                    )
+        self.table.resolve()
+        (holder,) = self.table.names
+        return holder
+
+
+@pytest.fixture
+def network() -> Network:
+    network = Network()
+    network.renew(CABLE)
+    assert (network.holder_after(100), network.probed) == (CABLE, [])
+    return network
+
+
+def test_the_name_follows_a_laptop_to_wifi_and_back(network: Network) -> None:
+    network.present.remove(CABLE)
+    network.renew(RADIO)
+    assert network.holder_after(1) == network.holder_after(1000) == RADIO
+    assert network.table.take_refusals() == []
+    network.renew(CABLE)
+    assert network.holder_after(1) == CABLE
+
+
+def test_a_holder_keeps_the_name_while_it_answers_and_the_refusal_is_reported_once(network: Network) -> None:
+    for _ in range(3):
+        network.renew(RADIO)
+        assert network.holder_after(PRESENT_FOR_S) == CABLE
+    assert len(network.probed) <= 4
+    assert [(x.name, x.client.address, x.holder.address) for x in network.table.take_refusals()] == [
+        ("laptop.lan", RADIO, CABLE)
+    ]
+    network.present.remove(CABLE)
+    assert network.holder_after(PRESENT_FOR_S + 1) == RADIO
+
+
+def test_a_holder_is_not_probed_while_it_checks_its_address(network: Network) -> None:
+    network.renew(CABLE)
+    network.renew(RADIO)
+    network.present.remove(CABLE)
+    assert (network.holder_after(SETTLE_S - 1), network.probed) == (CABLE, [])
+
+
+def test_if_nobody_answers_the_last_to_renew_has_the_name(network: Network) -> None:
+    for address in (RADIO, THIRD):
+        network.renew(address)
+        network.holder_after(5)
+    network.present.clear()
+    assert network.holder_after(100) == THIRD
+
+
+def test_a_reservation_keeps_its_name_while_its_host_is_off(network: Network) -> None:
+    network.renew(RADIO, is_configured=True)
+    network.present.remove(RADIO)
+    assert (network.holder_after(100), network.probed) == (RADIO, [])
+
+
+def test_one_probe_serves_all_who_ask() -> None:
+    batches: list[Mapping[int, bytes]] = []
+    checks = PresenceChecks(lambda macs: batches.append(macs) or {CABLE})
+
+    def result(address: int, since: float, now: float) -> Presence:
+        return wait_until(lambda: checks.check(PresenceQuery(address, bytes(6), since), now), 20, "a result", 0.01)
+
+    assert result(CABLE, 0, 10) == result(CABLE, 5, 20) == Presence(CABLE, bytes(6), 10, True)
+    assert not result(RADIO, 0, 20).is_present
+    assert result(CABLE, 15, 30).probed_at == 30
+    assert len(batches) == 3
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        PresenceQuery(9, b"abcdef", 7.5, True),
+        Presence(9, b"abcdef", 7.5, False),
+        messages.ServerName(
+            "x" * 63, (ip_address("10.0.0.2"), *[ip_address("fd00::2")] * (messages.MAX_SERVER_ADDRESSES - 1))
+        ),
+    ],
+)
+def test_messages_round_trip_and_are_refused_when_cut(message: messages.Message) -> None:
+    data = messages.encode(message, 10)
+    assert len(data) <= MAX_MEMO_BYTES
+    assert messages.decode(data, 10) == message
+    for size in (1, len(data) - 1):
+        with pytest.raises(ValueError, match=r"memo|unpack"):
+            messages.decode(data[:size], 10)

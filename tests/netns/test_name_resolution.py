@@ -1,0 +1,182 @@
+"""Clients resolve each other through a failover pair, directly and by the manual's forwarding rules."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing
+from dataclasses import replace
+from ipaddress import IPv4Network
+from pathlib import Path
+
+import pytest
+
+from ddhcp.ctl.daemon_client import Daemon
+from ddhcp.settings.forwarding_rules import RESOLVERS, forwarding_rule
+from ddhcp.testbed import kernel, layout
+from ddhcp.testbed.links import Netlink
+from ddhcp.testbed.mesh import GRANTED, Mesh
+from ddhcp.testbed.pair import SERVERS, DdhcpPair
+from ddhcp.testbed.programs import UDHCPC
+from ddhcp.testbed.waiting import wait_until
+from support.name_servers import PATIENCE_S, NameServer, is_serving
+
+pytestmark = [pytest.mark.netns, pytest.mark.slow]
+
+MANUAL = (Path(__file__).parents[2] / "docs/names.md").read_text()
+ADDRESSES = {"dnsmasq": "10.0.15.51", "unbound": "10.0.15.52", "BIND": "10.0.15.53"}
+
+
+def rule_in_manual(resolver: str) -> str:
+    return re.findall(rf"### Forward from {resolver}\n.*?```text\n(.*?)```", MANUAL, re.DOTALL)[0]
+
+
+@pytest.mark.parametrize("resolver", RESOLVERS)
+def test_the_manual_has_the_rule_that_the_commands_print(resolver: str) -> None:
+    servers = ["10.0.0.2:1053", "10.0.0.3:1053"]
+    assert rule_in_manual(resolver) == forwarding_rule(
+        resolver, ["home.example"], [IPv4Network("10.0.0.0/24")], servers
+    )
+
+
+def resolver_command(resolver: str, directory: Path) -> list[str]:
+    """Configure a resolver with the manual's rule, and with the protections that distributions turn on."""
+    rule = rule_in_manual(resolver).replace("10.0.0.3", "10.0.0.1")
+    address, path = ADDRESSES[resolver], directory / f"{resolver}.conf"
+    if resolver == "dnsmasq":
+        path.write_text(
+            f"listen-address={address}\nbind-interfaces\nno-resolv\nno-hosts\nbogus-priv\nstop-dns-rebind\n{rule}"
+        )
+        return ["dnsmasq", "-d", "-C", str(path)]
+    if resolver == "unbound":
+        path.write_text(
+            f'server:\n username: ""\n chroot: ""\n pidfile: ""\n directory: "{directory}"\n interface: {address}\n'
+            " use-syslog: no\n access-control: 10.0.0.0/8 allow\n private-address: 10.0.0.0/8\n"
+            f' trust-anchor: ". DS 1 8 2 {"0" * 64}"\n{rule}'
+        )
+        return ["unbound", "-d", "-c", str(path)]
+    options, zones = rule.split("// beside")
+    path.write_text(
+        f'controls {{ }};\noptions {{ directory "{directory}"; pid-file none; session-keyfile none;\n'
+        f"listen-on {{ {address}; }}; listen-on-v6 {{ none; }}; dnssec-validation auto;\n{options}}};\n//{zones}"
+    )
+    return ["named", "-g", "-n", "1", "-c", str(path)]
+
+
+class Site:
+    """A pair that answers DNS, and real DHCP clients."""
+
+    def __init__(self, pair: DdhcpPair) -> None:
+        self.pair = pair
+        self.mesh = pair.lan.mesh
+
+    def start(self, *servers: int, more: str = "") -> None:
+        for server in servers:
+            listen = ("0.0.0.0", self.pair.lan.addresses[1])[server]
+            self.pair.settings = (
+                f'name = "server{server}"\nnames.domain = "home.example"\nnames.listen = "{listen}:1053"\n'
+                f'names.file = "{self.pair.directory}/hosts{server}"\n{more}'
+            )
+            self.pair.start(server)
+
+    def join(self, name: str) -> tuple[int, str]:
+        """Start a client; return its number and its address."""
+        named = replace(UDHCPC, command=lambda *where: [*UDHCPC.command(*where), "-x", f"hostname:{name}"])
+        client = self.mesh.join(0, named)
+        return client, self.mesh.wait_for_lease(client, PATIENCE_S)
+
+    def dig(self, client: int, server: str, *question: str) -> list[str]:
+        """Ask from a client's machine, with a stub resolver's patience for one attempt."""
+        with kernel.entered(self.mesh.clients.namespace(client)):
+            command = ["dig", "+short", "+tries=1", "+time=5", f"@{server}", *question]
+            return subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()
+
+    def await_answers(self, client: int, question: str, expected: list[str]) -> None:
+        """Wait until each running server gives the expected answer."""
+
+        def agree() -> bool:
+            servers = (self.pair.lan.addresses[server] for server in self.pair.processes)
+            return all(self.dig(client, server, "-p", "1053", *question.split()) == expected for server in servers)
+
+        wait_until(agree, PATIENCE_S, f"{question}: {expected}", 0.3)
+
+
+@pytest.fixture
+def site(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> Iterator[Site]:
+    with closing(DdhcpPair(make_mesh(2), tmp_path)) as pair:
+        with Netlink() as netlink:
+            for address in ADDRESSES.values():
+                netlink.add_address(netlink.links()[layout.realm_bridge(0)].index, address, layout.PREFIX_LEN)
+        site = Site(pair)
+        site.start(*SERVERS)
+        pair.settle()
+        yield site
+
+
+def test_names_resolve_through_each_resolver_whichever_server_dies(site: Site, tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        for resolver, address in ADDRESSES.items():
+            process = subprocess.Popen(resolver_command(resolver, tmp_path), preexec_fn=kernel.die_with_parent)
+            stack.enter_context(process)
+            stack.callback(process.terminate)
+            wait_until(lambda at=address: is_serving(at, "version.bind", "TXT", "CH"), PATIENCE_S, resolver, 0.2)
+        # Each round asks for another host, so that no answer comes from a cache.
+        hosts = {name: site.join(name) for name in ("asker", "first", "second", "third")}
+        asker = hosts["asker"][0]
+        for name, (_, address) in hosts.items():
+            site.await_answers(asker, f"{name}.home.example", [address])
+        site.await_answers(asker, "server0.home.example server1.home.example", site.pair.lan.addresses)
+
+        def check(name: str) -> None:
+            address, fqdn = hosts[name][1], f"{name}.home.example"
+            answers = {resolver: site.dig(asker, at, fqdn, "-x", address) for resolver, at in ADDRESSES.items()}
+            assert answers == {resolver: [address, f"{fqdn}."] for resolver in ADDRESSES}
+
+        check("first")
+        granter = site.pair.lan.addresses.index(site.mesh.wait_for_event(hosts["second"][0], GRANTED, 1).server or "")
+        site.pair.power_off(granter)
+        check("second")
+        site.start(granter)
+        site.await_answers(asker, "third.home.example", [hosts["third"][1]])
+        site.pair.power_off(1 - granter)
+        check("third")
+
+
+def test_a_name_stays_while_its_holder_answers_and_then_moves(site: Site) -> None:
+    cable, first = site.join("laptop")
+    site.await_answers(cable, "laptop.home.example", [first])
+    radio, second = site.join("Laptop")
+    nodes = site.mesh.nodes.values()
+    wait_until(lambda: all("name-refused" in node.read_log() for node in nodes), PATIENCE_S, "the refusal", 0.3)
+    site.await_answers(radio, "laptop.home.example", [first])
+    site.mesh.clients.remove(cable)
+    site.await_answers(radio, f"laptop.home.example -x {first} -x {second}", [second, "laptop.home.example."])
+
+
+def test_a_name_released_while_its_server_was_off_stays_away(site: Site, tmp_path: Path) -> None:
+    (stayer, kept), (leaver, address) = site.join("stayer"), site.join("leaver")
+    site.await_answers(stayer, "leaver.home.example stayer.home.example", [address, kept])
+    granter = site.pair.lan.addresses.index(site.mesh.wait_for_event(leaver, GRANTED, 1).server or "")
+    site.pair.power_off(granter)
+    site.mesh.clients.stop(leaver)
+    Daemon(site.mesh.nodes[1 - granter].socket).ask("release", address=address)
+    site.await_answers(stayer, "leaver.home.example", [])
+    (hosts := tmp_path / f"hosts{granter}").unlink()
+    site.start(granter)
+    wait_until(hosts.exists, PATIENCE_S, "the hosts file", 0.01)
+    assert re.findall(r"\w+$", hosts.read_text(), re.MULTILINE) == ["stayer"]
+
+
+def test_a_reload_turns_dynamic_dns_on(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
+    with closing(DdhcpPair(make_mesh(2), tmp_path)) as pair, closing(NameServer("knot", ADDRESSES["BIND"])) as server:
+        with Netlink() as netlink:
+            netlink.add_address(netlink.links()[layout.realm_bridge(0)].index, server.address, layout.PREFIX_LEN)
+        server.start()
+        pair.settings = f'ddns.key-file = "{server.key_file}"'
+        pair.start(0)
+        _, address = Site(pair).join("pc")
+        path = tmp_path / "server0.toml"
+        path.write_text(f'names.domain = "home.example"\nddns.servers = "{server.address}"\n{path.read_text()}')
+        assert Daemon(pair.lan.mesh.nodes[0].socket).ask("reload")["needs_restart"] == []
+        wait_until(lambda: server.dig("pc.home.example") == [address], PATIENCE_S, "the record", 0.3)
