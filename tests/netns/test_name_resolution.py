@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import re
 import subprocess
 from collections.abc import Callable, Iterator
@@ -12,9 +13,11 @@ from pathlib import Path
 
 import pytest
 
+from ddhcp.core.pool import dotted
 from ddhcp.ctl.daemon_client import Daemon
 from ddhcp.settings.forwarding_rules import RESOLVERS, forwarding_rule
 from ddhcp.testbed import kernel, layout
+from ddhcp.testbed.dhcpclient import DhcpClient
 from ddhcp.testbed.links import Netlink
 from ddhcp.testbed.mesh import GRANTED, Mesh
 from ddhcp.testbed.pair import SERVERS, DdhcpPair
@@ -62,6 +65,15 @@ def resolver_command(resolver: str, directory: Path) -> list[str]:
         f"listen-on {{ {address}; }}; listen-on-v6 {{ none; }}; dnssec-validation auto;\n{options}}};\n//{zones}"
     )
     return ["named", "-g", "-n", "1", "-c", str(path)]
+
+
+class RenamedClient(DhcpClient):
+    """Sends ``name`` as its host name."""
+
+    name = b"before"
+
+    def extra_options(self) -> dict[int, bytes]:
+        return {12: self.name}
 
 
 class Site:
@@ -154,18 +166,19 @@ def test_a_name_stays_while_its_holder_answers_and_then_moves(site: Site) -> Non
     site.await_answers(radio, f"laptop.home.example -x {first} -x {second}", [second, "laptop.home.example."])
 
 
-def test_a_name_released_while_its_server_was_off_stays_away(site: Site, tmp_path: Path) -> None:
-    (stayer, kept), (leaver, address) = site.join("stayer"), site.join("leaver")
-    site.await_answers(stayer, "leaver.home.example stayer.home.example", [address, kept])
-    granter = site.pair.lan.addresses.index(site.mesh.wait_for_event(leaver, GRANTED, 1).server or "")
-    site.pair.power_off(granter)
-    site.mesh.clients.stop(leaver)
-    Daemon(site.mesh.nodes[1 - granter].socket).ask("release", address=address)
-    site.await_answers(stayer, "leaver.home.example", [])
-    (hosts := tmp_path / f"hosts{granter}").unlink()
-    site.start(granter)
+def test_a_server_that_returns_does_not_publish_outdated_names(site: Site, tmp_path: Path) -> None:
+    asker, _ = site.join("asker")
+    client = RenamedClient(bytes((2, 0, 0, 9, 0, 1)), random.Random(1))
+    site.pair.lan.lease([client], PATIENCE_S)
+    site.await_answers(asker, "before.home.example", [dotted(client.address)])
+    site.pair.settle()
+    site.pair.power_off(0)
+    client.name = b"after"
+    assert site.pair.rebind([client], PATIENCE_S)
+    (hosts := tmp_path / "hosts0").unlink()
+    site.start(0)
     wait_until(hosts.exists, PATIENCE_S, "the hosts file", 0.01)
-    assert re.findall(r"\w+$", hosts.read_text(), re.MULTILINE) == ["stayer"]
+    assert sorted(line.split()[-1] for line in hosts.read_text().splitlines()[1:]) == ["after", "asker"]
 
 
 def test_a_reload_turns_dynamic_dns_on(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
