@@ -83,13 +83,16 @@ class Site:
         self.pair = pair
         self.mesh = pair.lan.mesh
 
-    def start(self, *servers: int, more: str = "") -> None:
+    def configure(self, server: int) -> None:
+        listen = ("0.0.0.0", self.pair.lan.addresses[1])[server]
+        self.pair.settings = (
+            f'name = "server{server}"\nnames.domain = "home.example"\nnames.listen = "{listen}:1053"\n'
+            f'names.file = "{self.pair.directory}/hosts{server}"\n'
+        )
+
+    def start(self, *servers: int) -> None:
         for server in servers:
-            listen = ("0.0.0.0", self.pair.lan.addresses[1])[server]
-            self.pair.settings = (
-                f'name = "server{server}"\nnames.domain = "home.example"\nnames.listen = "{listen}:1053"\n'
-                f'names.file = "{self.pair.directory}/hosts{server}"\n{more}'
-            )
+            self.configure(server)
             self.pair.start(server)
 
     def join(self, name: str) -> tuple[int, str]:
@@ -176,7 +179,10 @@ def test_a_server_that_returns_does_not_publish_outdated_names(site: Site, tmp_p
     client.name = b"after"
     assert site.pair.rebind([client], PATIENCE_S)
     (hosts := tmp_path / "hosts0").unlink()
-    site.start(0)
+    site.configure(0)
+    site.pair.processes[0] = site.pair.launch(0)  # before its link is up, as at boot
+    wait_until(lambda: site.pair.status(0), PATIENCE_S, "the daemon")
+    site.pair.lan.unplug(0, is_down=False)
     wait_until(hosts.exists, PATIENCE_S, "the hosts file", 0.01)
     assert sorted(line.split()[-1] for line in hosts.read_text().splitlines()[1:]) == ["after", "asker"]
 
