@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
@@ -414,6 +415,27 @@ def test_a_reply_round_trips_and_cannot_carry_an_invalid_name() -> None:
     for bad in (data[:-1], data[:20], data.replace(b"pc", b'p"')):
         with pytest.raises(ValueError, match="memo"):
             messages.decode(bad, 10)
+
+
+def test_a_presence_query_is_passed_to_the_node_where_the_client_renewed(
+    daemon: Daemon, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asker, place = bytes(16), b"p" * 16
+    monkeypatch.setattr(type(daemon.node.inspect), "place", lambda *_: place)
+    monkeypatch.setattr(type(daemon.node.inspect), "peers", lambda *_: [SimpleNamespace(address=place, state="up")])
+    query = messages.PresenceQuery(0x0A000009, PRINTER, daemon.now, may_forward=True)
+    result = messages.Presence(query.address, PRINTER, daemon.now, True)
+    for source, message in (
+        (asker, replace(query, address=0xC0A80109)),
+        (asker, query),
+        (place, result),
+        (place, result),
+    ):
+        daemon.exchange.receive(replace(memo(messages.encode(message, daemon.now)), source=source), daemon.now)
+    assert [(sent.destination, messages.decode(sent.data, daemon.now)) for sent in daemon.sent] == [
+        (place, replace(query, may_forward=False)),
+        (asker, result),
+    ]
 
 
 # -- start and reload -----------------------------------------------------------------------------------------

@@ -187,6 +187,20 @@ def test_a_server_that_returns_does_not_publish_outdated_names(site: Site, tmp_p
     assert sorted(line.split()[-1] for line in hosts.read_text().splitlines()[1:]) == ["after", "asker"]
 
 
+def test_a_listen_address_that_appears_late_is_reported_and_then_served(
+    make_mesh: Callable[[int], Mesh], tmp_path: Path
+) -> None:
+    with closing(DdhcpPair(make_mesh(2), tmp_path, 'names.domain = "lan"\nnames.listen = "10.0.0.53"')) as pair:
+        pair.start(0)
+        site = Site(pair)
+        client, address = site.join("pc")
+        assert "no interface has 10.0.0.53" in site.mesh.nodes[0].read_log()
+        with Netlink(site.mesh.network.require_realm(0)) as netlink:
+            netlink.add_address(netlink.links()[layout.CLIENT_INTERFACE].index, "10.0.0.53", layout.PREFIX_LEN)
+        wait_until(lambda: site.dig(client, "10.0.0.53", "pc.lan") == [address], PATIENCE_S, "the answer", 0.3)
+        assert address not in site.dig(client, pair.lan.addresses[0], "pc.lan")
+
+
 def test_a_reload_turns_dynamic_dns_on(make_mesh: Callable[[int], Mesh], tmp_path: Path) -> None:
     with closing(DdhcpPair(make_mesh(2), tmp_path)) as pair, closing(NameServer("knot", ADDRESSES["BIND"])) as server:
         with Netlink() as netlink:

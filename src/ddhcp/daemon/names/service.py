@@ -83,6 +83,9 @@ class NameService:
 
             self._answers = DnsAnswers(config.listen, node, exchange, self._on_loop)
             steps["dns"] = self._answers.server.serve
+            for address in self._answers.missing_addresses():
+                warning = f"names.listen: no interface has {address}; DNS is answered there once one has"
+                self.log(logging.WARNING, "config-warning", warning=warning)
         self._threads = {
             name: threading.Thread(target=self._repeat, args=(step,), name=f"ddhcp-{name}", daemon=True)
             for name, step in steps.items()

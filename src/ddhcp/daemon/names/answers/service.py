@@ -7,6 +7,7 @@ from functools import partial
 from ipaddress import ip_address
 
 from ....core import Node
+from ...links.interfaces import interface_with_address
 from ..collector import LoopCall
 from ..domains import Domains
 from ..exchange import NameExchange
@@ -38,6 +39,11 @@ class DnsAnswers:
         self._sources: object = None  # of the current zones
         self._refresh_at = 0.0
         exchange.dns_addresses = [ip_address(host) for host, _ in listen]
+
+    def missing_addresses(self) -> list[str]:
+        """Return the listen addresses that no interface has. They are served once they appear."""
+        specific = (each for each in self._exchange.dns_addresses if not (each.is_unspecified or each.is_loopback))
+        return [str(each) for each in specific if interface_with_address(each.packed) is None]
 
     def receive(self, peer: bytes, name: ServerName) -> None:
         """Accept a peer's own name. Runs on the event loop."""
