@@ -46,6 +46,7 @@ from .runtime.background_task import BackgroundTasks
 from .runtime.exception_guard import Callback, ExceptionGuard
 from .runtime.timer import BootTimer
 from .shared_config.manager import ConfigManager, Runtime
+from .shared_config.readiness import lacks_policy
 
 if TYPE_CHECKING:  # optional components are imported on first use
     from ..settings.listen_address import ListenAddress
@@ -116,6 +117,7 @@ class Loop:
             counters=self._counters, detect_defaults=detect_defaults, is_known=lambda event: node.is_known(event),
             registry=registry, on_network=self._on_network,
             is_routed=lambda name: name in node.config.policy.relay_interfaces,
+            lacks_policy=lambda interface: lacks_policy(config.effective, interface),
         )  # fmt: skip
         self._effect_runner = EffectRunner(
             node, store, self._committer, log, hooks, self._counters, self._links.send, self._guard.report
@@ -422,6 +424,7 @@ class Loop:
 
     def _activate_shared(self, settings: Settings, config: NodeConfig) -> None:
         self._reconfigure(settings, replace(config, keys=self._node.config.keys), boot_time())
+        self._links.rescan_soon()  # an interface may have waited for this policy
 
     def _reconfigure(self, settings: Settings, config: NodeConfig, now: float) -> None:
         if config.options != self._node.config.options:

@@ -184,6 +184,12 @@ SHARED_CONFIG = Setting(
     "reservations are shared, and any host on the network between servers can change them",
     reloadable=True,
 )  # fmt: skip
+WAIT_FOR_POLICY = Setting(
+    "swarm.wait-for-policy", BOOLEAN, False,
+    "Serve a client interface only while a subnet, a range or `network` is configured for its network. A new or "
+    "restored node then serves nothing until it has the shared configuration",
+    reloadable=True,
+)  # fmt: skip
 SHARED_RESERVATIONS = Setting(
     "swarm.shared-reservations", BOOLEAN, True,
     "Earlier name of `shared-config`. If either is false, this node ignores the configuration shared among nodes",
@@ -369,6 +375,7 @@ SETTINGS: tuple[Setting[object], ...] = (
     TENTATIVE_TIMEOUT, BLOCK_TIMEOUT, NEEDLESS_TIMEOUT, SPARE_LEASES, LEARNING_PHASE, PREFER_AVAILABILITY,
     MAX_NEW_BLOCKS,
     KEY_FILE, KEY_MODE, REPLICAS, REPLICAS_BEFORE_ACK, SHARE_CLIENTS, SHARED_CONFIG, SHARED_RESERVATIONS,
+    WAIT_FOR_POLICY,
     *failover.SETTINGS,
     REGISTRY_ENDPOINTS, REGISTRY_ADDRESS, REGISTRY_SWARM, REGISTRY_CA, REGISTRY_CERT, REGISTRY_KEY, REGISTRY_USER,
     REGISTRY_PASSWORD_FILE,

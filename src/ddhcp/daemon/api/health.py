@@ -21,7 +21,7 @@ SILENT_AFTER = 3  # block timeouts of silence until a peer counts as absent
 PROBLEM_NAMES = (
     "peer-missing", "peer-partitioned", "leases-unreplicated", "recovering", "takeover-pending", "clients-unanswered",
     "server-link-down", "client-link-down", "store-failing", "pool-full", "pool-nearly-full", "clients-waiting",
-    "registry-away", "registry-degraded", "peers-unreachable",
+    "policy-missing", "registry-away", "registry-degraded", "peers-unreachable",
     "no-peers", "other-swarm", "equal-node-ids", "plans-differ", "disputes", "hooks-dropped",
     "hook-failing", "names-failing", "ddns-failing", "reservations-overruled",
     "store-replaced", "interface-unserved", "relay-dropped", "config-not-saved", "config-rejected", "config-conflict",
@@ -72,6 +72,7 @@ class DaemonState:
     ddns_error: str | None = None
     ddns_backlog: int = 0
     was_store_corrupt: bool = False
+    clients_without_policy: tuple[str, ...] = ()
 
 
 def counted(number: int, singular: str, plural: str = "") -> str:
@@ -135,6 +136,13 @@ def _links(daemon: DaemonState) -> Iterable[Problem]:
             f"The client interface {name} is missing, down, or has no IPv4 address, so its clients get no "
             f"replies. Check `ip address show {name}`.",
         )
+    if daemon.clients_without_policy:
+        yield Problem(
+            "policy-missing", WARNING if is_any_up else FAILING,
+            f"Nobody is served on {', '.join(daemon.clients_without_policy)}: this node has no subnet for that network "
+            "yet (swarm.wait-for-policy). It gets the shared configuration from any peer with the same key. If no peer "
+            "has that subnet, add it or restore a backup: ddhcpctl config apply FILE",
+        )  # fmt: skip
 
 
 def _store(daemon: DaemonState) -> Iterable[Problem]:

@@ -109,13 +109,14 @@ class ControlHandler:
 
     def daemon_state(self) -> DaemonState:
         """Return the daemon state that health checks need."""
-        up = self._links.clients_up()
+        up, waiting = self._links.clients_up(), self._links.clients_without_policy()
         return DaemonState(
             server_interface=self._links.server_name,
             server_link_up=self._links.server_is_up,
             server_link_error=self._links.server_link_error,
             client_interfaces=tuple(up),
-            clients_missing=tuple(name for name in self._links.client_names if name not in up),
+            clients_missing=tuple(name for name in self._links.client_names if name not in (*up, *waiting)),
+            clients_without_policy=tuple(waiting),
             store="sqlite" if self._is_durable else "memory",
             store_error=self._effect_runner.store_error,
             was_store_corrupt=self.was_store_corrupt,

@@ -36,6 +36,7 @@ DETECT_DEFAULTS_S = 60.0  # polling interval for the host's gateway and DNS serv
 # Send errors that mean the link is down, which is reported separately.
 _LINK_ERRORS = (errno.ENETDOWN, errno.ENETUNREACH, errno.ENODEV, errno.ENXIO, errno.EADDRNOTAVAIL)
 _NO_RELAY = bytes(4)
+_NO_POLICY = "the configuration has no subnet for it yet (swarm.wait-for-policy)"
 READ_FOR_S = 0.05  # longest time spent draining a flooded socket before replying
 
 Feed = Callable[[e.Event, float], None]
@@ -72,7 +73,8 @@ class Links:
     ``detect_defaults(interface)`` detects default routers and DNS servers; None disables that. ``is_known`` recognises
     existing clients, which have priority under overload. ``on_network`` is called when a client interface's addresses
     change. With a ``registry``, peers use routed unicast instead of the server interface. ``is_routed(name)``: whether
-    unicast replies to requests from that interface follow the routing table.
+    unicast replies to requests from that interface follow the routing table. ``lacks_policy(interface)``: whether
+    it must not be served yet.
     """
 
     def __init__(
@@ -88,7 +90,9 @@ class Links:
         is_known: Callable[[e.DhcpReceived], bool] = lambda event: False,
         on_network: Callable[[Interface], None] = lambda interface: None,
         is_routed: Callable[[str], bool] = lambda name: False,
+        lacks_policy: Callable[[Interface], bool] = lambda interface: False,
     ) -> None:
+        self._lacks_policy = lacks_policy
         self._is_routed = is_routed
         self._routed: RoutedReplies | None = None
         self._icmp: IcmpProber | None = None
@@ -130,6 +134,10 @@ class Links:
         """The sorted names of the active client interfaces."""
         return sorted(self._clients)
 
+    def clients_without_policy(self) -> list[str]:
+        """The names of the client interfaces that are usable, but wait for a policy."""
+        return [name for name in self.client_names if self._states.get(name) == _NO_POLICY]
+
     def adopt_client(self, sockets: ClientSockets) -> None:
         """Serve DHCP on an interface whose sockets are open already."""
         self._clients[sockets.interface.name] = sockets
@@ -149,11 +157,16 @@ class Links:
     def announce_adopted(self, now: float) -> None:
         """Send the core a link-up event for each client interface that was opened before the event loop started."""
         for sockets in self._clients.values():
-            self._report_client(sockets, now)
+            if not self._lacks_policy(sockets.interface):
+                self._report_client(sockets, now)
 
     def deadline(self) -> float | None:
         """Return when :meth:`rescan` is next due to check the interfaces, or None."""
         return self._rescan_at
+
+    def rescan_soon(self) -> None:
+        """Make :meth:`rescan` due at once."""
+        self._rescan_at = boot_time()
 
     def _probe(self, effect: f.ProbeAddress, now: float) -> None:
         """Send an ARP probe or an ICMP echo request. Raises OSError."""
@@ -439,6 +452,8 @@ class Links:
         interface = get_interface(name)
         sockets = self._clients.get(name)
         fault = _fault(interface) or _client_fault(interface)
+        if interface is not None and fault is None and self._lacks_policy(interface):
+            fault = _NO_POLICY
         if interface is None or fault is not None:
             if sockets is not None:
                 self._close_client(sockets)
