@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import json
 import os
 import secrets
+import shlex
 import shutil
 import sys
 from pathlib import Path
@@ -17,6 +19,20 @@ DEFAULT_PATH = "/etc/ddhcp/swarm.key"
 SERVICE_GROUP = "ddhcp"
 _KEY_BYTES = 32
 _MAX_INPUT_BYTES = 4096
+_ADVICE = """\
+A node with the key ignores nodes without it, and both would lease the same
+addresses. These steps keep running nodes together:
+
+1. Copy the key to each other node:
+     ssh NODE ddhcpctl key import {path} < {path}
+2. On one node at a time, add this at the top of its file, and restart it:
+     swarm.key-file = {value}
+     swarm.key-mode = "mixed"
+3. When all nodes run with the key, remove the line with key-mode on each, and:
+     ddhcpctl reload
+
+Nodes that have not run yet need only swarm.key-file. If the nodes have a key
+already, do not restart or reload: see "To rotate the key" in security.md."""
 
 
 def key(options: argparse.Namespace) -> Object:
@@ -36,9 +52,9 @@ def key(options: argparse.Namespace) -> Object:
     except OSError as error:
         raise CtlError(f"cannot write {path}: {error.strerror}; run as root or name another file") from None
     if not options.json:
-        print(f'Wrote key {key_id}. Add this to the configuration file and restart:\n  swarm.key-file = "{path}"')
+        print(f"Wrote key {key_id} to {path}.")
         if is_new:
-            print(f"Copy it to each other node:\n  ssh NODE ddhcpctl key import < {path}")
+            print(_ADVICE.format(path=shlex.quote(str(path)), value=json.dumps(str(path), ensure_ascii=False)))
     return {"file": str(path), "id": key_id}
 
 
